@@ -2,7 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Benchmark } from '../benchmark.js'
 import { processCpuSeconds } from '../cpu-time.js'
-import { againstGoal, fill, GROUP, type Stage, TOPIC, until, withStage } from './common.js'
+import { until } from '../until.js'
+import { againstGoal, fill, GROUP, GROUP_WAIT, type Stage, TOPIC, withStage } from './common.js'
 
 /** Enough records for five times the goal. */
 const RECORDS_PER_MS = 1
@@ -27,7 +28,11 @@ async function measure(
     clients[i % connections]!.consumer({ group, topics: [TOPIC], from: 'beginning', autoCommit: false }),
   )
   await Promise.all(consumers.map((consumer) => consumer.ready()))
-  await until('a partition for each member', () => consumers.every((one) => one.assignment().length === 1))
+  await until(
+    'a partition for each member',
+    () => consumers.every((one) => one.assignment().length === 1),
+    GROUP_WAIT,
+  )
   const { pid } = cluster.node((await client.admin.groups.describe(group)).coordinator).process!
   let commits = 0
   const loops = consumers.map(async (consumer) => {

@@ -1,9 +1,9 @@
 // The parts that the benchmarks of groups share.
-import { setTimeout as delay } from 'node:timers/promises'
 import type { LocalCluster } from '../../dist/cli/local/local-cluster.js'
 import { formatCount } from '../../dist/cli/terminal/output.js'
 import { type Client, createClient } from '../../dist/client/node.js'
 import { withReadyCluster } from '../cluster.js'
+import type { WaitLimits } from '../until.js'
 
 export const TOPIC = 'work'
 export const GROUP = 'workers'
@@ -64,13 +64,7 @@ export async function fill(
   if (failure !== null) throw new Error('the topic was not filled', { cause: failure })
 }
 
-export async function until(what: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
-  const deadlineMs = performance.now() + WAIT_MS
-  while (!(await isDone())) {
-    if (performance.now() > deadlineMs) throw new Error(`not within ${WAIT_MS} ms: ${what}`)
-    await delay(100)
-  }
-}
+export const GROUP_WAIT: WaitLimits = { timeoutMs: WAIT_MS, pollMs: 100 }
 
 /** A monotonic clock that all processes of a machine share. */
 export function machineMs(): number {

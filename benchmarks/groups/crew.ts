@@ -2,7 +2,8 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { plural } from '../../dist/cli/terminal/output.js'
-import { GROUP, machineMs, type Stage, TOPIC, until, withStage } from './common.js'
+import { until } from '../until.js'
+import { GROUP, GROUP_WAIT, machineMs, type Stage, TOPIC, withStage } from './common.js'
 import type { MemberEvent } from './member-process.js'
 
 /** Each partition gets a record this often, so every measured time holds up to this much of waiting for one. */
@@ -45,14 +46,22 @@ export class Crew {
     const { members, partitions, restMs } = this.#size
     const { admin } = this.#stage.client
     while (this.members.length < members) this.#add()
-    await until('even shares', () => this.members.every(({ held }) => held.size === partitions / members))
-    await until('a whole cluster', async () => {
-      const all = (await admin.listTopics({ internal: true })).flatMap((topic) => topic.partitions)
-      return (
-        all.every(({ isr, replicas }) => isr.length === replicas.length) &&
-        (await admin.groups.describe(GROUP)).state === 'stable'
-      )
-    })
+    await until(
+      'even shares',
+      () => this.members.every(({ held }) => held.size === partitions / members),
+      GROUP_WAIT,
+    )
+    await until(
+      'a whole cluster',
+      async () => {
+        const all = (await admin.listTopics({ internal: true })).flatMap((topic) => topic.partitions)
+        return (
+          all.every(({ isr, replicas }) => isr.length === replicas.length) &&
+          (await admin.groups.describe(GROUP)).state === 'stable'
+        )
+      },
+      GROUP_WAIT,
+    )
     await delay(restMs)
     for (const { events } of this.members) events.length = 0
     await this.timeUntil('committed', this.held, machineMs())
@@ -75,7 +84,7 @@ export class Crew {
   ): Promise<number> {
     const lastMs = (): number =>
       Math.max(...this.#times(kind, partitions, sinceMs).map(([first = Number.NaN]) => first))
-    await until(`all partitions ${kind}`, () => !Number.isNaN(lastMs()))
+    await until(`all partitions ${kind}`, () => !Number.isNaN(lastMs()), GROUP_WAIT)
     return Math.round(lastMs() - sinceMs)
   }
 

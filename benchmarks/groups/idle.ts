@@ -3,7 +3,8 @@ import { formatCount } from '../../dist/cli/terminal/output.js'
 import type { GroupConsumer } from '../../dist/client/node.js'
 import type { Benchmark } from '../benchmark.js'
 import { corePercent } from '../cpu-time.js'
-import { againstGoal, GROUP, type Stage, TOPIC, until, withStage } from './common.js'
+import { until } from '../until.js'
+import { againstGoal, GROUP, GROUP_WAIT, type Stage, TOPIC, withStage } from './common.js'
 
 const MEMBERS = 10
 /** Below the 64 fetch sessions that a connection may have. */
@@ -20,7 +21,11 @@ async function joinPaused({ connect }: Stage, groups: number): Promise<readonly 
     await Promise.all(added.map((consumer) => consumer.ready()))
     consumers.push(...added)
   }
-  await until('a partition for each member', () => consumers.every((one) => one.assignment().length === 1))
+  await until(
+    'a partition for each member',
+    () => consumers.every((one) => one.assignment().length === 1),
+    GROUP_WAIT,
+  )
   return consumers
 }
 

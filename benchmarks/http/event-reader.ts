@@ -1,8 +1,9 @@
 // Follows a stream as an EventSource does, and checks that each message is the next one. It uses a plain socket, because Node's HTTP
 // client would take as much CPU time as the gateway, on the same cores.
 import { connect, type Socket } from 'node:net'
+import { until } from '../until.js'
 import { statusOf } from './connection.js'
-import { type Message, until } from './stage.js'
+import { type Message, READY_WAIT } from './stage.js'
 
 /** The gateway's `retry` field. */
 const RETRY_MS = 250
@@ -130,8 +131,12 @@ export class EventReader {
   }
 }
 
-export function whenLive(readers: readonly EventReader[]): Promise<void> {
-  return until('the readers to reach the ends of their streams', () => readers.every(({ isLive }) => isLive))
+export async function whenLive(readers: readonly EventReader[]): Promise<void> {
+  await until(
+    'the readers to reach the ends of their streams',
+    () => readers.every(({ isLive }) => isLive),
+    READY_WAIT,
+  )
 }
 
 /** @throws Error unless every reader gets each acknowledged message of its stream once, and in order */
@@ -139,8 +144,10 @@ export async function requireAllDelivered(
   readers: readonly EventReader[],
   counts: ReadonlyMap<string, number>,
 ): Promise<void> {
-  await until('the readers to get all messages', () =>
-    readers.every(({ path, received, fault }) => fault !== null || received >= counts.get(path)!),
+  await until(
+    'the readers to get all messages',
+    () => readers.every(({ path, received, fault }) => fault !== null || received >= counts.get(path)!),
+    READY_WAIT,
   )
   for (const { path, received, fault } of readers)
     if (fault !== null || received !== counts.get(path))

@@ -2,17 +2,18 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { median, READY_MS } from '../cluster.js'
 import { amountText } from '../report/rows.js'
+import { until } from '../until.js'
 import { EventReader, requireAllDelivered, whenLive } from './event-reader.js'
 import { PacedWriter } from './paced-writer.js'
 import {
   createStreams,
   PARTITIONS,
+  READY_WAIT,
   type Stage,
   startGateway,
   type Table,
   TOPIC,
   tableOf,
-  until,
 } from './stage.js'
 
 const STREAMS = 50
@@ -43,15 +44,20 @@ export async function measureLeaderKills(stage: Stage): Promise<Table> {
     const whenCaughtUp = async (): Promise<void> => {
       await delay(small ? 100 : 1_000)
       const nowMs = performance.now()
-      await Promise.race([until('new messages', () => Math.min(...latestDueMs) > nowMs), writer.done])
+      await Promise.race([
+        until('new messages', () => Math.min(...latestDueMs) > nowMs, READY_WAIT),
+        writer.done,
+      ])
     }
     const pausesMs: number[] = []
     let controllerKills = 0
     for (let round = 0; round < (small ? 1 : KILLS); round++) {
       for (const { id } of cluster.nodes) cluster.start(id)
       await cluster.whenReady(READY_MS)
-      await until('full ISRs', async () =>
-        (await client.admin.describeTopic(TOPIC)).partitions.every(({ isr }) => isr.length === 3),
+      await until(
+        'full ISRs',
+        async () => (await client.admin.describeTopic(TOPIC)).partitions.every(({ isr }) => isr.length === 3),
+        READY_WAIT,
       )
       await whenCaughtUp()
       const { controllerId } = await client.admin.describeCluster()

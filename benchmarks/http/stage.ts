@@ -1,6 +1,5 @@
 // What the scenarios share: the cluster, gateways, streams and their messages.
 
-import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../dist/cli/local/free-ports.js'
 import type { LocalCluster } from '../../dist/cli/local/local-cluster.js'
@@ -11,6 +10,7 @@ import { inLoops } from '../keys/stage.js'
 import { withMemoryLimit } from '../memory/container.js'
 import type { CommandLine, Processes } from '../peers/processes.js'
 import { amountText } from '../report/rows.js'
+import { until, type WaitLimits } from '../until.js'
 import { Connection, requireSuccess } from './connection.js'
 
 export const TOPIC = 'streams'
@@ -48,13 +48,7 @@ export function messageText(index: number, dueMs: number, sizeBytes: number = ME
   return `${`{"index":${index},"dueMs":${dueMs.toFixed(2)},"text":"`.padEnd(sizeBytes - 2, 'v')}"}`
 }
 
-export async function until(what: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
-  const deadlineMs = performance.now() + READY_MS
-  while (!(await isDone())) {
-    if (performance.now() > deadlineMs) throw new Error(`waited ${READY_MS / 1_000} s for ${what}`)
-    await delay(20)
-  }
-}
+export const READY_WAIT: WaitLimits = { timeoutMs: READY_MS, pollMs: 20 }
 
 export async function startServer(
   { group }: Stage,
@@ -66,13 +60,17 @@ export async function startServer(
   const start = (): void => void processes.start(commandFor(port), { env: isLimited ? IMAGE_ENV : {} })
   if (isLimited) withMemoryLimit(start)
   else start()
-  await until('a server', async () => {
-    processes.check()
-    // The reference server has no such route, and answers 404.
-    const response = await fetch(`http://127.0.0.1:${port}/readyz`).catch(() => null)
-    await response?.arrayBuffer()
-    return response !== null && response.status < 500
-  })
+  await until(
+    'a server',
+    async () => {
+      processes.check()
+      // The reference server has no such route, and answers 404.
+      const response = await fetch(`http://127.0.0.1:${port}/readyz`).catch(() => null)
+      await response?.arrayBuffer()
+      return response !== null && response.status < 500
+    },
+    READY_WAIT,
+  )
   return { port, pid: processes.pids[0]!, stop: () => processes.end() }
 }
 

@@ -16,6 +16,7 @@ import { median } from '../cluster.js'
 import { againstGoal } from '../groups/common.js'
 import { fill } from '../replication.js'
 import { cpu } from '../storage-fixtures.js'
+import { until } from '../until.js'
 import { MINIO_KEYS } from './minio-server.js'
 import {
   benchmarkWithMinio,
@@ -26,8 +27,8 @@ import {
   type Route,
   type Stage,
   sumOfSizes,
+  TIERING_WAIT,
   TOPIC,
-  until,
 } from './stage.js'
 
 const PARALLEL_GETS = 8
@@ -52,7 +53,7 @@ export const benchmarkHistoryRead = benchmarkWithMinio({ brokers: 1 }, async (st
     topic: TOPIC,
     set: { 'remote.storage.enable': 'true', 'local.retention.bytes': '0' },
   })
-  await until('the records have left the disk', () => localLogBytes(cluster, 1) === 0)
+  await until('the records have left the disk', () => localLogBytes(cluster, 1) === 0, TIERING_WAIT)
   const keys = (await stage.dataObjects()).map(({ key }) => key)
   const scan = await prepareScan(stage, endOffset)
   const results = []

@@ -10,7 +10,8 @@ import type { Benchmark } from '../benchmark.js'
 import { READY_MS } from '../cluster.js'
 import { againstGoal } from '../groups/common.js'
 import { withDirectory } from '../storage-fixtures.js'
-import { type Client, directoryBytes, filesBelow, MIB, QUICK_UPLOADS, TOPIC, until } from './stage.js'
+import { until } from '../until.js'
+import { type Client, directoryBytes, filesBelow, MIB, QUICK_UPLOADS, TIERING_WAIT, TOPIC } from './stage.js'
 
 const PARTITIONS = 25
 /** Each record is a batch, and fills an object. */
@@ -30,6 +31,7 @@ export const benchmarkManyObjects: Benchmark = ({ small, print }) =>
       await until(
         'the records have left the disk',
         () => directoryBytes(join(dataDir, 'topics'), '.log') === 0,
+        TIERING_WAIT,
       )
       const uploaded = await memoryOf(node)
       await readEverywhere(client, toObjects / PARTITIONS)

@@ -2,7 +2,16 @@
 import { median } from '../cluster.js'
 import { againstGoal } from '../groups/common.js'
 import { fill } from '../replication.js'
-import { benchmarkWithMinio, localLogBytes, MIB, type Stage, sumOfSizes, TOPIC, until } from './stage.js'
+import { until } from '../until.js'
+import {
+  benchmarkWithMinio,
+  localLogBytes,
+  MIB,
+  type Stage,
+  sumOfSizes,
+  TIERING_WAIT,
+  TOPIC,
+} from './stage.js'
 
 const FULL = { bytes: 10e9, segmentBytes: 128 * MIB, rounds: 3 }
 const SMALL = { bytes: 8e6, segmentBytes: MIB, rounds: 1 }
@@ -33,8 +42,13 @@ export const benchmarkNewReplica = benchmarkWithMinio({ brokers: 3 }, async (sta
   await until(
     'the history has left the disk',
     () => localLogBytes(cluster, leader) < (LOCAL_SEGMENTS + 1) * segmentBytes,
+    TIERING_WAIT,
   )
-  await until('everything is uploaded', async () => sumOfSizes(await stage.dataObjects()) >= bytes)
+  await until(
+    'everything is uploaded',
+    async () => sumOfSizes(await stage.dataObjects()) >= bytes,
+    TIERING_WAIT,
+  )
   const localBytes = localLogBytes(cluster, leader)
   const results = []
   for (const route of stage.routes) {
@@ -60,12 +74,12 @@ async function addReplica({ client: { admin }, cluster }: Stage, leader: number)
     const isDone = async (): Promise<boolean> =>
       (await admin.listTopics()).find(({ name }) => name === TOPIC)?.partitions[0]?.isr.length ===
       replicas.length
-    await until('the reassignment has ended', isDone, POLL_MS)
+    await until('the reassignment has ended', isDone, { ...TIERING_WAIT, pollMs: POLL_MS })
   }
   const startMs = performance.now()
   await reassign([leader, follower])
   const seconds = (performance.now() - startMs) / 1_000
   await reassign([leader])
-  await until('the replica is deleted', () => localLogBytes(cluster, follower) === 0)
+  await until('the replica is deleted', () => localLogBytes(cluster, follower) === 0, TIERING_WAIT)
   return seconds
 }

@@ -3,7 +3,6 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { freePorts } from '../../dist/cli/local/free-ports.js'
 import type { LocalCluster } from '../../dist/cli/local/local-cluster.js'
 import { createClient } from '../../dist/client/node.js'
@@ -13,6 +12,7 @@ import { createNodeClock } from '../../dist/io/platform/node/node-clock.js'
 import { createNodeRandom } from '../../dist/io/platform/node/node-crypto.js'
 import type { Benchmark, BenchmarkOptions } from '../benchmark.js'
 import { READY_MS, withCluster } from '../cluster.js'
+import type { WaitLimits } from '../until.js'
 import { type Minio, SKIP_MINIO, startMinioOn } from './minio-server.js'
 
 export const TOPIC = 'history'
@@ -143,11 +143,4 @@ export function localLogBytes(cluster: LocalCluster, nodeId: number): number {
   return directoryBytes(join(cluster.node(nodeId).dataDir, 'topics'), '.log')
 }
 
-export async function until(
-  condition: string,
-  holds: () => boolean | Promise<boolean>,
-  pollMs = 100,
-): Promise<void> {
-  for (const endMs = performance.now() + TIMEOUT_MS; !(await holds()); await delay(pollMs))
-    if (performance.now() > endMs) throw new Error(`waited ${TIMEOUT_MS / 1_000} s until ${condition}`)
-}
+export const TIERING_WAIT: WaitLimits = { timeoutMs: TIMEOUT_MS, pollMs: 100 }

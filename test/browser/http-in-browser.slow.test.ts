@@ -8,7 +8,7 @@ import { deferred } from '../../src/base/async/deferred.ts'
 import { partitionForKey } from '../../src/formats/record/key-partition.ts'
 import { createHandler, type Handler } from '../../src/http/index.ts'
 import { startCluster } from '../../src/testing/index.ts'
-import { describeInChromium, eventually, startConsoleCluster } from '../console/harness.ts'
+import { describeInChromium, expectSoon, startConsoleCluster } from '../console/harness.ts'
 import { buildExample } from '../docs/programs/example-project.ts'
 import { NodeProcess } from '../docs/programs/program.ts'
 
@@ -101,7 +101,7 @@ describeInChromium('HTTP in a browser', (open) => {
     const env = { VLTAVA_BOOTSTRAP: cluster.bootstrap, PORT: '0', WORD_DELAY_MS: '5' }
     const origin = await new NodeProcess(['dist/server.js'], project, env).printed(/http:\S+(?=\n)/)
     const page = await open(origin)
-    const answer = () => eventually(() => page.locator('#answer').textContent())
+    const answer = () => expectSoon(() => page.locator('#answer').textContent())
 
     await page.getByLabel('Question').fill('Proč?')
     await page.getByRole('button', { name: 'Ask' }).click()
@@ -117,7 +117,7 @@ describeInChromium('HTTP in a browser', (open) => {
     expect(replicas).toHaveLength(3)
     resume(' 51')
     await cluster.kill(leader!)
-    await eventually(() => page.getByRole('status').textContent()).toBe('Done')
+    await expectSoon(() => page.getByRole('status').textContent()).toBe('Done')
     expect(await page.locator('#answer').textContent()).toBe(answerUpTo(100))
 
     const stream = new URL(path, origin).href
@@ -142,7 +142,7 @@ describeInChromium('HTTP in a browser', (open) => {
     const page = await open(origin)
     await page.evaluate(`new EventSource('${url}?offset=-1&live=sse')
       .addEventListener('data', ({ data }) => document.querySelector('p').append(data))`)
-    const shown = () => eventually(() => page.locator('p').textContent())
+    const shown = () => expectSoon(() => page.locator('p').textContent())
     await shown().toBe('one')
     await first!.close()
     await second!(new Request(url, { method: 'POST', body: ', two' }))

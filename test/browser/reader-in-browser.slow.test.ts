@@ -16,7 +16,7 @@ import type { ListenerFactory } from '../../src/io/net/transport.ts'
 import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
 import { append } from '../client/consumer/reading.ts'
 import { FakeCluster } from '../client/fake-cluster.ts'
-import { cellsOf, describeInChromium, eventually, startConsoleCluster } from '../console/harness.ts'
+import { cellsOf, describeInChromium, expectSoon, startConsoleCluster } from '../console/harness.ts'
 import { BATCH_VALUES, CODECS, sampleBatch } from '../formats/compression/samples.ts'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 import { buildPage, createPageProject } from './page-project.ts'
@@ -41,7 +41,7 @@ window.read = (options, topic, codec, from = 'beginning') => {
 
 const read = (page: Page, ...args: readonly unknown[]): Promise<unknown> =>
   page.evaluate(`read(...${JSON.stringify(args)})`)
-const stateOf = (page: Page): ReturnType<typeof eventually> => eventually(() => page.evaluate('state'))
+const stateOf = (page: Page): ReturnType<typeof expectSoon> => expectSoon(() => page.evaluate('state'))
 
 /** Listens on a free loopback port, and returns the origin. */
 async function listen(server: Server): Promise<string> {
@@ -101,7 +101,7 @@ describeInChromium('the reader in a browser', (open) => {
       partition.append(sampleBatch(codec))
       values.push(...BATCH_VALUES)
       await stateOf(page).toEqual({ values, error: null })
-      await eventually(downloads).toEqual(codec === 'gzip' ? ['gzip'] : ['gzip', 'portable'])
+      await expectSoon(downloads).toEqual(codec === 'gzip' ? ['gzip'] : ['gzip', 'portable'])
     }
   })
 
@@ -204,11 +204,11 @@ describeInChromium('the reader in a browser', (open) => {
     const page = await open(url)
     const sensors = async (): Promise<unknown[]> =>
       (await cellsOf(page.getByRole('table'))).map((row) => row[1])
-    await eventually(sensors).toContain('attic')
+    await expectSoon(sensors).toContain('attic')
     feeder.kill()
     const key = '<img src=x onerror=alert(1)>'
     await cluster.client().topic('temperatures', { value: json() }).send({ celsius: 1 }, { key })
-    await eventually(sensors).toContain(key)
+    await expectSoon(sensors).toContain(key)
     expect(await page.getByRole('status').textContent()).toBe('Live')
   })
 })

@@ -1,15 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { formatEvent, loadHistory, parseSince } from '../../src/cli/explain.ts'
 import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
-
-async function until(cluster: TestCluster, condition: () => Promise<boolean>): Promise<void> {
-  for (let i = 0; i < 4_000; i++) {
-    if (await condition().catch(() => false)) return
-    await new Promise<void>((resolve) => cluster.clock.setTimer(5, resolve))
-  }
-  throw new Error('never')
-}
+import { waitingOn } from '../support/cluster-wait.ts'
 
 describe('vltava explain', () => {
   it('--since -> a duration before now or a time; anything else -> says what to give', () => {
@@ -30,9 +22,13 @@ describe('vltava explain', () => {
       (await admin.describeTopic('orders')).partitions[1]!.leader
     const first = (await leaderOf())!
     await cluster.kill(first)
-    await until(cluster, async () => ![null, first].includes(await leaderOf()))
+    const until = waitingOn(() => cluster, { despiteErrors: true })
+    await until('another leader', async () => ![null, first].includes(await leaderOf()))
     await cluster.restart(first)
-    await until(cluster, async () => (await admin.describeTopic('orders')).partitions[1]!.isr.length === 3)
+    await until(
+      'a full ISR',
+      async () => (await admin.describeTopic('orders')).partitions[1]!.isr.length === 3,
+    )
 
     const { history: story, startOffset } = await loadHistory(cluster.client(), 'orders', 1)
     expect(startOffset).toBe(1)

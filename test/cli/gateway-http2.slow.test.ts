@@ -11,10 +11,10 @@ import type { EmbeddedBroker } from '../../src/server/embedded-broker.ts'
 import type { Gateway } from '../../src/server/gateway/gateway.ts'
 import { NodeTls } from '../../src/server/security/node-tls.ts'
 import { startBroker } from '../../src/server/start-broker.ts'
-import { describeInChromium, eventually } from '../console/harness.ts'
+import { describeInChromium, expectSoon } from '../console/harness.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 import { type WrittenCertificates, writeCertificates } from '../support/certificates.ts'
-import { metric, startGateway, until } from './gateway-support.ts'
+import { expectToBecome, metric, startGateway } from './gateway-support.ts'
 import { headOf, heldClock, ok, openSession, outcomeOf, sendRaw, startListener } from './gateway-wire.ts'
 
 const RECORDS = '/v1/topics/orders/records'
@@ -129,10 +129,10 @@ describe('gateway: HTTP/2', () => {
       const session = await openSession(gateway.url, { ca })
       const stream = upload(session, 'cut').on('error', () => {})
       stream.write('half')
-      await until(async () => (await bodyBytes(gateway)) > 0, true)
+      await expectToBecome(async () => (await bodyBytes(gateway)) > 0, true)
       if (how === 'with its connection') session.destroy()
       else stream.destroy(how === 'with an error' ? new Error('reset') : undefined)
-      await until(() => bodyBytes(gateway), 0)
+      await expectToBecome(() => bodyBytes(gateway), 0)
       expect(await stored('cut')).toBeNull()
     },
   )
@@ -152,7 +152,7 @@ describe('gateway: HTTP/2', () => {
   it.each(['sse', 'long-poll'])('a read with live=%s is reset -> its place is free at once', async (live) => {
     const session = await openSession(gateway.url, { ca })
     const stream = session.request({ ':path': `${RECORDS}?key=idle&offset=-1&live=${live}` })
-    await until(() => metric(gateway, 'live_readers'), 1)
+    await expectToBecome(() => metric(gateway, 'live_readers'), 1)
     stream.close(constants.NGHTTP2_CANCEL)
     // The read would end by itself after a minute.
     await expect.poll(() => metric(gateway, 'live_readers'), { timeout: 30_000 }).toBe(0)
@@ -181,10 +181,10 @@ describe('gateway: HTTP/2', () => {
     const stalled = Array.from({ length: 255 }, () =>
       session.request({ ':path': '/endless' }).on('error', () => {}),
     )
-    await until(() => stalled.every((stream) => stream.readableLength > 0), true)
+    await expectToBecome(() => stalled.every((stream) => stream.readableLength > 0), true)
     expect(await get(session, '/')).toEqual({ status: 200, body: 'ok', rstCode: 0 })
     sinks[0]!.fail(new Error('stalled'))
-    await until(() => stalled[0]!.rstCode, constants.NGHTTP2_INTERNAL_ERROR)
+    await expectToBecome(() => stalled[0]!.rstCode, constants.NGHTTP2_INTERNAL_ERROR)
     expect(await get(session, '/')).toMatchObject({ status: 200 })
   })
 
@@ -193,11 +193,11 @@ describe('gateway: HTTP/2', () => {
     const { url } = await startSecureListener({ clock })
     const session = await openSession(url, { ca, settings: { initialWindowSize: 0 } })
     const unread = get(session, '/')
-    await until(() => clock.pending(80_000), 1)
+    await expectToBecome(() => clock.pending(80_000), 1)
     expect(clock.pending(65_000)).toBe(0)
     clock.fire(80_000)
     expect(await unread).toMatchObject({ body: '', rstCode: constants.NGHTTP2_INTERNAL_ERROR })
-    await until(() => clock.pending(65_000), 1)
+    await expectToBecome(() => clock.pending(65_000), 1)
     clock.fire(65_000)
     expect((await once(session, 'goaway'))[0]).toBe(constants.NGHTTP2_NO_ERROR)
   })
@@ -211,7 +211,10 @@ describe('gateway: HTTP/2', () => {
     const [events, poll] = [get(session, `${live}sse`), get(session, `${live}long-poll`)]
     const write = upload(session, 'late')
     write.write('la')
-    await until(async () => [await metric(own, 'live_readers'), (await bodyBytes(own)) > 0], [2, true])
+    await expectToBecome(
+      async () => [await metric(own, 'live_readers'), (await bodyBytes(own)) > 0],
+      [2, true],
+    )
     const goaways = Promise.all([once(session, 'goaway'), once(idle, 'goaway')])
     const stopped = own.stop()
     expect((await goaways).map(([code]) => code)).toEqual([0, 0])
@@ -241,9 +244,9 @@ describeInChromium('gateway: HTTP/2 in a browser', (open) => {
       await tab.evaluate(`new EventSource('${url}&offset=-1&live=sse').addEventListener('data',
         ({ data }) => document.querySelector('p').append(JSON.parse(data)[0].value))`)
     }
-    await until(() => metric(own, 'live_readers'), 10)
+    await expectToBecome(() => metric(own, 'live_readers'), 10)
     const write = `fetch('${url}', { method: 'POST', body: 'hello', headers: { traceparent: '00' } })`
     expect(await tabs[9]!.evaluate(`${write}.then(({ status }) => status)`)).toBe(200)
-    for (const tab of tabs) await eventually(() => tab.locator('p').textContent()).toBe('hello')
+    for (const tab of tabs) await expectSoon(() => tab.locator('p').textContent()).toBe('hello')
   })
 })

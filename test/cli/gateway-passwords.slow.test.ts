@@ -8,7 +8,7 @@ import type { Gateway } from '../../src/server/gateway/gateway.ts'
 import { startBroker } from '../../src/server/start-broker.ts'
 import { describeInChromium } from '../console/harness.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
-import { bearer, metric, startGateway, statusOf, until } from './gateway-support.ts'
+import { bearer, expectToBecome, metric, startGateway, statusOf } from './gateway-support.ts'
 import { ok, startListener } from './gateway-wire.ts'
 
 const PASSWORD = 'a password for the test'
@@ -192,7 +192,7 @@ describe("gateway: the brokers' limits on connections", () => {
         .then((response) => response.text())
         .catch(() => {})
     }
-    await until(async () => (await metric(own, 'live_readers'))! >= 5, true)
+    await expectToBecome(async () => (await metric(own, 'live_readers'))! >= 5, true)
     expect(await post(HOOK, own)).toBe(200)
   })
 })

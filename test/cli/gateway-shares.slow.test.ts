@@ -7,7 +7,7 @@ import type { HttpListenerOptions } from '../../src/server/gateway/http-listener
 import { startBroker } from '../../src/server/start-broker.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 import { testAuthority } from '../support/certificates.ts'
-import { metric, startGateway, statusOf, until } from './gateway-support.ts'
+import { expectToBecome, metric, startGateway, statusOf } from './gateway-support.ts'
 import {
   headOf,
   heldClock,
@@ -58,13 +58,13 @@ describe('gateway: connections', () => {
       const { ca, credentials } = secure()
       const { url, counts } = await startSlowListener({ connectionsMax: 16, ...(hasTls && { credentials }) })
       const busy = sendRaw(url, headOf('GET /slow'), hasTls ? { ca } : {})
-      await until(() => counts.waiting, 1)
+      await expectToBecome(() => counts.waiting, 1)
       const flood: RawClient[] = []
       for (let i = 0; i < 30; i++) {
         flood.push(sendRaw(url, bytes))
         await once(flood[i]!.socket, bytes.endsWith('\r\n\r\n') ? 'data' : 'connect')
       }
-      await until(() => closedCount(flood) >= 14, true)
+      await expectToBecome(() => closedCount(flood) >= 14, true)
       expect(await sendRaw(url, headOf('GET /', CLOSE), hasTls ? { ca } : {}).closed).toMatch(
         /^HTTP\/1.1 200 /,
       )
@@ -90,7 +90,7 @@ describe('gateway: connections', () => {
       await once(other.socket, 'data')
       const flood: RawClient[] = []
       for (let i = 0; i < 40; i++) await once(flood[flood.push(sendRaw(url, '')) - 1]!.socket, 'connect')
-      await until(() => closedCount(flood) >= 24, true)
+      await expectToBecome(() => closedCount(flood) >= 24, true)
       other.socket.write(headOf('GET /', CLOSE))
       expect((await other.closed).match(/HTTP\/1.1 200 /g)).toHaveLength(2)
     },
@@ -101,7 +101,7 @@ describe('gateway: requests in progress', () => {
   it('HTTP-12: one caller pipelines too many -> it gets all places until another caller needs one', async () => {
     const { url, counts } = await startSlowListener({ connectionsMax: 16 })
     const greedy = sendRaw(url, headOf('GET /slow', 'caller: greedy').repeat(20))
-    await until(() => counts, { waiting: 16, refused: 4 })
+    await expectToBecome(() => counts, { waiting: 16, refused: 4 })
     expect(await statusOf(fetch(url, { headers: { caller: 'greedy' } }))).toBe(503)
     expect(await statusOf(fetch(url, { headers: { caller: 'other' } }))).toBe(200)
     expect(await greedy.closed).toBe('')
@@ -114,9 +114,9 @@ describe('gateway: requests in progress', () => {
     const streams = ['POST', 'GET', 'GET', 'GET'].map((method) =>
       session.request({ ':method': method, ':path': '/slow', caller: 'greedy' }).on('error', () => {}),
     )
-    await until(() => counts.waiting, 4)
+    await expectToBecome(() => counts.waiting, 4)
     expect(await outcomeOf(session.request({ caller: 'other' }))).toMatchObject({ status: 200 })
-    await until(() => streams.map(({ closed }) => closed), [false, true, false, false])
+    await expectToBecome(() => streams.map(({ closed }) => closed), [false, true, false, false])
   })
 
   it('HTTP-12: one caller resets each stream while its work goes on -> that work still counts, and another caller is served', async () => {
@@ -125,7 +125,7 @@ describe('gateway: requests in progress', () => {
     const session = await openSession(url, { ca })
     for (let i = 1; i <= 10; i++) {
       const stream = session.request({ ':path': '/slow', caller: 'greedy' }).on('error', () => {})
-      await until(() => counts.waiting + counts.refused, i)
+      await expectToBecome(() => counts.waiting + counts.refused, i)
       stream.destroy()
     }
     expect(counts).toEqual({ waiting: 4, refused: 6 })
@@ -135,7 +135,7 @@ describe('gateway: requests in progress', () => {
   it("HTTP-12: one caller's event streams hold all turns for opening -> another caller's opens at once", async () => {
     const { url, counts } = await startSlowListener({ clock: heldClock(1_000) })
     sendRaw(url, headOf('GET /slow?live=sse', 'caller: greedy').repeat(300))
-    await until(() => counts.waiting, 128)
+    await expectToBecome(() => counts.waiting, 128)
     expect(await statusOf(fetch(`${url}/?live=sse`, { headers: { caller: 'other' } }))).toBe(200)
     expect(counts.waiting).toBe(128)
   })
@@ -164,7 +164,7 @@ describe('gateway: anonymous callers', () => {
         gateway.url,
         headOf(`GET ${path}&offset=now&live=sse`, `x-forwarded-for: forged-${i}, 192.0.2.1`),
       )
-    await until(() => metric(gateway, 'live_readers'), 8)
+    await expectToBecome(() => metric(gateway, 'live_readers'), 8)
     const post = (sender: string) =>
       sendRaw(
         gateway.url,
@@ -178,7 +178,7 @@ describe('gateway: anonymous callers', () => {
     const url = (await startWithBroker()).metricsUrl!
     const flood: RawClient[] = []
     for (let i = 0; i < 50; i++) await once(flood[flood.push(sendRaw(url, '')) - 1]!.socket, 'connect')
-    await until(() => closedCount(flood) >= 16, true)
+    await expectToBecome(() => closedCount(flood) >= 16, true)
     sendRaw(url, headOf('GET /metrics').repeat(500)).socket.pause()
     expect(await sendRaw(url, headOf('GET /metrics', CLOSE)).closed).toContain('vltava_gateway_ready')
   })

@@ -32,7 +32,7 @@ export async function metric({ metricsUrl }: Gateway, series: string): Promise<n
   return value === undefined ? undefined : Number(value)
 }
 
-export async function until(read: () => unknown, expected: unknown): Promise<void> {
+export async function expectToBecome(read: () => unknown, expected: unknown): Promise<void> {
   await expect.poll(read, PATIENCE).toEqual(expected)
 }
 

@@ -19,7 +19,7 @@ import { startBroker } from '../../src/server/start-broker.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 import { writeCertificates } from '../support/certificates.ts'
 import { capture } from './capture.ts'
-import { bearer, metric, startGateway, statusOf, until } from './gateway-support.ts'
+import { bearer, expectToBecome, metric, startGateway, statusOf } from './gateway-support.ts'
 
 const PASSWORD = 'a password for the test'
 const logged: string[] = []
@@ -79,7 +79,7 @@ describe('gateway: tokens', () => {
       connection: { ...connection, auth: { user: 'admin', password: PASSWORD } },
     })
     onTestFinished(() => other.stop())
-    await until(() => metric(gateway, 'stream_expiry_failing{topic="chats"}'), 0)
+    await expectToBecome(() => metric(gateway, 'stream_expiry_failing{topic="chats"}'), 0)
     for (const one of [gateway, other]) {
       const response = await fetch(records('nobody', one), { method: 'POST', body: 'x' })
       expect([response.status, response.headers.get('www-authenticate')]).toEqual([
@@ -201,7 +201,7 @@ describe("gateway: its own user's permissions", () => {
     await root.admin.createTopic({ name: 'notes', keyIndex: true })
     const other = await startGateway({ connection, streams: ['notes'] })
     onTestFinished(() => other.stop())
-    await until(async () => (await fetch(`${other.url}/readyz`)).json(), {
+    await expectToBecome(async () => (await fetch(`${other.url}/readyz`)).json(), {
       ready: true,
       reason: null,
       warnings: [expect.stringContaining('"notes" are not erased (SASL_AUTHENTICATION_FAILED)')],
@@ -211,7 +211,7 @@ describe("gateway: its own user's permissions", () => {
     const token = await tokenFor('notes', 'a')
     const url = `${other.url}/v1/topics/notes/streams/a`
     expect(await statusOf(put(url, token, '1'))).toBe(201)
-    await until(() => statusOf(fetch(url, { method: 'HEAD', headers: bearer(token) })), 404)
+    await expectToBecome(() => statusOf(fetch(url, { method: 'HEAD', headers: bearer(token) })), 404)
     const response = await put(url, token, '1')
     expect([response.status, await response.text()]).toEqual([500, expect.stringContaining('own login')])
   })
@@ -236,7 +236,7 @@ describe("gateway: its own user's permissions", () => {
     const url = `${other.url}/v1/topics/answers/streams/a`
     const token = await tokenFor('answers', 'a')
     expect(await statusOf(put(url, token, '1'))).toBe(201)
-    await until(() => metric(other, 'erased_streams_total{topic="answers"}'), 1)
+    await expectToBecome(() => metric(other, 'erased_streams_total{topic="answers"}'), 1)
     expect(await metric(other, 'stream_expiry_failing{topic="answers"}')).toBe(0)
     const { records: left } = await root.read({
       topic: 'answers',

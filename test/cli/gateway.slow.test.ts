@@ -17,7 +17,7 @@ import { startBroker } from '../../src/server/start-broker.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 import { testAuthority } from '../support/certificates.ts'
 import { capture } from './capture.ts'
-import { metric, startGateway, statusOf, until } from './gateway-support.ts'
+import { expectToBecome, metric, startGateway, statusOf } from './gateway-support.ts'
 
 const RECORDS = '/v1/topics/orders/records'
 let directory: string
@@ -101,9 +101,9 @@ describe('gateway: requests', () => {
 
   it('a body that is cut off -> nothing is stored, and its memory is free again', async () => {
     const { socket } = send(gateway, `${headOf(`POST ${RECORDS}?key=cut`, 'content-length: 100')}half`)
-    await until(async () => (await metric(gateway, 'budget_used_bytes{budget="bodies"}'))! > 0, true)
+    await expectToBecome(async () => (await metric(gateway, 'budget_used_bytes{budget="bodies"}'))! > 0, true)
     socket.destroy()
-    await until(() => metric(gateway, 'budget_used_bytes{budget="bodies"}'), 0)
+    await expectToBecome(() => metric(gateway, 'budget_used_bytes{budget="bodies"}'), 0)
     expect(await client.topic('orders', { value: text() }).get('cut')).toBeNull()
   })
 
@@ -112,10 +112,10 @@ describe('gateway: requests', () => {
     const silent = send(own, 'GET / HTTP/1.1\r\n')
     const stalled = send(own, headOf(`GET ${RECORDS}?key=big&offset=-1&live=sse`))
     stalled.socket.pause()
-    await until(() => metric(own, 'live_readers'), 1)
+    await expectToBecome(() => metric(own, 'live_readers'), 1)
     const init = { method: 'POST', body: 'x'.repeat(1_000_000) }
     for (let i = 0; i < 24; i++) expect(await statusOf(fetch(`${own.url}${RECORDS}?key=big`, init))).toBe(200)
-    await until(() => metric(own, 'live_readers'), 0)
+    await expectToBecome(() => metric(own, 'live_readers'), 0)
     expect(await metric(own, 'budget_used_bytes{budget="pages"}')).toBe(0)
     stalled.socket.resume()
     expect((await stalled.received).endsWith('\r\n0\r\n\r\n')).toBe(false)
@@ -146,8 +146,8 @@ describe('gateway: operation', () => {
     const live = `${own.url}${RECORDS}?key=idle&offset=-1&live=`
     const [events, poll] = [await fetch(`${live}sse`), fetch(`${live}long-poll`)]
     const write = send(own, `${headOf(`POST ${RECORDS}?key=late`, 'content-length: 4')}la`)
-    await until(() => metric(own, 'live_readers'), 2)
-    await until(async () => (await metric(own, 'budget_used_bytes{budget="bodies"}'))! > 0, true)
+    await expectToBecome(() => metric(own, 'live_readers'), 2)
+    await expectToBecome(async () => (await metric(own, 'budget_used_bytes{budget="bodies"}'))! > 0, true)
     const stopped = own.stop()
     expect(await events.text()).not.toContain('event: error')
     expect(await statusOf(poll)).toBe(204)
@@ -162,9 +162,9 @@ describe('gateway: operation', () => {
     const brief = await startBroker({ dataDir: join(directory, 'brief'), log: null })
     onTestFinished(() => brief.stop())
     const own = await ownGateway({ connection: { bootstrap: brief.url } })
-    await until(() => statusOf(fetch(`${own.url}/readyz`)), 200)
+    await expectToBecome(() => statusOf(fetch(`${own.url}/readyz`)), 200)
     await brief.stop()
-    await until(() => statusOf(fetch(`${own.url}/readyz`)), 503)
+    await expectToBecome(() => statusOf(fetch(`${own.url}/readyz`)), 503)
     expect([await statusOf(fetch(`${own.url}/healthz`)), await metric(own, 'ready')]).toEqual([200, 0])
     const response = await fetch(`${own.url}${RECORDS}`, { method: 'POST', body: 'x' })
     expect([response.status, await response.json()]).toMatchObject([503, { definite: true }])
@@ -174,7 +174,7 @@ describe('gateway: operation', () => {
     const events: string[] = []
     const log = createLog((_, event) => void events.push(event))
     await ownGateway({ address: { host: 'LOCALHOST', port: 0 }, log })
-    await until(() => events.includes('gateway-exposed'), true)
+    await expectToBecome(() => events.includes('gateway-exposed'), true)
   })
 
   it('the certificate files change -> new connections get the new certificate', async () => {
@@ -199,7 +199,7 @@ describe('gateway: operation', () => {
       })
     expect(await trusts(first)).toBe(true)
     const second = renew('second')
-    await until(() => trusts(second), true)
+    await expectToBecome(() => trusts(second), true)
   })
 
   it.each([

@@ -1,5 +1,6 @@
 // The steps that every client goes through. The native client judges each, since many tools hide their errors.
 import assert from 'node:assert/strict'
+import { until } from '../../benchmarks/until.ts'
 import { listGroupsApi } from '../../src/formats/kafka-wire/apis/group-admin.ts'
 import {
   batchSizeOf,
@@ -11,7 +12,7 @@ import {
 import { forEachBatch } from '../../src/formats/record/batch-reader.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
 import { logBytes } from '../end-to-end/command.ts'
-import { eventually } from '../end-to-end/numbered-stream.ts'
+import { STEP_WAIT } from '../end-to-end/numbered-stream.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import type { Driver, GroupProtocol, KafkaClient } from './driver.ts'
 import { checkSame, keyedRecords, NODE_CODECS, oddRecords, type TestRecord } from './records.ts'
@@ -82,17 +83,21 @@ async function produce({ stage, client, driver }: Run): Promise<void> {
   const stored = new Set<string>()
   const { id: topicId, partitions } = await stage.admin.describeTopic(TOPIC)
   for (const { partition, isr } of partitions) {
-    const bytes = await eventually('the segment has all records', async () => {
-      const file = logBytes(stage.cluster.node(isr[0]!).dataDir, { topicId, partition })
-      let endOffset = 0
-      for (
-        let at = 0;
-        at + HEADER_BYTES <= file.length && at + batchSizeOf(file, at) <= file.length;
-        at += batchSizeOf(file, at)
-      )
-        endOffset = nextOffsetOf(file, at)
-      return endOffset >= stage.log[partition]!.length ? file : null
-    })
+    const bytes = await until(
+      'the segment has all records',
+      async () => {
+        const file = logBytes(stage.cluster.node(isr[0]!).dataDir, { topicId, partition })
+        let endOffset = 0
+        for (
+          let at = 0;
+          at + HEADER_BYTES <= file.length && at + batchSizeOf(file, at) <= file.length;
+          at += batchSizeOf(file, at)
+        )
+          endOffset = nextOffsetOf(file, at)
+        return endOffset >= stage.log[partition]!.length ? file : null
+      },
+      STEP_WAIT,
+    )
     forEachBatch(bytes, (position) => stored.add(compressionOf(bytes, position)))
   }
   assert.deepEqual(stored, new Set(codecs))

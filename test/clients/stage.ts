@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
+import { until } from '../../benchmarks/until.ts'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { lastLines } from '../../src/cli/local/last-lines.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
@@ -165,14 +166,17 @@ export class Stage {
 
   /** A refusal of a broker counts as "not yet", since brokers learn of a change one by one. */
   async until(condition: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-    for (this.#awaited = condition; ; await delay(POLL_MS, null, { signal: this.#failure.signal })) {
+    this.#awaited = condition
+    const check = async (): Promise<boolean> => {
       try {
-        if (await holds()) break
+        return await holds()
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
         this.#awaited = `${condition} (${error.message})`
+        return false
       }
     }
+    await until(condition, check, { timeoutMs: Infinity, pollMs: POLL_MS, signal: this.#failure.signal })
     this.#awaited = null
   }
 

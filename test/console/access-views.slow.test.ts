@@ -1,7 +1,7 @@
 import type { Page } from 'playwright-core'
 import { expect, it } from 'vitest'
 import { consoleUrl } from './chromium.ts'
-import { describeInChromium, eventually } from './harness.ts'
+import { describeInChromium, expectSoon } from './harness.ts'
 import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start, submit } from './steps.ts'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
@@ -27,7 +27,7 @@ describeInChromium('console: users, ACLs and quotas', (open) => {
     expect(password).toMatch(/^[\da-f]{48}$/)
     expect(await overflowOf(page)).toBe(0)
     await button(page, 'Done').click()
-    await eventually(() => column(page, 'Users', 0)).toEqual([MARKUP, 'root you'])
+    await expectSoon(() => column(page, 'Users', 0)).toEqual([MARKUP, 'root you'])
     expect(
       await page.evaluate('document.body.innerHTML + JSON.stringify([sessionStorage, localStorage])'),
     ).not.toContain(password)
@@ -39,7 +39,7 @@ describeInChromium('console: users, ACLs and quotas', (open) => {
     expect(await problem(page)).toContain('No topic matches')
     await page.getByLabel(/^Group/).fill('billing')
     await submit(page, /^Topics/, 'shop.*')
-    await eventually(() => column(page, 'ACLs', 4)).toEqual([
+    await expectSoon(() => column(page, 'ACLs', 4)).toEqual([
       'group billing',
       'topics starting with “shop.”',
       'topics starting with “shop.”',
@@ -50,23 +50,23 @@ describeInChromium('console: users, ACLs and quotas', (open) => {
     expect(await overflowOf(page)).toBe(0)
 
     await page.getByRole('searchbox').fill('shop.eu')
-    await eventually(() => column(page, 'ACLs', 2)).toEqual(['describe', 'read'])
+    await expectSoon(() => column(page, 'ACLs', 2)).toEqual(['describe', 'read'])
     await page.getByRole('button', { name: /^Change: .* read on topics/ }).click()
     await page.getByLabel('read', { exact: true }).uncheck()
     await page.getByLabel('write', { exact: true }).check()
     await button(page, 'Replace').click()
-    await eventually(() => column(page, 'ACLs', 2)).toEqual(['describe', 'write'])
+    await expectSoon(() => column(page, 'ACLs', 2)).toEqual(['describe', 'write'])
     await page.getByRole('button', { name: /^Delete: .* write on topics/ }).click()
     await button(page, 'Delete the ACL').click()
-    await eventually(allowed).toEqual(['describe'])
+    await expectSoon(allowed).toEqual(['describe'])
 
     await follow(page, 'Users')
     await button(page, `Delete: ${MARKUP}`).click()
     await page.getByLabel('Also delete its ACLs').check()
     expect(await button(page, 'Delete the user').isDisabled()).toBe(true)
     await submit(page, /^Type/, MARKUP)
-    await eventually(() => column(page, 'Users', 0)).toEqual(['root you'])
-    await eventually(() => admin.acls.list()).toEqual([])
+    await expectSoon(() => column(page, 'Users', 0)).toEqual(['root you'])
+    await expectSoon(() => admin.acls.list()).toEqual([])
 
     await button(page, 'Set password: root').click()
     const own = await shownPassword(page)
@@ -74,7 +74,7 @@ describeInChromium('console: users, ACLs and quotas', (open) => {
     await button(page, 'Replace the password').click()
     await page.getByRole('heading', { name: 'Log in' }).waitFor()
     await logIn(page, 'root', own)
-    await eventually(() => column(page, 'Users', 0)).toEqual(['root you'])
+    await expectSoon(() => column(page, 'Users', 0)).toEqual(['root you'])
   })
 
   it('a restricted user -> sees and changes only what its ACLs allow; quotas take units', async () => {
@@ -88,7 +88,7 @@ describeInChromium('console: users, ACLs and quotas', (open) => {
       { ...ana, operation: 'describe' },
       { ...ana, operation: 'alter-configs' },
     ])
-    await eventually(() => column(page, 'Users', 0)).toEqual(['ana you'])
+    await expectSoon(() => column(page, 'Users', 0)).toEqual(['ana you'])
     expect(await page.getByRole('main').textContent()).not.toMatch(/Create user|Delete|is off/)
 
     await follow(page, 'Quotas')
@@ -99,7 +99,7 @@ describeInChromium('console: users, ACLs and quotas', (open) => {
     await page.getByLabel('Request time').fill('12.5')
     await submit(page, 'Produce rate', '10MiB')
     const limits = async () => (await rows(page, 'Quotas')).map((row) => row.slice(0, -1))
-    await eventually(limits).toEqual([['user shop', '10 MiB/s', '', '12.5%', '']])
+    await expectSoon(limits).toEqual([['user shop', '10 MiB/s', '', '12.5%', '']])
     await button(page, 'Add quota').click()
     await page.getByLabel(/^User/).fill('shop')
     await submit(page, 'Consume rate', '1MiB')
@@ -109,12 +109,12 @@ describeInChromium('console: users, ACLs and quotas', (open) => {
     await submit(page, 'New connections', '50')
     await button(page, 'Change: user shop').click()
     await submit(page, 'Request time', '')
-    await eventually(() => admin.quotas.describe({ user: 'shop' })).toEqual([
+    await expectSoon(() => admin.quotas.describe({ user: 'shop' })).toEqual([
       { entity: { user: 'shop', clientId: null, ip: null }, values: { producer_byte_rate: 10_485_760 } },
     ])
     await button(page, 'Delete: user shop').click()
     await button(page, 'Delete the quota').click()
-    await eventually(limits).toEqual([['each address (default)', '', '', '', '50/s']])
+    await expectSoon(limits).toEqual([['each address (default)', '', '', '', '50/s']])
     expect(await overflowOf(page)).toBe(0)
   })
 
@@ -130,7 +130,7 @@ describeInChromium('console: users, ACLs and quotas', (open) => {
     await submit(page, 'Repeat it', 'another')
     expect(await problem(page)).toContain('differ')
     await submit(page, 'Repeat it', PASSWORD)
-    await eventually(() => column(page, 'Users', 0)).toEqual(['ana'])
+    await expectSoon(() => column(page, 'Users', 0)).toEqual(['ana'])
 
     // What a browser gives to a page over plain HTTP from another host.
     await page.addInitScript(
@@ -142,6 +142,6 @@ describeInChromium('console: users, ACLs and quotas', (open) => {
       expect(await button(page, name).isDisabled()).toBe(true)
     await button(page, 'Delete: ana').click()
     await submit(page, /^Type/, 'ana')
-    await eventually(() => admin.users.list()).toEqual([])
+    await expectSoon(() => admin.users.list()).toEqual([])
   })
 })

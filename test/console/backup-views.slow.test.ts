@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { consoleUrl } from './chromium.ts'
-import { describeInChromium, eventually } from './harness.ts'
+import { describeInChromium, expectSoon } from './harness.ts'
 import { button, column, follow, overflowOf, PHONE, shows, start } from './steps.ts'
 
 describeInChromium('console: backups', (open) => {
@@ -13,16 +13,16 @@ describeInChromium('console: backups', (open) => {
     await shows(page, 'This cluster has no backups')
     await button(page, 'Create backup').click()
     await button(page, 'Start').click()
-    await eventually(() => column(page, 'Backups', 1)).toEqual(['complete'])
+    await expectSoon(() => column(page, 'Backups', 1)).toEqual(['complete'])
     expect(await column(page, 'Backups', 5)).toEqual(['69 B'])
 
     await admin.restores.wait(await admin.restores.start({ topic: 'orders', as: 'copy', download: false }))
-    await eventually(() => column(page, 'Restores', 1)).toEqual(['complete'])
+    await expectSoon(() => column(page, 'Restores', 1)).toEqual(['complete'])
     expect(await overflowOf(page)).toBe(0)
     await follow(page, 'Topics')
-    await eventually(() => column(page, 'Topics', 8)).toEqual(['69 B', '0 B'])
+    await expectSoon(() => column(page, 'Topics', 8)).toEqual(['69 B', '0 B'])
     await follow(page, 'copy')
     await follow(page, 'Partitions')
-    await eventually(() => column(page, 'Partitions', 6)).toEqual(['69 B'])
+    await expectSoon(() => column(page, 'Partitions', 6)).toEqual(['69 B'])
   })
 })

@@ -1,7 +1,7 @@
 import type { Page } from 'playwright-core'
 import { expect, it } from 'vitest'
 import { consoleUrl } from './chromium.ts'
-import { describeInChromium, eventually } from './harness.ts'
+import { describeInChromium, expectSoon } from './harness.ts'
 import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start, submit } from './steps.ts'
 
 const status = (page: Page): Promise<string | null> => page.locator('#drain-status').textContent()
@@ -12,7 +12,7 @@ describeInChromium('console: brokers', (open) => {
     await admin.quorum.removeVoter({ nodeId: 3 })
     const page = await open(consoleUrl(cluster, '/brokers'))
     await follow(page, 'Controllers')
-    await eventually(async () =>
+    await expectSoon(async () =>
       (await column(page, 'Controllers', 1)).toSorted((a = '', b = '') => a.localeCompare(b)),
     ).toEqual(['Active controller', expect.stringContaining('None: an operator removed it'), 'Voter'])
   })
@@ -23,10 +23,10 @@ describeInChromium('console: brokers', (open) => {
     await admin.quorum.removeVoter({ nodeId: 2 })
     await admin.standbys.add({ nodeId: 2 })
     const page = await open(consoleUrl(cluster, '/brokers'))
-    await eventually(() => column(page, 'Brokers', 1)).toEqual(['up', 'up standby'])
+    await expectSoon(() => column(page, 'Brokers', 1)).toEqual(['up', 'up standby'])
     await shows(page, 'A recovery on node 2 would lose the last')
     await follow(page, 'Controllers')
-    await eventually(() => column(page, 'Controllers', 1)).toContain('None: it is a standby')
+    await expectSoon(() => column(page, 'Controllers', 1)).toContain('None: it is a standby')
 
     await cluster.kill(2)
     await follow(page, 'Overview')
@@ -42,7 +42,7 @@ describeInChromium('console: brokers', (open) => {
     await cluster.kill(3)
     const page = await open(consoleUrl(cluster), PHONE)
     await follow(page, 'Open broker 3')
-    await eventually(() => status(page)).toContain('Every broker already hosts three/0. Add a broker first')
+    await expectSoon(() => status(page)).toContain('Every broker already hosts three/0. Add a broker first')
     expect(await button(page, 'Drain').isDisabled()).toBe(true)
     expect((await rows(page, 'Partitions'))[0]).toEqual([
       'three/0',
@@ -60,7 +60,7 @@ describeInChromium('console: brokers', (open) => {
     await admin.brokers.cordon({ broker: 2 })
     await follow(page, 'Overview')
     await follow(page, 'Open broker 3')
-    await eventually(() => status(page)).toMatch(/No broker can take two\/\d: broker \d is cordoned/)
+    await expectSoon(() => status(page)).toMatch(/No broker can take two\/\d: broker \d is cordoned/)
   })
 
   it('a drain with a limit, whose page is closed -> continued on a new page; then the broker is uncordoned', async () => {
@@ -83,14 +83,14 @@ describeInChromium('console: brokers', (open) => {
     await page.getByLabel('Moves at once').fill('1')
     await submit(page, 'Limit in MiB', '0.001')
     await shows(page, 'Moved 0 of 2 replicas')
-    await eventually(async () => (await admin.listReassignments()).length).toBe(1)
+    await expectSoon(async () => (await admin.listReassignments()).length).toBe(1)
 
     await page.reload()
-    await eventually(() => status(page)).toContain('Replicas moving now: 1. Not started: 1.')
+    await expectSoon(() => status(page)).toContain('Replicas moving now: 1. Not started: 1.')
     await shows(page, 'at most 1 KiB a second')
     await button(page, 'Continue the drain').click()
     await submit(page, 'Limit in MiB', '500')
-    await eventually(() => status(page)).toMatch(/^The broker is drained.*vltava broker unregister 2/)
+    await expectSoon(() => status(page)).toMatch(/^The broker is drained.*vltava broker unregister 2/)
     expect(await hosted()).toEqual([])
     // The drain has put back the limit that it found.
     await shows(page, 'at most 1 KiB a second')
@@ -101,8 +101,8 @@ describeInChromium('console: brokers', (open) => {
     expect((await admin.brokers.list())[1]!.isCordoned).toBe(false)
     await button(page, 'Cordon the broker').click()
     await follow(page, 'Brokers')
-    await eventually(() => column(page, 'Brokers', 1)).toEqual(['up', 'up cordoned'])
-    await eventually(() => column(page, 'Brokers', 7)).toEqual(['4', '0'])
+    await expectSoon(() => column(page, 'Brokers', 1)).toEqual(['up', 'up cordoned'])
+    await expectSoon(() => column(page, 'Brokers', 7)).toEqual(['4', '0'])
   })
 
   it('settings and partitions -> filtered, changed with units, and offered as the ACLs allow', async () => {
@@ -116,14 +116,14 @@ describeInChromium('console: brokers', (open) => {
     await logIn(page, 'ana', 'a long password')
     await shows(page, '1 to 50 of 51')
     await page.getByRole('searchbox').fill('S/50')
-    await eventually(() => rows(page, 'Partitions')).toEqual([['orders/50', 'leader', 'in sync', '1', '0 B']])
+    await expectSoon(() => rows(page, 'Partitions')).toEqual([['orders/50', 'leader', 'in sync', '1', '0 B']])
     expect(await page.getByRole('main').textContent()).not.toMatch(/salaries|Maintenance|Settings/)
 
     await admin.acls.add([
       { ...ana, operation: 'alter' },
       { ...ana, operation: 'describe-configs' },
     ])
-    await eventually(() => status(page)).toContain('"describe" on all topics')
+    await expectSoon(() => status(page)).toContain('"describe" on all topics')
     expect(await button(page, 'Drain').isDisabled()).toBe(true)
     await follow(page, 'Settings')
     await page.getByLabel('Show').selectOption('Dynamic')
@@ -140,13 +140,13 @@ describeInChromium('console: brokers', (open) => {
     await follow(page, 'value for all brokers')
     await page.getByRole('heading', { name: 'Brokers' }).waitFor()
     await change('8MiB')
-    await eventually(setting).toEqual(['8 MiB/s', 'all-brokers'])
+    await expectSoon(setting).toEqual(['8 MiB/s', 'all-brokers'])
     await page.goto(consoleUrl(cluster, '/brokers/1/settings?q=cleaner.io'))
     await page.getByRole('heading', { name: 'Broker 1' }).waitFor()
     await change('no limit')
-    await eventually(setting).toEqual(['no limit', 'broker'])
+    await expectSoon(setting).toEqual(['no limit', 'broker'])
     await change('')
-    await eventually(setting).toEqual(['8 MiB/s', 'all-brokers'])
+    await expectSoon(setting).toEqual(['8 MiB/s', 'all-brokers'])
     expect(await overflowOf(page)).toBe(0)
     await page.goto(consoleUrl(cluster, '/brokers/9'))
     await shows(page, 'No such broker')

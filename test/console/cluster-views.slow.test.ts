@@ -11,7 +11,7 @@ import {
 import { createNodeEnvironment, NodeServer, readConfig } from '../../src/server/index.ts'
 import { writeCertificates } from '../support/certificates.ts'
 import { consoleUrl } from './chromium.ts'
-import { describeInChromium, eventually } from './harness.ts'
+import { describeInChromium, expectSoon } from './harness.ts'
 import { button, column, follow, rows, shows, start, submit, viewsPreloaded } from './steps.ts'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
@@ -24,14 +24,14 @@ describeInChromium('console: overview, topics and login', (open) => {
     await shows(page, 'Nothing needs attention')
     await page.locator('canvas').first().waitFor()
     const producer = client.producer()
-    await eventually(async () => {
+    await expectSoon(async () => {
       await producer.send({ topic: 'orders', value: 'x' })
       return page.getByRole('region', { name: 'Bytes per second' }).textContent()
     }).toMatch(/In [1-9]/)
 
     await viewsPreloaded(page)
     await cluster.kill(1)
-    await eventually(() => column(page, 'Brokers', 1)).toEqual(['down', 'up', 'up'])
+    await expectSoon(() => column(page, 'Brokers', 1)).toEqual(['down', 'up', 'up'])
     await shows(page, '3 partitions under-replicated')
     await shows(page, /vltava explain orders\/0 --bootstrap ws:/)
     await page
@@ -39,12 +39,12 @@ describeInChromium('console: overview, topics and login', (open) => {
       .first()
       .getByRole('link')
       .click()
-    await eventually(() => page.getByText('1: out of sync').count()).toBe(3)
+    await expectSoon(() => page.getByText('1: out of sync').count()).toBe(3)
     await follow(page, 'Topics')
-    await eventually(() => column(page, 'Topics', 1)).toEqual(['at minimum'])
+    await expectSoon(() => column(page, 'Topics', 1)).toEqual(['at minimum'])
 
     await cluster.restart(1)
-    await eventually(() => column(page, 'Topics', 1)).toEqual(['healthy'])
+    await expectSoon(() => column(page, 'Topics', 1)).toEqual(['healthy'])
     await follow(page, 'Overview')
     await shows(page, 'Nothing needs attention')
     await shows(page, 'Broker 1 joined the in-sync set')
@@ -53,15 +53,15 @@ describeInChromium('console: overview, topics and login', (open) => {
     await cluster.kill(3)
     await shows(page, 'No controller is active')
     const top = (): Promise<string | null> => page.locator('main > :first-child').textContent()
-    await eventually(top).toMatch(/^The metadata is stale.*Writes have stopped/)
-    await eventually(() => page.locator('.stats').textContent()).toMatch(/up1 of 3.*OfflineUnknown/)
+    await expectSoon(top).toMatch(/^The metadata is stale.*Writes have stopped/)
+    await expectSoon(() => page.locator('.stats').textContent()).toMatch(/up1 of 3.*OfflineUnknown/)
     await follow(page, 'Topics')
-    await eventually(() => column(page, 'Topics', 1)).toEqual(['unknown'])
+    await expectSoon(() => column(page, 'Topics', 1)).toEqual(['unknown'])
     await follow(page, 'orders')
     await follow(page, 'Partitions')
     await shows(page, '3: no answer')
     await follow(page, 'Groups')
-    await eventually(top).toMatch(/^The metadata is stale/)
+    await expectSoon(top).toMatch(/^The metadata is stale/)
     await follow(page, 'Overview')
     await shows(page, 'No controller is active')
     await cluster.kill(1)
@@ -75,14 +75,14 @@ describeInChromium('console: overview, topics and login', (open) => {
     await shows(page, 'No topics yet')
     await button(page, 'Create topic').press('Enter')
     await page.getByRole('dialog').press('Escape')
-    await eventually(() => page.locator(':focus').textContent()).toBe('Create topic')
+    await expectSoon(() => page.locator(':focus').textContent()).toBe('Create topic')
     await page.keyboard.press('Enter')
     await page.getByLabel('Settings').fill('max.compaction.lag.ms=0')
     await submit(page, 'Name', 'orders')
     await shows(page, 'max.compaction.lag.ms must be a duration of at least 1 ms or “no limit”, got "0"')
     await page.getByLabel('Settings').fill('retention.ms = 2h\nretention.bytes=no limit\nflush.ms=no limit')
     await submit(page, 'Name', 'no good')
-    await eventually(() => page.getByRole('dialog').getByRole('alert').textContent()).toContain('no good')
+    await expectSoon(() => page.getByRole('dialog').getByRole('alert').textContent()).toContain('no good')
     await page.getByLabel('Job queue').check()
     await submit(page, 'Name', 'orders')
 
@@ -92,7 +92,7 @@ describeInChromium('console: overview, topics and login', (open) => {
     )
     const retention = async () =>
       (await rows(page, 'Settings')).find(([name]) => name === 'retention.ms')?.slice(1, 3)
-    await eventually(retention).toEqual(['2 h', 'topic'])
+    await expectSoon(retention).toEqual(['2 h', 'topic'])
     for (const [typed, shown] of [
       ['3600000', ['1 h', 'topic']],
       ['3h', ['3 h', 'topic']],
@@ -101,14 +101,14 @@ describeInChromium('console: overview, topics and login', (open) => {
     ] as const) {
       await button(page, 'Change retention.ms').click()
       await submit(page, /^Value/, typed)
-      await eventually(retention).toEqual(shown)
+      await expectSoon(retention).toEqual(shown)
     }
 
     await client.producer().send({ topic: 'orders', value: 'x' })
     await follow(page, 'Partitions')
     await button(page, 'Change replicas').click()
     await submit(page, /^Replicas/, '1')
-    await eventually(
+    await expectSoon(
       async () =>
         (await client.admin.surveys.metadata()).topics.find(({ name }) => name === 'orders')?.replication,
     ).toEqual({ requested: 1, target: null })
@@ -123,13 +123,13 @@ describeInChromium('console: overview, topics and login', (open) => {
       return { escapes, buttons: dialog.querySelectorAll('button:enabled').length }
     })()`
     expect(await page.evaluate(whileSending)).toEqual({ escapes: false, buttons: 0 })
-    await eventually(() => rows(page, 'Partitions')).toEqual([
+    await expectSoon(() => rows(page, 'Partitions')).toEqual([
       ['0', 'Broker 1', '1: in sync', '0', '1', '69 B', 'Move'],
       ['1', 'Broker 1', '1: in sync', '0', '0', '0 B', 'Move'],
     ])
     await button(page, 'Empty').click()
     await submit(page, 'Type orders', 'orders')
-    await eventually(() => column(page, 'Partitions', 3)).toEqual(['1', '0'])
+    await expectSoon(() => column(page, 'Partitions', 3)).toEqual(['1', '0'])
 
     await button(page, 'Delete').click()
     await submit(page, 'Type orders', 'order')
@@ -154,16 +154,16 @@ describeInChromium('console: overview, topics and login', (open) => {
     await submit(page, /^Replicas/, '9')
     expect(await page.getByRole('dialog').getByRole('alert').textContent()).toContain('9')
     const settings = async () => (await admin.brokers.describeConfigs(null)).map(({ value }) => value)
-    await eventually(settings).not.toContain('1049')
+    await expectSoon(settings).not.toContain('1049')
     await submit(page, /^Replicas/, String(3 - from))
     await shows(page, 'at most 1 KiB a second')
-    await eventually(settings).toContain('1049')
+    await expectSoon(settings).toContain('1049')
     await button(page, 'Cancel the move').click()
-    await eventually(replicas).toEqual([from])
+    await expectSoon(replicas).toEqual([from])
     await button(page, 'Remove the limit').click()
     await button(page, 'Move partition 0').click()
     await submit(page, /^Replicas/, String(3 - from))
-    await eventually(replicas).toEqual([3 - from])
+    await expectSoon(replicas).toEqual([3 - from])
   })
 
   it('SEC-05: a broker with TLS that is advertised as ws:// -> its page works over https, a plain one is refused', async () => {
@@ -187,7 +187,7 @@ describeInChromium('console: overview, topics and login', (open) => {
     })
     onTestFinished(() => server.stop())
     const page = await open(`https://127.0.0.1:${port}/`, { ignoreHTTPSErrors: true })
-    await eventually(async () => (await rows(page, 'Brokers')).join()).toMatch(
+    await expectSoon(async () => (await rows(page, 'Brokers')).join()).toMatch(
       /^1,up,.*shop\/1.0,0,.+B of .+B,.+iB$/,
     )
     const socket = new WebSocket(`wss://127.0.0.1:${port}`, SUBPROTOCOL, {
@@ -211,7 +211,7 @@ describeInChromium('console: overview, topics and login', (open) => {
     await page.getByLabel('Time zone').selectOption('Asia/Tokyo')
     await page.getByLabel('Theme').selectOption('Dark')
     await page.reload()
-    await eventually(() => rows(page, 'Topics')).toEqual([
+    await expectSoon(() => rows(page, 'Topics')).toEqual([
       ['shop.b', 'healthy', '1', MARKUP, '1', '1', '1', '69 B'],
       ['shop.a', 'healthy', '–', '–', '1', '1', '0', '0 B'],
     ])
@@ -228,7 +228,7 @@ describeInChromium('console: overview, topics and login', (open) => {
     expect(await rightEdge('Change retention.ms')).toBeLessThan(360)
     await page.goto(consoleUrl(cluster, `/topics/${long}/partitions`))
     await button(page, 'Next').click()
-    await eventually(() => column(page, 'Partitions', 0)).toEqual(['50'])
+    await expectSoon(() => column(page, 'Partitions', 0)).toEqual(['50'])
     expect(await width()).toBe(360)
     await page.goto(consoleUrl(cluster, '/100%'))
     await follow(page, 'Go to the overview')
@@ -270,7 +270,7 @@ describeInChromium('console: overview, topics and login', (open) => {
     await shows(page, 'ACLs hide the quorum')
     expect(await page.getByRole('heading', { level: 2 }).allTextContents()).toEqual(['Brokers'])
     await follow(page, 'Topics')
-    await eventually(() => column(page, 'Topics', 0)).toEqual(['shop.orders'])
+    await expectSoon(() => column(page, 'Topics', 0)).toEqual(['shop.orders'])
     expect(await button(page, 'Create topic').count()).toBe(0)
     await admin.acls.add({ ...rule, operation: 'create' })
     await page.reload()
@@ -282,7 +282,7 @@ describeInChromium('console: overview, topics and login', (open) => {
     expect(await page.evaluate('sessionStorage.length')).toBe(0)
     const scopes = [{ resource: 'topic', name: 'shop.orders', access: 'read' }] as const
     await submit(page, 'Token', (await cluster.client({ auth }).admin.tokens.create({ scopes })).token)
-    await eventually(() => column(page, 'Topics', 0)).toEqual(['shop.orders'])
+    await expectSoon(() => column(page, 'Topics', 0)).toEqual(['shop.orders'])
     expect(await button(page, 'Create topic').count()).toBe(0)
     await admin.users.delete('ana')
     await button(page, 'Log in').waitFor()

@@ -57,8 +57,8 @@ export function startConsoleCluster(options: StartClusterOptions = {}): Promise<
   return startCluster({ ...options, sockets: true, settings })
 }
 
-/** `await eventually(() => cellsOf(table)).toEqual(...)` */
-export function eventually<T>(read: () => Promise<T>): ReturnType<typeof expect.poll<Promise<T>>> {
+/** `await expectSoon(() => cellsOf(table)).toEqual(...)` */
+export function expectSoon<T>(read: () => Promise<T>): ReturnType<typeof expect.poll<Promise<T>>> {
   return expect.poll(read, { timeout: WAIT_MS })
 }
 

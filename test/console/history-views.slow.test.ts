@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { PermanentError, text } from '../../src/index.ts'
 import { consoleUrl } from './chromium.ts'
-import { describeInChromium, eventually } from './harness.ts'
+import { describeInChromium, expectSoon } from './harness.ts'
 import { logIn, overflowOf, PHONE, shows, start } from './steps.ts'
 
 describeInChromium('console: the history of a queue', (open) => {
@@ -25,7 +25,7 @@ describeInChromium('console: the history of a queue', (open) => {
     const page = await open(consoleUrl(cluster, '/queues/senders'), PHONE)
     await logIn(page, 'ana', 'a long password')
     const figure = () => page.locator('.stat', { hasText: 'Failed attempts' }).locator('dd').textContent()
-    await eventually(figure).toMatch(/^25 % of 4 in the last \d/)
+    await expectSoon(figure).toMatch(/^25 % of 4 in the last \d/)
     await shows(page, 'Failed attempts 0')
     expect(await overflowOf(page)).toBe(0)
 

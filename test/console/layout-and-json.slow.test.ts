@@ -5,7 +5,7 @@ import type { Client } from '../../src/client/node.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { letter, sendAll } from '../client/dead-letters/letters.ts'
 import { consoleUrl } from './chromium.ts'
-import { cellsOf, describeInChromium, eventually, startConsoleCluster } from './harness.ts'
+import { cellsOf, describeInChromium, expectSoon, startConsoleCluster } from './harness.ts'
 
 const TOPIC = 't'.repeat(200)
 const GROUP = 'g'.repeat(200)
@@ -101,21 +101,21 @@ describeInChromium('console: layout, JSON and the activity of a topic', (open) =
   it('a JSON value -> coloured, most of its row, exact, and folded with the keyboard', async () => {
     const page = await open(consoleUrl(cluster, `/topics/${TOPIC}/records`))
     const cell = page.locator('tbody td').last()
-    await eventually(() => cell.locator('.json-number').textContent()).toBe('9007199254740993')
+    await expectSoon(() => cell.locator('.json-number').textContent()).toBe('9007199254740993')
     const [value, row] = [await cell.boundingBox(), await page.locator('tbody tr').boundingBox()]
     expect(value!.width / row!.width).toBeGreaterThan(0.55)
     await cell.click()
-    await eventually(() => jsonLines(page)).toContain(`"name": "${MARKUP}\\u202e"`)
+    await expectSoon(() => jsonLines(page)).toContain(`"name": "${MARKUP}\\u202e"`)
     expect(await page.locator('main img').count()).toBe(0)
     await page.getByRole('button', { name: 'Object' }).first().focus()
     await page.keyboard.press('ArrowDown')
     await page.keyboard.press('ArrowLeft')
-    await eventually(async () => (await jsonLines(page)).slice(1, 3)).toEqual([
+    await expectSoon(async () => (await jsonLines(page)).slice(1, 3)).toEqual([
       '"id": 9007199254740993,',
       '"items": […], 2 entries',
     ])
     await page.getByRole('button', { name: '"items"', expanded: false }).press('Enter')
-    await eventually(() => jsonLines(page)).toHaveLength(10)
+    await expectSoon(() => jsonLines(page)).toHaveLength(10)
     await page.keyboard.press('Tab')
     expect(await page.locator(':focus').textContent()).toBe('Fold all')
   })
@@ -123,11 +123,11 @@ describeInChromium('console: layout, JSON and the activity of a topic', (open) =
   it('a huge and deep value -> a page of lines at a time; folded, all of its fields', async () => {
     const page = await open(consoleUrl(cluster, '/topics/huge/records?record=0-0'))
     const lines = page.locator('pre.json > span')
-    await eventually(() => lines.count()).toBe(1_000)
+    await expectSoon(() => lines.count()).toBe(1_000)
     await page.getByText('Show more lines').click()
-    await eventually(() => lines.count()).toBe(2_000)
+    await expectSoon(() => lines.count()).toBe(2_000)
     await page.getByText('Fold all').click()
-    await eventually(() => jsonLines(page)).toEqual([
+    await expectSoon(() => jsonLines(page)).toEqual([
       '{',
       '"deep": […], 1 entry',
       '"wide": […] 300,001 entries',
@@ -137,7 +137,7 @@ describeInChromium('console: layout, JSON and the activity of a topic', (open) =
 
   it.each(['records', 'dead-letters'])('a dead letter in the tab %s -> its error in its row', async (tab) => {
     const page = await open(consoleUrl(cluster, `/topics/dlq.long/${tab}`))
-    await eventually(() => page.locator('tbody tr').textContent()).toMatch(
+    await expectSoon(() => page.locator('tbody tr').textContent()).toMatch(
       /TypeError: <img src=x>w+…Caused by .*refused/,
     )
     expect(await page.locator('.table').evaluate((one) => one.scrollWidth > one.clientWidth)).toBe(false)
@@ -146,11 +146,11 @@ describeInChromium('console: layout, JSON and the activity of a topic', (open) =
   it('a topic -> its traffic, and its groups with their lag on this topic', async () => {
     const page = await open(consoleUrl(cluster, '/topics/orders'))
     await page.getByRole('link', { name: 'Activity' }).click()
-    await eventually(() => cellsOf(page.getByRole('table', { name: 'Consumer groups' }))).toEqual([
+    await expectSoon(() => cellsOf(page.getByRole('table', { name: 'Consumer groups' }))).toEqual([
       ['billing', 'stopped', '3', expect.any(String), '0', 'empty'],
     ])
     const producer = client.producer()
-    await eventually(async () => {
+    await expectSoon(async () => {
       await producer.send({ topic: 'orders', value: 'x' })
       return page.getByRole('region', { name: 'Bytes per second' }).textContent()
     }).toMatch(/In [1-9]/)

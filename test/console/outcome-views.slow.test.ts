@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { PermanentError, text } from '../../src/index.ts'
 import type { StartClusterOptions } from '../../src/testing/cluster/start-cluster.ts'
 import { consoleUrl } from './chromium.ts'
-import { describeInChromium, eventually } from './harness.ts'
+import { describeInChromium, expectSoon } from './harness.ts'
 import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start } from './steps.ts'
 
 const QUEUE = 'mail/out?#%'
@@ -40,7 +40,7 @@ async function startWithFailures(settings: StartClusterOptions['settings'] = {})
     onError: () => {},
   })
   await worker.ready()
-  await eventually(async () => (await started.admin.groups.describe('billing')).lag).toBe(0)
+  await expectSoon(async () => (await started.admin.groups.describe('billing')).lag).toBe(0)
   await worker.close()
   return started
 }
@@ -50,7 +50,7 @@ describeInChromium('console: outcomes and the links of problems', (open) => {
     const { cluster } = await startWithFailures()
     const page = await open(consoleUrl(cluster), PHONE)
     await follow(page, `Open queue ${QUEUE}`)
-    await eventually(async () => (await rows(page, 'Recent jobs')).map((row) => row.toSpliced(3, 1))).toEqual(
+    await expectSoon(async () => (await rows(page, 'Recent jobs')).map((row) => row.toSpliced(3, 1))).toEqual(
       [
         ['emails/0@2', 'backoff', '1', 'busy Error: try later', 'Details'],
         ['emails/0@1', 'failed', '1', 'bad PermanentError: no <i>address</i>', 'Details'],
@@ -64,11 +64,11 @@ describeInChromium('console: outcomes and the links of problems', (open) => {
     await page.getByLabel('State of the jobs').selectOption('active')
     await shows(page, 'Found no job that a worker holds')
     await button(page, 'Waiting (1)').click()
-    await eventually(() => column(page, 'Jobs', 0)).toEqual(['emails/0@3'])
+    await expectSoon(() => column(page, 'Jobs', 0)).toEqual(['emails/0@3'])
 
     await follow(page, 'Overview')
     await page.locator('.notice', { hasText: 'Topic failures has' }).getByRole('link').click()
-    await eventually(() => column(page, 'Dead letters', 1)).toEqual(['emails/0@1'])
+    await expectSoon(() => column(page, 'Dead letters', 1)).toEqual(['emails/0@1'])
 
     await follow(page, 'Groups')
     await follow(page, 'billing')
@@ -95,7 +95,7 @@ describeInChromium('console: outcomes and the links of problems', (open) => {
     await page.getByRole('link', { name: 'Open topic dlq.orders.billing' }).waitFor()
     expect(await page.getByRole('link', { name: 'Open the dead letters' }).count()).toBe(0)
     await follow(page, `Open queue ${QUEUE}`)
-    await eventually(() => column(page, 'Recent jobs', 1)).toEqual(['backoff', 'failed', 'succeeded'])
+    await expectSoon(() => column(page, 'Recent jobs', 1)).toEqual(['backoff', 'failed', 'succeeded'])
     expect(await column(page, 'Recent jobs', 4)).toEqual(['–', '–', '–'])
     await shows(page, 'To see values and errors, you need read on the topic.')
     await page.goto(consoleUrl(cluster, '/groups/billing'))

@@ -3,7 +3,7 @@ import { deferred } from '../../src/base/async/deferred.ts'
 import { msgpack, PermanentError, text } from '../../src/index.ts'
 import { holdTransaction } from '../client/admin/held-transaction.ts'
 import { consoleUrl } from './chromium.ts'
-import { describeInChromium, eventually } from './harness.ts'
+import { describeInChromium, expectSoon } from './harness.ts'
 import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start, submit } from './steps.ts'
 
 const SETTINGS = {
@@ -32,10 +32,10 @@ describeInChromium('console: queues and timers', (open) => {
     )
     const page = await open(consoleUrl(cluster), PHONE)
     await follow(page, 'Queues')
-    await eventually(() => rows(page, 'Queues')).toEqual([['senders', '2', '1', '1', '1', '1', '1']])
+    await expectSoon(() => rows(page, 'Queues')).toEqual([['senders', '2', '1', '1', '1', '1', '1']])
     expect(await overflowOf(page)).toBe(0)
     await follow(page, 'senders')
-    await eventually(async () => (await rows(page, 'Topics'))[0]).toEqual(['emails', '2', '1', '1', '1', '1'])
+    await expectSoon(async () => (await rows(page, 'Topics'))[0]).toEqual(['emails', '2', '1', '1', '1', '1'])
     expect((await rows(page, 'Policy'))[0]).toEqual([
       'emails',
       '3',
@@ -48,7 +48,7 @@ describeInChromium('console: queues and timers', (open) => {
     release.resolve()
 
     await page.getByTitle('Timers of emails').click()
-    await eventually(() => column(page, 'Timers', 0)).toEqual(['<b>reminder</b>\\u202e'])
+    await expectSoon(() => column(page, 'Timers', 0)).toEqual(['<b>reminder</b>\\u202e'])
     expect(await overflowOf(page)).toBe(0)
     await button(page, 'Cancel…').click()
     await button(page, 'Discard the record').click()
@@ -81,7 +81,7 @@ describeInChromium('console: queues and timers', (open) => {
     const click = async (...names: readonly string[]): Promise<void> => {
       for (const name of names) await button(page, name).first().click()
     }
-    await eventually(async () => (await rows(page, 'Jobs'))[0]).toEqual([
+    await expectSoon(async () => (await rows(page, 'Jobs'))[0]).toEqual([
       'emails/0@3',
       '1',
       'ada',
@@ -95,10 +95,10 @@ describeInChromium('console: queues and timers', (open) => {
     await click('Pause…', 'Pause')
     await shows(page, 'The queue is paused.')
     await click('Next jobs')
-    await eventually(() => column(page, 'Jobs', 0)).toEqual(['emails/0@13'])
+    await expectSoon(() => column(page, 'Jobs', 0)).toEqual(['emails/0@13'])
     await page.getByLabel('State of the jobs').selectOption('backoff')
     await click('Retry')
-    await eventually(() => column(page, 'Jobs', 0)).toEqual(['emails/0@1', 'emails/0@2'])
+    await expectSoon(() => column(page, 'Jobs', 0)).toEqual(['emails/0@1', 'emails/0@2'])
     await click('Retry all…', 'Retry now')
     await shows(page, 'Ended the backoff of 2 jobs.')
     await click('Resume…', 'Resume')
@@ -108,14 +108,14 @@ describeInChromium('console: queues and timers', (open) => {
     await shows(page, 'It waits for a worker')
     await click('Reset…')
     await page.getByLabel('Move to').selectOption('end')
-    await eventually(() => rows(page, 'Preview')).toEqual([['emails/0', '0', '14', '0']])
+    await expectSoon(() => rows(page, 'Preview')).toEqual([['emails/0', '0', '14', '0']])
     await click('Reset')
     await shows(page, 'knows no outcome for it')
     await click('Delete…')
     expect(await button(page, 'Delete').isDisabled()).toBe(true)
     await page.getByLabel('Type senders to confirm').fill('senders')
     await click('Delete')
-    await eventually(() => admin.queues.list()).toEqual([])
+    await expectSoon(() => admin.queues.list()).toEqual([])
   })
 
   it('jobs with ids on a phone -> decoded, charted, found with their outcome, cancelled and purged', async () => {
@@ -136,7 +136,7 @@ describeInChromium('console: queues and timers', (open) => {
       onError: () => {},
     }).done
     const page = await open(consoleUrl(cluster, '/queues/senders?state=waiting'), PHONE)
-    await eventually(() => column(page, 'Jobs', 3)).toEqual(['{"to":"a"}', '{"to":"b"}', '{"to":"c"}'])
+    await expectSoon(() => column(page, 'Jobs', 3)).toEqual(['{"to":"a"}', '{"to":"b"}', '{"to":"c"}'])
     await shows(page, 'Unfinished 4')
     await shows(page, 'No config is set.')
     await button(page, 'Show unset configs').click()
@@ -172,12 +172,12 @@ describeInChromium('console: queues and timers', (open) => {
     await emails.send('acknowledged')
     await admin.queues.reset({ queue: 'senders', topics: ['emails'], to: 'beginning' })
     const page = await open(consoleUrl(cluster, '/topics'))
-    await eventually(async () => (await rows(page, 'Topics'))[0]?.slice(2, 4)).toEqual(['2', 'senders'])
+    await expectSoon(async () => (await rows(page, 'Topics'))[0]?.slice(2, 4)).toEqual(['2', 'senders'])
     await follow(page, 'emails')
     await shows(page, 'Partition 0 is blocked by transaction "held"')
     expect(await page.getByText('This topic has no records').count()).toBe(0)
     await follow(page, 'Activity')
-    await eventually(() => column(page, 'Queues', 0)).toEqual(['senders'])
+    await expectSoon(() => column(page, 'Queues', 0)).toEqual(['senders'])
     await button(page, 'Delete').click()
     await shows(page, 'It is read by queue senders.')
     await commit()
@@ -221,7 +221,7 @@ describeInChromium('console: queues and timers', (open) => {
     await logIn(page, 'eve', 'a long password')
     await shows(page, 'emails/0 is paused, because workers hold 100 of its records')
     await button(page, 'Waiting (1)').click()
-    await eventually(() => rows(page, 'Jobs')).toEqual([['emails/0@100', '1', '–', '–', 'Details']])
+    await expectSoon(() => rows(page, 'Jobs')).toEqual([['emails/0@100', '1', '–', '–', 'Details']])
     expect(await page.getByRole('button', { name: /Pause|Retry|Reset|Purge|Delete/ }).count()).toBe(0)
     expect(await page.getByRole('link', { name: 'dlq.emails.senders' }).count()).toBe(0)
     await page.getByTitle('Timers of emails').click()

@@ -4,7 +4,7 @@ import { loadGroupLetters } from '../../console/groups/group-letters.ts'
 import { isAcceptedTombstone, loadRecentJobs, type RecentJobs } from '../../console/queues/recent-jobs.ts'
 import { Client } from '../../src/client/client.ts'
 import { PermanentError, text } from '../../src/index.ts'
-import { eventually } from './harness.ts'
+import { expectSoon } from './harness.ts'
 import { start } from './steps.ts'
 
 const SETTINGS = {
@@ -63,7 +63,7 @@ describe('the recent jobs of a queue', () => {
     await emails.erase('ada')
     await emails.send('good', { key: 'k' })
     const worker = emails.work('senders', handle)
-    await eventually(async () => (await recent(client)).jobs.map(isAcceptedTombstone)).toEqual([false, true])
+    await expectSoon(async () => (await recent(client)).jobs.map(isAcceptedTombstone)).toEqual([false, true])
     expect((await recent(client)).mayLackOlder).toBe(false)
     const aborted = client.transaction(async (tx) => {
       await emails.sendAll(
@@ -73,7 +73,7 @@ describe('the recent jobs of a queue', () => {
       throw new Error('abort')
     })
     await expect(aborted).rejects.toThrow('abort')
-    await eventually(() => recent(client)).toMatchObject({ jobs: [], mayLackOlder: true })
+    await expectSoon(() => recent(client)).toMatchObject({ jobs: [], mayLackOlder: true })
     await worker.close()
   })
 
@@ -126,7 +126,7 @@ describe('the dead letters of a group', () => {
     await orders.sendAll(all.map((value) => ({ key: value.slice(0, 10), value })))
     const worker = orders.consume('billing', handle, { ...QUIET, from: 'beginning', deadLetter })
     await worker.ready()
-    await eventually(async () => (await client.admin.groups.describe('billing')).lag).toBe(0)
+    await expectSoon(async () => (await client.admin.groups.describe('billing')).lag).toBe(0)
     await worker.close()
     return { client, orders }
   }
@@ -135,7 +135,7 @@ describe('the dead letters of a group', () => {
     const { client, orders } = await failAll(['bad 0', 'bad 1', 'good', 'bad 2', 'bad 3'])
     await client.deadLetters.skip({ topic: 'orders', group: 'billing', limit: 1 })
     await orders.erase('bad 2')
-    await eventually(() => errors(client)).toEqual(['bad 3', 'bad 1'])
+    await expectSoon(() => errors(client)).toEqual(['bad 3', 'bad 1'])
     expect(await load(client)).toMatchObject({
       topics: [{ name: 'dlq.orders.billing', pending: 2, isUpperBound: false }],
       missing: [],

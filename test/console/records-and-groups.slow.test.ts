@@ -6,7 +6,7 @@ import { type Client, type ProducerRecord, text } from '../../src/client/node.ts
 import type { TestCluster } from '../../src/testing/index.ts'
 import { DLQ, letter, RETRY, recordsOf, valuesOf } from '../client/dead-letters/letters.ts'
 import { consoleUrl } from './chromium.ts'
-import { cellsOf, describeInChromium, eventually, startConsoleCluster } from './harness.ts'
+import { cellsOf, describeInChromium, expectSoon, startConsoleCluster } from './harness.ts'
 
 /** 12:00 in Tokyo. */
 const BASE_MS = Date.parse('2024-05-01T03:00Z')
@@ -16,10 +16,10 @@ const button = (place: Page | Locator, name: string): Locator =>
   place.getByRole('button', { name, exact: true })
 const field = (place: Page | Locator, name: string): Locator => place.getByLabel(name, { exact: true })
 const shows = (page: Page, text: string): Promise<void> =>
-  eventually(() => page.locator('main').textContent()).toContain(text)
+  expectSoon(() => page.locator('main').textContent()).toContain(text)
 const column = async (page: Page, table: string, at: number): Promise<string[]> =>
   (await cellsOf(page.locator(`table[aria-label="${table}"]`))).map((cells) => cells[at]!)
-const keys = (page: Page) => eventually(() => column(page, 'Records', 3))
+const keys = (page: Page) => expectSoon(() => column(page, 'Records', 3))
 const newest = (length: number): string[] => Array.from({ length }, (_, i) => `order-${149 - i}`)
 
 describeInChromium('console: records and groups', (open) => {
@@ -91,7 +91,7 @@ describeInChromium('console: records and groups', (open) => {
     await page.keyboard.press('Enter')
     await shows(page, `Version ${version}`)
     expect(await column(page, 'Latest record', 4)).toEqual([MARKUP])
-    await eventually(() => column(page, 'Records', 4)).toEqual([MARKUP, 'first'])
+    await expectSoon(() => column(page, 'Records', 4)).toEqual([MARKUP, 'first'])
     await accounts.append('ada', [null])
     await button(page, 'Search').click()
     await shows(page, 'This key has no value')
@@ -116,14 +116,14 @@ describeInChromium('console: records and groups', (open) => {
     await send([{ topic: 'odd', key: odd, value: odd, headers: [{ key: odd, value: odd }] }])
     const page = await open(consoleUrl(cluster, '/topics/odd/records?record=0-0'))
     const line = 'a\\u000ab\\u202e'
-    await eventually(() => page.locator('dialog :is(pre, dt, dd)').allTextContents()).toEqual([
+    await expectSoon(() => page.locator('dialog :is(pre, dt, dd)').allTextContents()).toEqual([
       line,
       'a\nb\\u202e',
       line,
       line,
     ])
     await page.goto(consoleUrl(cluster, `/groups/${encodeURIComponent('a\u202eb')}`))
-    await eventually(() => page.locator('h1').textContent()).toBe('a\\u202eb')
+    await expectSoon(() => page.locator('h1').textContent()).toBe('a\\u202eb')
   })
 
   it('a phone in another time zone: starts and filters -> their records, or what to do', async () => {
@@ -132,7 +132,7 @@ describeInChromium('console: records and groups', (open) => {
       timezoneId: 'Asia/Tokyo',
       viewport: { width: 375, height: 700 },
     })
-    const shown = () => eventually(() => page.locator('td:nth-child(4)').allTextContents())
+    const shown = () => expectSoon(() => page.locator('td:nth-child(4)').allTextContents())
     await shown().toEqual(['order-148'])
     await field(page, 'Start at').selectOption('time')
     await field(page, 'Time zone').selectOption('UTC')
@@ -142,7 +142,7 @@ describeInChromium('console: records and groups', (open) => {
     await shown().toEqual(['order-145', 'order-148'])
     expect(page.url()).toContain(`time=${BASE_MS + 145_000}`)
     await field(page, 'Time zone').selectOption('UTC')
-    await eventually(() => field(page, 'Time (UTC)').inputValue()).toBe('2024-05-01T03:02:25')
+    await expectSoon(() => field(page, 'Time (UTC)').inputValue()).toBe('2024-05-01T03:02:25')
     await page.setViewportSize({ width: 320, height: 700 })
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(320)
     const isCut =
@@ -227,12 +227,12 @@ describeInChromium('console: records and groups', (open) => {
     await shows(page, 'Passed over 1 record without dead-letter headers, at partition/offset 0/2.')
     await shows(page, 'No pending letters')
     await button(page, 'All').click()
-    await eventually(() => column(page, 'Dead letters', 6)).toEqual(['Replay… done', 'Replay… done', 'done'])
+    await expectSoon(() => column(page, 'Dead letters', 6)).toEqual(['Replay… done', 'Replay… done', 'done'])
     expect(valuesOf(await recordsOf(client, RETRY))).toEqual(['a', 'b'])
     await client.admin.groups.reset({ group: 'visible', topics: [RETRY], to: 'end' })
     onTestFinished(() => client.admin.groups.delete('visible'))
     await page.goto(consoleUrl(cluster, '/groups'))
-    await eventually(() => column(page, 'Groups', 0)).toEqual(['visible'])
+    await expectSoon(() => column(page, 'Groups', 0)).toEqual(['visible'])
   })
 
   it('dead letters under another name, without a retry topic -> an error; to the source -> compressed to fit', async () => {
@@ -259,14 +259,14 @@ describeInChromium('console: records and groups', (open) => {
     await consumer.ready()
     const page = await open(consoleUrl(cluster, '/groups'))
     await page.getByRole('searchbox').fill('IMG')
-    await eventually(() => column(page, 'Groups', 2)).toEqual(['30'])
+    await expectSoon(() => column(page, 'Groups', 2)).toEqual(['30'])
     await page.getByRole('link', { name: group }).click()
-    await eventually(() => column(page, 'Members', 3)).toEqual(['orders 0–2'])
-    await eventually(() => page.locator('canvas').count()).toBe(2)
+    await expectSoon(() => column(page, 'Members', 3)).toEqual(['orders 0–2'])
+    await expectSoon(() => page.locator('canvas').count()).toBe(2)
     await button(page, 'Change consumer.session.timeout.ms').click()
     await page.getByLabel(/^Value/).fill('50s')
     await button(page, 'Save').click()
-    await eventually(() => column(page, 'Settings', 1)).toEqual(['0 ms', '5 s', '50 s'])
+    await expectSoon(() => column(page, 'Settings', 1)).toEqual(['0 ms', '5 s', '50 s'])
     await button(page, 'Reset positions…').click()
     await shows(page, 'Stop the consumers of this group first')
     expect(await button(page, 'Reset').isDisabled()).toBe(true)
@@ -274,10 +274,10 @@ describeInChromium('console: records and groups', (open) => {
     await shows(page, 'the group reads 120 records again')
     await field(page, 'Move to').selectOption('time')
     await field(page, 'Time (UTC)').fill('2024-05-01T03:00:31')
-    await eventually(() => column(page, 'Preview', 3)).toEqual(['11', '10', '10'])
+    await expectSoon(() => column(page, 'Preview', 3)).toEqual(['11', '10', '10'])
     expect(await positions(group)).toEqual([40, 40, 40])
     await button(page, 'Reset').click()
-    await eventually(() => column(page, 'Partitions', 2)).toEqual(['39', '40', '40'])
+    await expectSoon(() => column(page, 'Partitions', 2)).toEqual(['39', '40', '40'])
 
     await button(page, 'Reset orders 1').click()
     expect(await field(page, 'Offset').inputValue()).toBe('10')
@@ -313,7 +313,7 @@ describeInChromium('console: records and groups', (open) => {
     await admin.groups.reset({ group: 'g', topics: ['read', 'write'], to: 'end' })
     const page = await open(consoleUrl(locked, '/groups/g'))
     const offers = () =>
-      eventually(() =>
+      expectSoon(() =>
         page
           .getByRole('button')
           .filter({ hasText: /^(Reset.*|Delete|Produce)…/ })
@@ -341,7 +341,7 @@ describeInChromium('console: records and groups', (open) => {
     const { coordinator } = await client.admin.groups.describe('watch')
     const victim = { bootstrap: cluster.bootstrap.split(',')[coordinator - 1]! }
     const group = await open(consoleUrl(victim, '/groups/watch'))
-    const lags = () => eventually(() => column(group, 'Partitions', 2))
+    const lags = () => expectSoon(() => column(group, 'Partitions', 2))
     const tail = await open(consoleUrl(victim, '/topics/live/records'))
     const write = (key: string, length: number): Promise<void> =>
       send(Array.from({ length }, (_, n) => ({ topic: 'live', partition: n % 3, key, value: null })))

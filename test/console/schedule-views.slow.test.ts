@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { text } from '../../src/index.ts'
 import { consoleUrl } from './chromium.ts'
-import { describeInChromium, eventually } from './harness.ts'
+import { describeInChromium, expectSoon } from './harness.ts'
 import { button, column, overflowOf, PHONE, rows, start } from './steps.ts'
 
 describeInChromium('console: schedules', (open) => {
@@ -22,13 +22,13 @@ describeInChromium('console: schedules', (open) => {
       expect.any(String),
       'User:ANONYMOUS',
     ]
-    await eventually(() => rows(page, 'Schedules of emails')).toEqual([row])
+    await expectSoon(() => rows(page, 'Schedules of emails')).toEqual([row])
     await page.getByTitle('Timers of emails').click()
-    await eventually(() => rows(page, 'Schedules')).toEqual([[...row, 'Cancel…']])
+    await expectSoon(() => rows(page, 'Schedules')).toEqual([[...row, 'Cancel…']])
     expect([await column(page, 'Timers', 0), await overflowOf(page)]).toEqual([['reminder'], 0])
     await button(page, 'Cancel…').first().click()
     await button(page, 'End the schedule').click()
-    await eventually(async () => (await emails.listTimers()).timers).toMatchObject([{ timerId: 'reminder' }])
+    await expectSoon(async () => (await emails.listTimers()).timers).toMatchObject([{ timerId: 'reminder' }])
     await worker.close()
   })
 })

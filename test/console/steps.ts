@@ -2,7 +2,7 @@
 import type { Locator, Page } from 'playwright-core'
 import { onTestFinished } from 'vitest'
 import type { StartClusterOptions } from '../../src/testing/cluster/start-cluster.ts'
-import { cellsOf, eventually, startConsoleCluster } from './harness.ts'
+import { cellsOf, expectSoon, startConsoleCluster } from './harness.ts'
 
 export const PHONE = { viewport: { width: 360, height: 700 } }
 
@@ -26,7 +26,7 @@ export const shows = (page: Page, text: string | RegExp): Promise<void> =>
 
 /** Waits until the page needs no more files from the broker that served it. */
 export const viewsPreloaded = (page: Page): Promise<void> =>
-  eventually(() => page.evaluate("performance.getEntriesByName('views-preloaded').length")).toBe(1)
+  expectSoon(() => page.evaluate("performance.getEntriesByName('views-preloaded').length")).toBe(1)
 
 export async function submit(page: Page, label: string | RegExp, text: string): Promise<void> {
   await page.getByRole('main').locator('form').getByLabel(label).fill(text)

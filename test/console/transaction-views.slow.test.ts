@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { holdTransaction, withLostMarkers } from '../client/admin/held-transaction.ts'
 import { consoleUrl } from './chromium.ts'
-import { describeInChromium, eventually } from './harness.ts'
+import { describeInChromium, expectSoon } from './harness.ts'
 import { button, column, follow, overflowOf, PHONE, rows, shows, start, submit } from './steps.ts'
 
 describeInChromium('console: transactions', (open) => {
@@ -17,21 +17,21 @@ describeInChromium('console: transactions', (open) => {
     const commit = await holdTransaction(client, id, records)
     const page = await open(consoleUrl(cluster), PHONE)
     await follow(page, 'Transactions')
-    await eventually(() => column(page, 'Open transactions', 0)).toEqual([shown])
-    await eventually(() => column(page, 'Hanging transactions', 0)).toEqual(['orders/0'])
+    await expectSoon(() => column(page, 'Open transactions', 0)).toEqual([shown])
+    await expectSoon(() => column(page, 'Hanging transactions', 0)).toEqual(['orders/0'])
     expect(await overflowOf(page)).toBe(0)
     await button(page, 'Abort orders/0@0').click()
     await submit(page, 'Type orders to confirm', 'orders')
-    await eventually(() => rows(page, 'Hanging transactions')).toEqual([])
+    await expectSoon(() => rows(page, 'Hanging transactions')).toEqual([])
 
     await follow(page, shown)
-    await eventually(() => rows(page, 'Partitions')).toEqual([['orders', '0']])
+    await expectSoon(() => rows(page, 'Partitions')).toEqual([['orders', '0']])
     expect(await overflowOf(page)).toBe(0)
     await button(page, 'Abort…').click()
     await button(page, 'Abort').click()
     await shows(page, 'complete-abort')
     expect([await commit(), await button(page, 'Abort…').count()]).toEqual(['TRANSACTION_ABORTED', 0])
     await follow(page, 'Topics')
-    await eventually(() => column(page, 'Topics', 0)).toEqual(['orders'])
+    await expectSoon(() => column(page, 'Topics', 0)).toEqual(['orders'])
   })
 })

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { parse, stringify } from 'yaml'
+import { until } from '../../benchmarks/until.ts'
 import { findEngine } from '../../scripts/container-engine.mjs'
 import { SUBPROTOCOL } from '../../src/io/net/transport.ts'
 import { cachedImage } from './support/base-images.ts'
@@ -18,7 +19,7 @@ import { clientContainers, waitForHealthCheck } from './support/engine-network.t
 import { expectSecuredGateway } from './support/gateway.ts'
 import type { Network } from './support/network.ts'
 import { pageBlock, runPageBlock } from './support/page.ts'
-import { succeed, until } from './support/processes.ts'
+import { PROCESS_WAIT, succeed } from './support/processes.ts'
 import { CHECKOUT, describeWith } from './support/tools.ts'
 
 const BROKERS = ['vltava-1', 'vltava-2', 'vltava-3']
@@ -136,11 +137,12 @@ describeWith(['engine', 'curl', 'docker-compose', 'openssl', 'prometheus'], 'the
       httpGet(network.outside, `http://127.0.0.1:9090/api/v1/${path}`)
     let targets = ''
     await until(
+      () => `three healthy targets: ${targets}`,
       async () => {
         targets = await api('targets').catch(String)
         return targets.match(/"health":"up"/g)?.length === BROKERS.length
       },
-      () => `three healthy targets: ${targets}`,
+      PROCESS_WAIT,
     )
     expect(await api('rules')).toContain('VltavaNodeDown')
     await project.execute('docker compose stop prometheus')
@@ -186,8 +188,9 @@ describeWith(['engine', 'curl', 'docker-compose', 'openssl', 'prometheus'], 'the
       // After the engine's own `kill`, the restart policy would not apply.
       await succeed(engine.machine.run(['sh', '-c', `kill -KILL ${await inspect(name, '{{.State.Pid}}')}`]))
       await until(
-        async () => (await inspect(name, '{{.RestartCount}} {{.State.Running}}')) === '1 true',
         () => `the restart of ${name}`,
+        async () => (await inspect(name, '{{.RestartCount}} {{.State.Running}}')) === '1 true',
+        PROCESS_WAIT,
       )
       await project.execute(`docker compose exec ${name} vltava health --in-sync --wait 2m`)
       await waitForHealthCheck(engine, project.container(name))

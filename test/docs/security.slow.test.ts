@@ -2,13 +2,14 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { until } from '../../benchmarks/until.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import { runCommand } from '../../src/cli/main.ts'
 import { type Client, type CreateClientOptions, createClient } from '../../src/client/node.ts'
 import { readConfigFile } from '../../src/server/config-file.ts'
 import { capture } from '../cli/capture.ts'
 import { destroyCluster, makeDirectory, removeDirectory } from '../end-to-end/command.ts'
-import { eventually, NumberedStream, readNumbers, STEP_TIMEOUT_MS } from '../end-to-end/numbered-stream.ts'
+import { NumberedStream, readNumbers, STEP_TIMEOUT_MS, STEP_WAIT } from '../end-to-end/numbered-stream.ts'
 import { readDocument } from './documents.ts'
 import { codeBlocks } from './markdown.ts'
 import { BROKERS, freeBasePort, runScript, scriptOf, TOUR_TIMEOUT_MS } from './programs/tour.ts'
@@ -59,7 +60,7 @@ async function rollUnderLoad(
         await stream.progress(100)
         cluster.start(id, settings)
         await cluster.whenReady(STEP_TIMEOUT_MS)
-        await eventually(`broker ${id} is in sync`, isWhole)
+        await until(`broker ${id} is in sync`, isWhole, STEP_WAIT)
       }
     }
     await stream.progress(100)

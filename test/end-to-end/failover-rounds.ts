@@ -1,10 +1,11 @@
 import { expect } from 'vitest'
+import { until } from '../../benchmarks/until.ts'
 import { clusterStatus } from '../../src/cli/cluster/status.ts'
 import type { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import type { Client } from '../../src/client/client.ts'
 import { createClient } from '../../src/client/node.ts'
 import { destroyCluster, logBytes, startCluster } from './command.ts'
-import { eventually, NumberedStream, readNumbers, STEP_TIMEOUT_MS } from './numbered-stream.ts'
+import { NumberedStream, readNumbers, STEP_TIMEOUT_MS, STEP_WAIT } from './numbered-stream.ts'
 
 const RECORDS_PER_STEP = 500
 
@@ -43,12 +44,12 @@ async function killWhileProducing(
   const findVictim = victim === 'leader' ? findLeader : findController
   for (let round = 0; round < rounds; round++) {
     await stream.progress(RECORDS_PER_STEP)
-    const killed = await eventually(`a ${victim} to kill`, findVictim)
+    const killed = await until(`a ${victim} to kill`, findVictim, STEP_WAIT)
     cluster.signal(killed, 'SIGKILL')
     expect(await cluster.whenStopped(killed, STEP_TIMEOUT_MS)).toBe(true)
     await stream.progress(RECORDS_PER_STEP)
     cluster.start(killed)
-    await eventually('the killed broker back in the ISR', () => fullIsr(client, topic))
+    await until('the killed broker back in the ISR', () => fullIsr(client, topic), STEP_WAIT)
   }
   await stream.stop()
   expect(stream.failures).toEqual([])
@@ -58,11 +59,15 @@ async function killWhileProducing(
   expect(stream.acknowledged.filter((number) => !seen.has(number))).toEqual([])
   expect(read).toEqual([...seen].sort((a, b) => a - b))
 
-  const described = await eventually('equal log ends', async () => {
-    const topicNow = await client.admin.describeTopic(topic)
-    const [partition] = topicNow.partitions
-    return partition!.highWatermark === partition!.logEndOffset ? topicNow : null
-  })
+  const described = await until(
+    'equal log ends',
+    async () => {
+      const topicNow = await client.admin.describeTopic(topic)
+      const [partition] = topicNow.partitions
+      return partition!.highWatermark === partition!.logEndOffset ? topicNow : null
+    },
+    STEP_WAIT,
+  )
   // A clean stop moves the records from the journals into the segments.
   await cluster.stop(STEP_TIMEOUT_MS)
   const logs = cluster.nodes.map((node) => logBytes(node.dataDir, { topicId: described.id, partition: 0 }))

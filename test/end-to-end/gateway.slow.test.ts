@@ -7,7 +7,7 @@ import { EventSource } from 'eventsource'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
-import { statusOf, until } from '../cli/gateway-support.ts'
+import { expectToBecome, statusOf } from '../cli/gateway-support.ts'
 import { type CommandResult, makeDirectory, removeDirectory, runCommand } from './command.ts'
 import { startGatewayProcess, startRoundRobin } from './gateways.ts'
 
@@ -53,7 +53,7 @@ describe('vltava gateway', () => {
       const init = { method: 'POST', body: `"${id}${seq}"`, headers: { ...JSON_TYPE, ...producer } }
       const attempt = (): Promise<number> => statusOf(fetch(proxy.url + path, init)).catch(() => 502)
       // Both gateways get each append at once, as after a caller's timeout.
-      await until(async () => {
+      await expectToBecome(async () => {
         const statuses = await Promise.all([attempt(), attempt()])
         refusals.push(...statuses.filter((status) => status >= 300 && status < 500))
         return statuses.some((status) => status < 300)
@@ -66,7 +66,7 @@ describe('vltava gateway', () => {
         for (const seq of sequences) {
           await append(id, seq)
           if (id !== 'a' || seq !== 8) continue
-          await until(() => seen.length > 0, true)
+          await expectToBecome(() => seen.length > 0, true)
           victim.child.kill('SIGKILL')
         }
       }),
@@ -77,7 +77,7 @@ describe('vltava gateway', () => {
     const stored = (await (await fetch(proxy.url + path)).json()) as string[]
     for (const id of ids)
       expect(stored.filter((value) => value.startsWith(id))).toEqual(sequences.map((seq) => `${id}${seq}`))
-    await until(() => seen, stored)
+    await expectToBecome(() => seen, stored)
 
     // Windows has no SIGTERM.
     if (process.platform === 'win32') return
@@ -126,7 +126,7 @@ describe('cluster up --gateway', () => {
     const running = await gatewayStatus()
     expect(running).toMatchObject({ url, state: 'up' })
     process.kill(running!.pid, 'SIGKILL')
-    await until(gatewayStatus, { url, pid: null, state: 'down' })
+    await expectToBecome(gatewayStatus, { url, pid: null, state: 'down' })
     expect(await vltava('cluster up -d')).toMatchObject({ code: 0 })
     const events = await fetch(`${records}&offset=-1&live=sse`)
     const [text, down] = await Promise.all([events.text(), vltava('cluster down')])
@@ -140,7 +140,10 @@ describe('cluster up --gateway', () => {
     const token = await vltava('token create --read streams --user admin --password-file password')
     const headers = { authorization: `Bearer ${token.stdout.toString().trim()}` }
     expect(await (await fetch(stream, { headers })).text()).toBe('kept')
-    await until(async () => (await fetch(`${url}/readyz`)).json(), expect.objectContaining({ warnings: [] }))
+    await expectToBecome(
+      async () => (await fetch(`${url}/readyz`)).json(),
+      expect.objectContaining({ warnings: [] }),
+    )
 
     expect(await vltava('cluster up -d --no-gateway')).toMatchObject({ code: 0 })
     await expect(fetch(`${url}/healthz`)).rejects.toThrow()

@@ -4,10 +4,11 @@ import { randomBytes } from 'node:crypto'
 import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { until } from '../../benchmarks/until.ts'
 import { ChaosNetwork } from '../../src/cli/chaos/chaos-network.ts'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { makeDirectory, removeDirectory } from './command.ts'
-import { eventually } from './numbered-stream.ts'
+import { STEP_WAIT } from './numbered-stream.ts'
 
 const execute = promisify(execFile)
 
@@ -117,10 +118,14 @@ export class MixedCluster {
 
   async whenReady(id: number): Promise<void> {
     const { port } = this.#node(id)
-    await eventually(`node ${id} is ready`, async () => {
-      const answer = await fetch(`http://127.0.0.1:${port}/readyz`).catch(() => null)
-      return answer?.status === 200 ? true : null
-    })
+    await until(
+      `node ${id} is ready`,
+      async () => {
+        const answer = await fetch(`http://127.0.0.1:${port}/readyz`).catch(() => null)
+        return answer?.status === 200 ? true : null
+      },
+      STEP_WAIT,
+    )
   }
 
   /** The output of a command of a release; it must succeed. */

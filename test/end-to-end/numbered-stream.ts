@@ -1,21 +1,13 @@
 // Numbered records that are sent continuously while something happens to a cluster, and read back afterwards.
 import { setTimeout as delay } from 'node:timers/promises'
+import { until, type WaitLimits } from '../../benchmarks/until.ts'
 import type { Client } from '../../src/client/client.ts'
 import type { Producer } from '../../src/client/producer/producer.ts'
 
 /** A deadline against hangs; each step takes a fraction of it. */
 export const STEP_TIMEOUT_MS = 30_000
 
-/** Polls until the condition gives a value; the deadline only turns a hang into a failure. */
-export async function eventually<T>(what: string, condition: () => Promise<T | null>): Promise<T> {
-  const deadlineMs = performance.now() + STEP_TIMEOUT_MS
-  for (;;) {
-    const value = await condition()
-    if (value !== null) return value
-    if (performance.now() > deadlineMs) throw new Error(`not within ${STEP_TIMEOUT_MS} ms: ${what}`)
-    await delay(10)
-  }
-}
+export const STEP_WAIT: WaitLimits = { timeoutMs: STEP_TIMEOUT_MS, pollMs: 10 }
 
 /** Between two bursts, while `progress` waits. Tests inject a fault right after that, so it meets the full load. */
 const BUSY_PAUSE_MS = 2
@@ -48,8 +40,10 @@ export class NumberedStream {
   async progress(records: number): Promise<void> {
     const target = this.acknowledged.length + records
     this.#pauseMs = BUSY_PAUSE_MS
-    await eventually(`${records} more acknowledged records`, async () =>
-      this.acknowledged.length >= target ? true : null,
+    await until(
+      `${records} more acknowledged records`,
+      async () => (this.acknowledged.length >= target ? true : null),
+      STEP_WAIT,
     )
     this.#pauseMs = QUIET_PAUSE_MS
   }

@@ -2,12 +2,13 @@
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
+import { until } from '../../benchmarks/until.ts'
 import { text } from '../../src/client/browser.ts'
 import type { Client } from '../../src/client/client.ts'
 import { createClient } from '../../src/client/node.ts'
 import { writeCertificates } from '../support/certificates.ts'
 import { describeTopic } from './command.ts'
-import { eventually } from './numbered-stream.ts'
+import { STEP_WAIT } from './numbered-stream.ts'
 import { Regions, STANDBY } from './regions.ts'
 
 const OLD = [1, 2, 3]
@@ -34,7 +35,7 @@ class Shop {
 
   async progress(): Promise<void> {
     const target = this.acknowledged.length + 3
-    await eventually('more transactions', async () => this.acknowledged.length >= target || null)
+    await until('more transactions', async () => this.acknowledged.length >= target || null, STEP_WAIT)
   }
 
   async stop(): Promise<void> {
@@ -68,11 +69,17 @@ class Shop {
 /** Waits until each standby has a point with everything that is acknowledged now. */
 async function untilPoints(client: Client): Promise<void> {
   const sinceMs = performance.now()
-  await eventually('a new point', async () => {
-    const waitedMs = performance.now() - sinceMs
-    const standbys = await client.admin.standbys.list()
-    return standbys.every(({ pointAgeMs }) => pointAgeMs !== null && pointAgeMs + PAUSE_MS < waitedMs) || null
-  })
+  await until(
+    'a new point',
+    async () => {
+      const waitedMs = performance.now() - sinceMs
+      const standbys = await client.admin.standbys.list()
+      return (
+        standbys.every(({ pointAgeMs }) => pointAgeMs !== null && pointAgeMs + PAUSE_MS < waitedMs) || null
+      )
+    },
+    STEP_WAIT,
+  )
 }
 
 function connect(regions: Regions, ids: readonly number[]): Client {
@@ -90,10 +97,14 @@ async function goBack(regions: Regions, client: Client): Promise<void> {
     /Moving the replicas.*Moving the votes.*The cluster runs on nodes 1, 2 and 3\. Its standby is node 4\./s,
   )
   expect(await regions.follow(STANDBY, 'wait')).toContain('A recovery on node 4 would lose the last')
-  await eventually('no problem but the saved tails', async () => {
-    const { problems } = await client.admin.cluster.health()
-    return problems.every(({ code }) => code === 'log-tails-saved') || null
-  })
+  await until(
+    'no problem but the saved tails',
+    async () => {
+      const { problems } = await client.admin.cluster.health()
+      return problems.every(({ code }) => code === 'log-tails-saved') || null
+    },
+    STEP_WAIT,
+  )
 }
 
 it(
@@ -258,7 +269,7 @@ it(
     await regions.kill(2)
     await admin.standbys.add({ nodeId: STANDBY })
     await regions.follow(STANDBY, 'start')
-    await eventually('an obstacle', async () => (await admin.standbys.list())[0]!.obstacle)
+    await until('an obstacle', async () => (await admin.standbys.list())[0]!.obstacle, STEP_WAIT)
     await regions.follow(STANDBY, 'stop')
     await regions.kill(1)
 
@@ -284,8 +295,10 @@ it.each([
     await regions.follow(1, 'start')
     await regions.vltava(`standby add 4 ${credentials}`)
     await regions.follow(STANDBY, 'start')
-    await eventually('a point', async () =>
-      /would lose the last/.exec(await regions.vltava(`standby status ${credentials}`)),
+    await until(
+      'a point',
+      async () => /would lose the last/.exec(await regions.vltava(`standby status ${credentials}`)),
+      STEP_WAIT,
     )
     await regions.follow(STANDBY, 'stop')
 

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { until } from '../../benchmarks/until.ts'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { createClient, json } from '../../src/client/node.ts'
 import { createHandler } from '../../src/http/index.ts'
@@ -11,7 +12,7 @@ import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { startBroker } from '../../src/server/index.ts'
 import { makeDirectory, removeDirectory } from './command.ts'
 import { MixedCluster } from './mixed-cluster.ts'
-import { eventually, NumberedStream, readNumbers } from './numbered-stream.ts'
+import { NumberedStream, readNumbers, STEP_WAIT } from './numbered-stream.ts'
 import { buildRelease, hasCommit } from './released-build.ts'
 
 const RELEASE = '1a87fedd09477f0bc299f3fd8eb67949d2ce1fb7'
@@ -55,11 +56,15 @@ describe.skipIf(!isThere)(`an upgrade from 0.4.0${isThere ? '' : WITHOUT}`, () =
       await cluster.stop(id, signal)
       cluster.start(id, release, settings)
       await cluster.whenReady(id)
-      await eventually('healthy', async () => (await admin.cluster.health()).status === 'healthy' || null)
+      await until(
+        'healthy',
+        async () => (await admin.cluster.health()).status === 'healthy' || null,
+        STEP_WAIT,
+      )
       await stream.progress(200)
       await counters.update('restarts', (count) => (count ?? 0) + 1)
       await jobs.send(++restarts)
-      await eventually('the job', async () => (worked.has(restarts) && consumed.has(restarts)) || null)
+      await until('the job', async () => (worked.has(restarts) && consumed.has(restarts)) || null, STEP_WAIT)
     }
     const notices = async () => (await admin.cluster.health()).notices?.map(({ code }) => code)
 

@@ -2,10 +2,11 @@
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
+import { until } from '../../benchmarks/until.ts'
 import { createClient } from '../../src/client/node.ts'
 import { removeDirectory } from './command.ts'
 import { MixedCluster } from './mixed-cluster.ts'
-import { eventually } from './numbered-stream.ts'
+import { STEP_WAIT } from './numbered-stream.ts'
 import { buildRelease, hasCommit } from './released-build.ts'
 
 const RELEASE = 'c7eb70bcaf52121fd8d06af780025f0372b7a24a'
@@ -39,21 +40,29 @@ it.skipIf(!hasCommit(RELEASE))(
     await restart(3, old, 'replaced')
 
     await restart(3, PRESENT, 'kept')
-    await eventually('health names the commands', async () => {
-      const { problems } = await client.admin.cluster.health()
-      return problems.find(({ advice }) => advice.includes('vltava quorum remove-voter 3')) ?? null
-    })
+    await until(
+      'health names the commands',
+      async () => {
+        const { problems } = await client.admin.cluster.health()
+        return problems.find(({ advice }) => advice.includes('vltava quorum remove-voter 3')) ?? null
+      },
+      STEP_WAIT,
+    )
 
     await restart(4, PRESENT, 'replaced')
     await restart(1, PRESENT, 'kept')
     await expect(createIndexed()).rejects.toMatchObject(tooOld)
     await restart(2, PRESENT, 'kept')
-    const { nonVoters } = await eventually('only node 4 has no vote', async () => {
-      const described = await quorum.describe()
-      const [only, ...more] = described.nonVoters ?? []
-      const voters = described.members.filter(({ isVoter, isCaughtUp }) => isVoter && isCaughtUp)
-      return only?.nodeId === 4 && more.length === 0 && voters.length === 3 ? described : null
-    })
+    const { nonVoters } = await until(
+      'only node 4 has no vote',
+      async () => {
+        const described = await quorum.describe()
+        const [only, ...more] = described.nonVoters ?? []
+        const voters = described.members.filter(({ isVoter, isCaughtUp }) => isVoter && isCaughtUp)
+        return only?.nodeId === 4 && more.length === 0 && voters.length === 3 ? described : null
+      },
+      STEP_WAIT,
+    )
     expect(nonVoters).toEqual([{ nodeId: 4, state: 'removed' }])
     await createIndexed()
     expect(cluster.endings).toEqual([])

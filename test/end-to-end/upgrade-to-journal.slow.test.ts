@@ -3,10 +3,11 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { until } from '../../benchmarks/until.ts'
 import type { Client } from '../../src/client/client.ts'
 import { createClient } from '../../src/client/node.ts'
 import { MixedCluster } from './mixed-cluster.ts'
-import { eventually, NumberedStream, readNumbers } from './numbered-stream.ts'
+import { NumberedStream, readNumbers, STEP_WAIT } from './numbered-stream.ts'
 import { buildRelease, hasCommit } from './released-build.ts'
 
 /** 0.2.0 */
@@ -37,10 +38,14 @@ describe.skipIf(!isThere)(`an upgrade from 0.2.0${isThere ? '' : WITHOUT}`, () =
     expect(await cluster.stop(id)).toBe('code 0')
     cluster.start(id, release, settings)
     await cluster.whenReady(id)
-    await eventually(`node ${id} in sync`, async () => {
-      const { partitions } = await client.admin.describeTopic(TOPIC)
-      return partitions[0]!.isr.length === 3 ? true : null
-    })
+    await until(
+      `node ${id} in sync`,
+      async () => {
+        const { partitions } = await client.admin.describeTopic(TOPIC)
+        return partitions[0]!.isr.length === 3 ? true : null
+      },
+      STEP_WAIT,
+    )
     await stream.progress(RECORDS_PER_STEP)
   }
 
@@ -71,10 +76,11 @@ describe.skipIf(!isThere)(`an upgrade from 0.2.0${isThere ? '' : WITHOUT}`, () =
     expect(cluster.ids.filter(hasJournal)).toEqual([])
 
     await change(3, PRESENT, forever)
-    await eventually('the static default', async () => (await retention()) === '-1' || null)
-    await eventually(
+    await until('the static default', async () => (await retention()) === '-1' || null, STEP_WAIT)
+    await until(
       'all journals',
       async () => cluster.ids.every((id) => hasLogged(id, 'journal-ready')) || null,
+      STEP_WAIT,
     )
     await stream.progress(RECORDS_PER_STEP)
     await stream.stop()

@@ -2,13 +2,14 @@
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { until } from '../../benchmarks/until.ts'
 import { deferred } from '../../src/base/async/deferred.ts'
 import type { Client } from '../../src/client/client.ts'
 import type { Consumer } from '../../src/client/consumer/consumer.ts'
 import { createClient } from '../../src/client/node.ts'
 import { offsetsOf } from '../broker/scripted-log.ts'
 import { MixedCluster } from './mixed-cluster.ts'
-import { eventually } from './numbered-stream.ts'
+import { STEP_WAIT } from './numbered-stream.ts'
 import { buildRelease, hasCommit } from './released-build.ts'
 
 const RELEASES = [
@@ -75,9 +76,10 @@ describe.skipIf(!isThere).each(RELEASES)(
     const abort = (): Promise<void> =>
       expect(transact(() => Promise.reject(new Error('undo')))).rejects.toThrow('undo')
     const whenStableAt = (offset: number): Promise<unknown> =>
-      eventually(
+      until(
         `offset ${offset} is stable`,
         async () => (await client.admin.listOffsets({ topic })).get(0)!.lastStableOffset === offset || null,
+        STEP_WAIT,
       )
     const oldConsume = async (...options: string[]): Promise<number[]> =>
       (await cluster.command(old, ['consume', topic, '-e', '--from', 'beginning', '--json', ...options]))
@@ -105,14 +107,16 @@ describe.skipIf(!isThere).each(RELEASES)(
         expect(await cluster.stop(id)).toBe('code 0')
         cluster.start(id, PRESENT, SETTINGS)
         await cluster.whenReady(id)
-        await eventually(
+        await until(
           `node ${id} in sync`,
           async () => (await client.admin.describeTopic(topic)).partitions[0]!.isr.length === 3 || null,
+          STEP_WAIT,
         )
       }
-      await eventually(
+      await until(
         'the controller knows the new releases',
         async () => (await client.admin.quorum.describe()).heldBackBy?.length === 0 || null,
+        STEP_WAIT,
       )
       await transact()
       await whenStableAt(4)
@@ -133,9 +137,10 @@ describe.skipIf(!isThere).each(RELEASES)(
     it('a start after the last record, at a marker -> an old loop ends only with the next record', async () => {
       const consumer = oldClient.consumer({ topic, from: { last: 1 } })
       const read = readToEnd(consumer)
-      await eventually(
+      await until(
         'it has passed the marker',
         async () => (await consumer.positions()).get(0) === 10 || null,
+        STEP_WAIT,
       )
       await client.producer().send({ topic, value })
       expect(await read).toEqual([10])
@@ -161,20 +166,25 @@ describe.skipIf(!isThere).each(RELEASES)(
         expect(
           await client.admin.electLeaders({ topic, election: { kind: 'replica', replica } }),
         ).toMatchObject([{ error: null }])
-        await eventually('the former leader has stepped down', async () => {
-          await using direct = createClient({
-            bootstrap: cluster.bootstrap.split(',')[leader! - 1]!,
-            log: null,
-          })
-          const { partitions } = await direct.admin.describeTopic(topic)
-          return partitions[0]!.leader === replica || null
-        })
+        await until(
+          'the former leader has stepped down',
+          async () => {
+            await using direct = createClient({
+              bootstrap: cluster.bootstrap.split(',')[leader! - 1]!,
+              log: null,
+            })
+            const { partitions } = await direct.admin.describeTopic(topic)
+            return partitions[0]!.leader === replica || null
+          },
+          STEP_WAIT,
+        )
       })
       const consumer = oldClient.consumer({ topic, from: 14 })
       const read = readToEnd(consumer)
-      await eventually(
+      await until(
         'it has passed the marker',
         async () => (await consumer.positions()).get(0)! > 15 || null,
+        STEP_WAIT,
       )
       const { offset } = await client.producer().send({ topic, value })
       expect(await read).toEqual([14, offset])

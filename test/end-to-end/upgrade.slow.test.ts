@@ -1,12 +1,13 @@
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { until } from '../../benchmarks/until.ts'
 import type { Client } from '../../src/client/client.ts'
 import { createClient } from '../../src/client/node.ts'
 import { decodeMetadataBatch } from '../../src/server/metadata-batch.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
 import { MixedCluster } from './mixed-cluster.ts'
-import { eventually, NumberedStream, readNumbers } from './numbered-stream.ts'
+import { NumberedStream, readNumbers, STEP_WAIT } from './numbered-stream.ts'
 import { buildRelease, hasCommit } from './released-build.ts'
 
 /** 0.1.0 */
@@ -70,10 +71,14 @@ describe.skipIf(!isThere)(`0.1.0 and this release in one cluster${isThere ? '' :
     await stream.progress(RECORDS_PER_STEP)
     cluster.start(id, release, settings)
     await cluster.whenReady(id)
-    await eventually(`node ${id} in sync`, async () => {
-      const { partitions } = await client.admin.describeTopic(TOPIC)
-      return partitions[0]!.isr.length === 3 ? true : null
-    })
+    await until(
+      `node ${id} in sync`,
+      async () => {
+        const { partitions } = await client.admin.describeTopic(TOPIC)
+        return partitions[0]!.isr.length === 3 ? true : null
+      },
+      STEP_WAIT,
+    )
     expect(await client.admin.cluster.health({ waitMs: 60_000 })).toMatchObject({ status: 'healthy' })
     // Leaderships go to the nodes of both releases.
     for (const topic of [TOPIC, NEW_TOPIC, name]) await oldClient.admin.electLeaders({ topic })
@@ -110,7 +115,7 @@ describe.skipIf(!isThere)(`0.1.0 and this release in one cluster${isThere ? '' :
     const order = [...cluster.ids.filter((id) => id !== leaderId), leaderId]
     for (const id of order) await change(id, PRESENT, ['log.journal.bytes=0'])
     await explain()
-    await eventually('no node holds back what is new', nothingIsHeldBack)
+    await until('no node holds back what is new', nothingIsHeldBack, STEP_WAIT)
     expect((await client.admin.quorum.describe()).metadataVersion).toBe(0)
     for (const id of order) await change(id, old)
     await finish()
@@ -128,18 +133,22 @@ describe.skipIf(!isThere)(`0.1.0 and this release in one cluster${isThere ? '' :
     await client.admin.createTopic({ name: topic, partitions: 3, replicationFactor: 3 })
     const { endOffset } = await client.admin.readMetadataLog()
     await client.admin.brokers.alterConfigs({ broker: leaderId, set: FULL_DISK })
-    const causes = await eventually(`broker ${leaderId} hands over`, async () => {
-      await makeActive(leaderId)
-      const { entries } = await client.admin.readMetadataLog({ fromOffset: endOffset })
-      const records = entries.flatMap((entry) => (entry === null ? [] : decodeMetadataBatch(entry)))
-      const found = records.flatMap((record) =>
-        record.type === 'partition-changed' &&
-        record.cause.detail.includes(`the disk of broker ${leaderId} takes no records`)
-          ? [record.cause.kind]
-          : [],
-      )
-      return found.length === 0 ? null : found
-    })
+    const causes = await until(
+      `broker ${leaderId} hands over`,
+      async () => {
+        await makeActive(leaderId)
+        const { entries } = await client.admin.readMetadataLog({ fromOffset: endOffset })
+        const records = entries.flatMap((entry) => (entry === null ? [] : decodeMetadataBatch(entry)))
+        const found = records.flatMap((record) =>
+          record.type === 'partition-changed' &&
+          record.cause.detail.includes(`the disk of broker ${leaderId} takes no records`)
+            ? [record.cause.kind]
+            : [],
+        )
+        return found.length === 0 ? null : found
+      },
+      STEP_WAIT,
+    )
     await client.admin.brokers.alterConfigs({ broker: leaderId, delete: Object.keys(FULL_DISK) })
     return causes
   }
@@ -151,7 +160,7 @@ describe.skipIf(!isThere)(`0.1.0 and this release in one cluster${isThere ? '' :
     await change(first, PRESENT)
     expect(new Set(await causesOfHandOvers(first))).toEqual(new Set(['controlled-shutdown']))
     for (const id of others) await change(id, PRESENT)
-    await eventually('no node holds back what is new', nothingIsHeldBack)
+    await until('no node holds back what is new', nothingIsHeldBack, STEP_WAIT)
     expect(new Set(await causesOfHandOvers(first))).toEqual(new Set(['leader-handed-over']))
     expect((await client.admin.quorum.describe()).metadataVersion).toBeGreaterThan(0)
     await explain()

@@ -4,7 +4,7 @@ import type { Client } from '../../src/client/client.ts'
 import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 import { batchesOf, keyedRecords, lastOf } from '../io/storage/upkeep/compaction-fixtures.ts'
-import { waitingOn } from './text-topic.ts'
+import { waitingOn } from '../support/cluster-wait.ts'
 
 const TOPIC = 't'
 const KEYS = 10

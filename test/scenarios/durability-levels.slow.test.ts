@@ -4,7 +4,8 @@ import type { Client } from '../../src/client/client.ts'
 import type { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
 import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
-import { readAll, send, TOPIC, waitingOn } from './text-topic.ts'
+import { waitingOn } from '../support/cluster-wait.ts'
+import { readAll, send, TOPIC } from './text-topic.ts'
 
 describe('STO-30: levels of durability', () => {
   let cluster: TestCluster

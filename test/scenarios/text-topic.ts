@@ -1,6 +1,5 @@
 // Steps with a topic of texts, for scenarios on a cluster inside of this process.
 import type { Client } from '../../src/client/client.ts'
-import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 
 export const TOPIC = 't'
 
@@ -25,27 +24,4 @@ export async function readAll(client: Client): Promise<string[]> {
   }
   await consumer.close()
   return values
-}
-
-export type Until = (what: string, condition: () => boolean | Promise<boolean>) => Promise<void>
-
-/**
- * Waits on the clock of a cluster until a condition holds.
- * @param options `despiteErrors`: a condition that throws does not hold yet; else its error ends the wait.
- */
-export function waitingOn(
-  cluster: () => TestCluster,
-  options: { readonly despiteErrors: boolean } = { despiteErrors: false },
-): Until {
-  return async (what, condition) => {
-    for (let i = 0; i < 4_000; i++) {
-      try {
-        if (await condition()) return
-      } catch (error) {
-        if (!options.despiteErrors) throw error
-      }
-      await new Promise<void>((resolve) => cluster().clock.setTimer(5, resolve))
-    }
-    throw new Error(`never: ${what}`)
-  }
 }

@@ -30,8 +30,7 @@ const { NONE, GROUP_MAX_SIZE_REACHED } = KAFKA_ERRORS
 const nodes = new Nodes({ hasDefaultJournal: true })
 afterEach(() => nodes.stop())
 
-const until = (isMet: () => unknown): Promise<unknown> =>
-  vi.waitUntil(isMet, { timeout: 60_000, interval: 5 })
+const PATIENCE = { timeout: 60_000, interval: 5 }
 
 class LimitedNode {
   readonly server: NodeServer
@@ -295,7 +294,7 @@ describe('the memory of fetches', () => {
     const wait = async (partitions: number): Promise<{ readonly response: Promise<unknown> }> => {
       const { usedBytes } = waitingFetches.memory
       const response = (await node.kafka()).call(fetchApi, 12, request(partitions))
-      await until(() => waitingFetches.memory.usedBytes > usedBytes)
+      await vi.waitUntil(() => waitingFetches.memory.usedBytes > usedBytes, PATIENCE)
       return { response }
     }
     const delay = vi.spyOn(KafkaConnection.prototype, 'delayNextRequest')
@@ -319,7 +318,7 @@ describe('the memory of fetches', () => {
     const serve = vi.spyOn(waitingFetches, 'serve')
     const options = { topic: 'orders', from: 'beginning', maxWaitMs: 300_000 } as const
     const batches = Array.from({ length: 60 }, () => node.client.consumer(options).batches().next())
-    await until(() => serve.mock.calls.length >= batches.length)
+    await vi.waitUntil(() => serve.mock.calls.length >= batches.length, PATIENCE)
     const sessionBytes = MEMORY_BYTES_PER_ITEM.session + MEMORY_BYTES_PER_ITEM.sessionPartition
     expect(sessions.count).toBe(Math.floor(budgetBytes('fetch_sessions', 2 * MIB) / sessionBytes))
     const { usedBytes, limitBytes } = waitingFetches.memory
@@ -330,7 +329,7 @@ describe('the memory of fetches', () => {
     await node.client.producer().send({ topic: 'orders', value: 'apples' })
     for (const { value } of await Promise.all(batches)) expect(value).toMatchObject({ partition: 0 })
     await node.client.close()
-    await until(() => sessions.memory.usedBytes + waitingFetches.memory.usedBytes === 0)
+    await vi.waitUntil(() => sessions.memory.usedBytes + waitingFetches.memory.usedBytes === 0, PATIENCE)
   })
 
   it('more consumers than sessions fit -> all of them read', async () => {
@@ -369,5 +368,5 @@ it('traffic of four times the memory, through every cache and buffer at once -> 
   )
   const found = await Promise.all(keys.map((key) => orders.get(key)))
   expect(found.filter((record) => record?.value === value).length).toBe(keys.length)
-  await until(() => seen.every(({ size }) => size === keys.length))
+  await vi.waitUntil(() => seen.every(({ size }) => size === keys.length), PATIENCE)
 })

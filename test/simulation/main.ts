@@ -190,7 +190,7 @@ class Runner {
       : this.#flags.landing
         ? landingSeeds(commitHashOf(process.cwd()))
         : sweepSeeds(this.#flags)
-    const until =
+    const endMs =
       this.#flags.seeds === undefined && !this.#flags.ci && !this.#flags.landing
         ? this.#startMs + (this.#flags.minutes ?? 1) * 60_000
         : Number.POSITIVE_INFINITY
@@ -203,7 +203,7 @@ class Runner {
       // After a failure, more seeds would only delay the report.
       extraSeed: () => (this.#problems.length === 0 && faults === undefined ? extraSeed() : null),
       lanes: availableParallelism(),
-      isOver: () => performance.now() >= until,
+      isOver: () => performance.now() >= endMs,
       request: { invariants, ...(faults === undefined ? {} : { faults }) },
       newWorker: (flavour) => {
         const worker = new Worker(flavour)

@@ -27,7 +27,7 @@ export function gatheringWriter(
       }, fail)
     }
   }
-  const until = (holds: () => boolean): Promise<void> =>
+  const whenProgressMeets = (holds: () => boolean): Promise<void> =>
     new Promise((resolve) => {
       onProgress = () => {
         if (holds()) resolve()
@@ -43,9 +43,9 @@ export function gatheringWriter(
         else last.push(value)
       }
       sendWaiting()
-      return until(() => waiting.length <= lanes)
+      return whenProgressMeets(() => waiting.length <= lanes)
     },
-    end: () => until(() => idle.length === lanes),
+    end: () => whenProgressMeets(() => idle.length === lanes),
   }
 }
 

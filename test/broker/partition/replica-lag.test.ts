@@ -2,20 +2,21 @@ import { describe, expect, it } from 'vitest'
 import type { PartitionDescription } from '../../../src/client/admin/admin.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
 
 const TOPIC = 't'
 
-async function until(
+async function partitionOnce(
   cluster: TestCluster,
   fits: (partition: PartitionDescription) => boolean,
 ): Promise<PartitionDescription> {
   const { admin } = cluster.client()
-  for (let i = 0; i < 4_000; i++) {
-    const partition = (await admin.describeTopic(TOPIC)).partitions[0]!
-    if (fits(partition)) return partition
-    await new Promise<void>((resolve) => cluster.clock.setTimer(5, resolve))
-  }
-  throw new Error('never')
+  let partition!: PartitionDescription
+  await waitingOn(() => cluster)(String(fits), async () => {
+    partition = (await admin.describeTopic(TOPIC)).partitions[0]!
+    return fits(partition)
+  })
+  return partition
 }
 
 describe('lag of replicas', () => {
@@ -27,13 +28,13 @@ describe('lag of replicas', () => {
     await producer.send({ topic: TOPIC, partition: 0, value: 'a' })
     const isLevel = ({ replicaStates }: PartitionDescription): boolean =>
       replicaStates.length === 3 && replicaStates.every(({ lagRecords }) => lagRecords === 0)
-    const { leader, replicas } = await until(cluster, isLevel)
+    const { leader, replicas } = await partitionOnce(cluster, isLevel)
     const absent = replicas.find((id) => id !== leader)!
     await cluster.kill(absent)
     const value = new Uint8Array(10_000)
     for (let i = 0; i < 5; i++) await producer.send({ topic: TOPIC, partition: 0, value })
 
-    const behind = await until(cluster, ({ isr }) => isr.length === 2)
+    const behind = await partitionOnce(cluster, ({ isr }) => isr.length === 2)
     expect(behind.replicaStates[0]).toMatchObject({
       brokerId: leader,
       isInSync: true,
@@ -48,7 +49,7 @@ describe('lag of replicas', () => {
     expect(state.lagMs).toBeGreaterThanOrEqual(0)
 
     await cluster.restart(absent)
-    const level = await until(cluster, isLevel)
+    const level = await partitionOnce(cluster, isLevel)
     expect(level.replicaStates.map(({ lagBytes, lagMs }) => [lagBytes, lagMs])).toEqual([
       [0, 0],
       [0, 0],

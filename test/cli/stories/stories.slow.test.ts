@@ -15,9 +15,9 @@ const demo = (...args: string[]): ReturnType<typeof capture> =>
 /** Every wait includes the acknowledgements, so the next failure cannot overtake them. */
 function acknowledgeEarly(stage: DemoScenarioCluster): void {
   const producer = stage.client.producer({ acks: 1 })
-  const until = stage.waitUntil.bind(stage)
+  const realWaitUntil = stage.waitUntil.bind(stage)
   stage.client.producer = () => producer
-  stage.waitUntil = (condition, isMet) => until(condition, isMet).then(() => producer.flush())
+  stage.waitUntil = (condition, isMet) => realWaitUntil(condition, isMet).then(() => producer.flush())
 }
 
 /** No link stalls, so that the story still ends. */
@@ -36,9 +36,9 @@ function loseDisks({ cluster }: DemoScenarioCluster): void {
 }
 
 function electOnAlarm(stage: DemoScenarioCluster): void {
-  const until = stage.waitUntil.bind(stage)
+  const realWaitUntil = stage.waitUntil.bind(stage)
   stage.waitUntil = async (condition, isMet) => {
-    await until(condition, isMet)
+    await realWaitUntil(condition, isMet)
     if (condition.includes('misses its leader'))
       await stage.client.admin.electLeaders({ topic: 'orders', election: { kind: 'replica', replica: 2 } })
   }

@@ -4,6 +4,7 @@
 import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import type { Client, Topic } from '../../../src/index.ts'
 import type { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
 import { OUTDATED_PLAN } from '../admin/admin-methods.ts'
 import { holdTransaction, withLostMarkers } from '../admin/held-transaction.ts'
 import { BILLING, DLQ, letter, RETRY, sendAll } from '../dead-letters/letters.ts'
@@ -125,7 +126,7 @@ export const CHANGING_METHODS: readonly Row[] = [
     // The retry of a cancellation is refused in the result.
     async ({ admin, other, virtual }) => {
       await other.admin.brokers.drain({ broker: 4 })
-      await until(virtual, async () => (await other.admin.listReassignments()).length === 0)
+      await pollInVirtualTime(virtual, async () => (await other.admin.listReassignments()).length === 0)
       await other.admin.brokers.uncordon({ broker: 4 })
       virtual.cluster.nodes[3]!.kill()
       throwFirstError(
@@ -138,7 +139,7 @@ export const CHANGING_METHODS: readonly Row[] = [
     'admin.brokers.unregister',
     'unregister-broker',
     async ({ admin, other, virtual }) => {
-      await until(virtual, async () => (await other.admin.brokers.list())[3]!.isFenced)
+      await pollInVirtualTime(virtual, async () => (await other.admin.brokers.list())[3]!.isFenced)
       await admin.brokers.unregister({ broker: 4, ...timeout })
     },
   ],
@@ -275,7 +276,10 @@ export const CHANGING_METHODS: readonly Row[] = [
       const { leader, lastStableOffset } = (await admin.describeTopic('t')).partitions[0]!
       await withLostMarkers(virtual.cluster.nodes[leader! - 1]!.server!.broker!.services, async () => {
         await commit()
-        await until(virtual, async () => (await admin.transactions.list()).transactions.length === 0)
+        await pollInVirtualTime(
+          virtual,
+          async () => (await admin.transactions.list()).transactions.length === 0,
+        )
       })
       await admin.transactions.abortHanging(
         { topic: 't', partition: 0, firstOffset: lastStableOffset! },
@@ -342,7 +346,10 @@ export const CHANGING_METHODS: readonly Row[] = [
       await other.admin.standbys.add({ nodeId: 4 })
       virtual.cluster.node(4).wipeDisk()
       virtual.cluster.node(4).start()
-      await until(virtual, async () => (await other.admin.standbys.list())[0]!.state === 'running')
+      await pollInVirtualTime(
+        virtual,
+        async () => (await other.admin.standbys.list())[0]!.state === 'running',
+      )
       await admin.standbys.promote({ nodeId: 4, ...timeout })
     },
   ],
@@ -353,10 +360,8 @@ async function lastReplica(admin: Stage['admin']): Promise<Parameters<Stage['adm
   return { topic: 't', partition: 0, broker: replicas.at(-1)!, ...timeout }
 }
 
-/** Polls while the test runs virtual time, whose limit ends the loop. */
-async function until({ cluster }: VirtualCluster, holds: () => Promise<boolean>): Promise<void> {
-  while (!(await holds()))
-    await new Promise<void>((resolve) => cluster.clients[0]!.clock.setTimer(100, resolve))
+function pollInVirtualTime({ cluster }: VirtualCluster, holds: () => Promise<boolean>): Promise<void> {
+  return waitingOn(() => cluster.clients[0]!, { pollMs: 100 })(String(holds), holds)
 }
 
 function throwFirstError(results: readonly { readonly error: Error | null }[]): void {

@@ -1,6 +1,7 @@
 import { expect } from 'vitest'
 import { type Client, type Job, PermanentError, text } from '../../../src/index.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
 import { errorOf, logOfWarnings } from '../groups/stage.ts'
 
 export const queue = 'q'
@@ -24,13 +25,8 @@ export function openWatched(sim: Simulation, options: Parameters<Simulation['cli
 function worldOf(sim: Simulation) {
   const world = open(sim.client())
   const started: string[] = []
-  const until = async (isTrue: () => unknown) => {
-    for (let i = 0; i < 1_200; i++) {
-      if (await isTrue()) return
-      await sim.sleep(50)
-    }
-    expect.unreachable(String(isTrue))
-  }
+  const wait = waitingOn(() => sim, { pollMs: 50, attemptsMax: 1_200 })
+  const until = (isTrue: () => unknown) => wait(String(isTrue), async () => Boolean(await isTrue()))
   /** The value says what the job does. */
   const handler = async ({ value, signal }: { value: string; signal: AbortSignal }) => {
     started.push(value)

@@ -1,6 +1,8 @@
 // One container of the image, attached to the engine's command, which so relays its output and its exit code.
+
+import { until } from '../../../benchmarks/until.ts'
 import type { Host } from './network.ts'
-import { type Outcome, type Runner, type RunOptions, until, type Variables } from './processes.ts'
+import { type Outcome, PROCESS_WAIT, type Runner, type RunOptions, type Variables } from './processes.ts'
 
 export interface EngineAccess {
   /** The name of the engine's command. */
@@ -87,8 +89,9 @@ export function runContainer(engine: EngineAccess, name: string, options: Contai
   let hasExited = false
   const exited = running.exited.finally(() => (hasExited = true))
 
-  const startedOrExited = (): Promise<void> =>
+  const startedOrExited = (): Promise<unknown> =>
     until(
+      () => `the start of ${name}:\n${running.output()}`,
       async () => {
         if (hasStarted || hasExited) return true
         const { stdout } = await machine.run([
@@ -101,7 +104,7 @@ export function runContainer(engine: EngineAccess, name: string, options: Contai
         hasStarted = stdout === 'true\n'
         return hasStarted
       },
-      () => `the start of ${name}:\n${running.output()}`,
+      PROCESS_WAIT,
     )
 
   const exec: Container['exec'] = async (command, { env, cwd, input = '' } = {}) => {
@@ -123,11 +126,12 @@ export function runContainer(engine: EngineAccess, name: string, options: Contai
     async waitUntilHealthy(probe) {
       let last: Outcome | undefined
       await until(
+        () => `${probe.join(' ')} in ${name}: ${last?.stdout}${last?.stderr}\n${running.output()}`,
         async () => {
           last = await exec(probe)
           return last.code === 0
         },
-        () => `${probe.join(' ')} in ${name}: ${last?.stdout}${last?.stderr}\n${running.output()}`,
+        PROCESS_WAIT,
       )
     },
     async stop(signal = 'SIGTERM') {

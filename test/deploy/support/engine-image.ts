@@ -2,10 +2,11 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { inject } from 'vitest'
+import { until } from '../../../benchmarks/until.ts'
 import { findEngine } from '../../../scripts/container-engine.mjs'
 import { cachedImage } from './base-images.ts'
 import { startPodman } from './podman.ts'
-import { run, succeed, until } from './processes.ts'
+import { PROCESS_WAIT, run, succeed } from './processes.ts'
 import { CHECKOUT } from './tools.ts'
 
 /** A deadline against hangs. */
@@ -36,9 +37,9 @@ export async function buildOnce(): Promise<BuiltImage> {
     }
   }
   await until(
-    () => existsSync(result) || existsSync(failure),
     () => `the image in ${directory}`,
-    BUILD_WAIT_MS,
+    () => existsSync(result) || existsSync(failure),
+    { ...PROCESS_WAIT, timeoutMs: BUILD_WAIT_MS },
   )
   if (existsSync(failure))
     throw new Error(`The build in ${directory} failed. ${readFileSync(failure, 'utf8')}`)

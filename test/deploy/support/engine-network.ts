@@ -2,10 +2,11 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
+import { until } from '../../../benchmarks/until.ts'
 import type { ClientHost } from './clients.ts'
 import type { Engine } from './engine.ts'
 import { forward } from './network.ts'
-import { until } from './processes.ts'
+import { PROCESS_WAIT } from './processes.ts'
 import { CHECKOUT } from './tools.ts'
 
 async function freePorts(count: number): Promise<number[]> {
@@ -70,10 +71,11 @@ export function clientContainers(
 export async function waitForHealthCheck(engine: Engine, container: string): Promise<void> {
   let health = ''
   await until(
+    () => `the health check of ${container}: ${health}`,
     async () => {
       health = await engine.command('inspect', '--format={{json .State.Health}}', container)
       return health.includes('"Status":"healthy"')
     },
-    () => `the health check of ${container}: ${health}`,
+    PROCESS_WAIT,
   )
 }

@@ -1,7 +1,8 @@
 // A caller of the HTTP gateway, as a program on a host of a test network.
 import { expect } from 'vitest'
+import { until } from '../../../benchmarks/until.ts'
 import type { Host } from './network.ts'
-import { succeed, until } from './processes.ts'
+import { PROCESS_WAIT, succeed } from './processes.ts'
 
 const FETCH = `const response = await fetch(...JSON.parse(process.argv[1]))
 console.log(JSON.stringify({ status: response.status, body: await response.text() }))`
@@ -32,10 +33,11 @@ export async function expectSecuredGateway(
   let readiness = ''
   // A warning remains until the workers that erase expired streams run.
   await until(
+    () => `a gateway without warnings: ${readiness}`,
     async () => {
       readiness = (await request('/readyz')).body
       return readiness.includes('"warnings":[]')
     },
-    () => `a gateway without warnings: ${readiness}`,
+    PROCESS_WAIT,
   )
 }

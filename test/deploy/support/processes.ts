@@ -1,6 +1,6 @@
 // Child processes that cannot outlive the test's process, and waiting for conditions.
 import { spawn } from 'node:child_process'
-import { setTimeout as delay } from 'node:timers/promises'
+import { until, type WaitLimits } from '../../../benchmarks/until.ts'
 
 /** A deadline against hangs. */
 const WAIT_MS = 120_000
@@ -67,8 +67,9 @@ export function start(command: readonly string[], options: RunOptions = {}): Run
     output,
     async waitForOutput(text) {
       await until(
-        () => hasExited || output().includes(text),
         () => `"${text}" in:\n${output()}`,
+        () => hasExited || output().includes(text),
+        PROCESS_WAIT,
       )
       if (!output().includes(text)) throw new Error(`The process exited before "${text}":\n${output()}`)
     },
@@ -90,18 +91,7 @@ export async function succeed(outcome: Promise<Outcome>): Promise<string> {
   return stdout
 }
 
-/** Polls a condition of other processes. `describe` says what was awaited when the deadline passes. */
-export async function until(
-  condition: () => boolean | Promise<boolean>,
-  describe: () => string,
-  waitMs: number = WAIT_MS,
-): Promise<void> {
-  const deadlineMs = performance.now() + waitMs
-  while (!(await condition())) {
-    if (performance.now() > deadlineMs) throw new Error(`Gave up waiting for ${describe()}`)
-    await delay(POLL_MS)
-  }
-}
+export const PROCESS_WAIT: WaitLimits = { timeoutMs: WAIT_MS, pollMs: POLL_MS }
 
 /** Quotes words for `sh`. */
 export function shellLine(...words: readonly string[]): string {

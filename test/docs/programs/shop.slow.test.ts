@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../../src/cli/local/free-ports.ts'
 import { type Client, json } from '../../../src/index.ts'
-import { cellsOf, describeInChromium, eventually, startConsoleCluster } from '../../console/harness.ts'
+import { cellsOf, describeInChromium, expectSoon, startConsoleCluster } from '../../console/harness.ts'
 import { readDocument } from '../documents.ts'
 import { buildExample, TSC } from './example-project.ts'
 import { NodeProcess } from './program.ts'
@@ -70,7 +70,7 @@ it('shop: a webhook twice, five spends of 80 from 100, and killed processes -> o
   await killed.terminate('SIGKILL')
   const worker = start('worker')
   const entries = ['paid 100', 'ordered 20', ...Array(4).fill('declined 20'), 'shipped 20']
-  await eventually(() => entriesOf(client)).toEqual(entries)
+  await expectSoon(() => entriesOf(client)).toEqual(entries)
   await client.topic('accounts', { value: json() }).waitForGroup('dispatch', { timeout: '2m' })
   expect((await fetch(`${await worker.printed(ADDRESS)}/health`)).status).toBe(200)
   expect(await server.terminate()).toMatchObject({ code: 0, stderr: '' })
@@ -120,12 +120,12 @@ describeInChromium('the page of the shop', (open) => {
     const logIn = (username: string) => open(origin, { httpCredentials: { username, password: 'demo' } })
     const [ada, bob] = [await logIn('ada'), await logIn('bob')]
     await ada.getByRole('button', { name: 'mug' }).click()
-    await eventually(() => cellsOf(ada.getByRole('table'))).toEqual([
+    await expectSoon(() => cellsOf(ada.getByRole('table'))).toEqual([
       ['shipped', 'mug', '20'],
       ['ordered', 'mug', '20'],
       ['paid', '100 cents', '100'],
     ])
     await bob.getByRole('button', { name: 'tea' }).click()
-    await eventually(() => cellsOf(bob.getByRole('table'))).toEqual([['declined', 'tea', '0']])
+    await expectSoon(() => cellsOf(bob.getByRole('table'))).toEqual([['declined', 'tea', '0']])
   })
 })

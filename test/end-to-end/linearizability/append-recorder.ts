@@ -1,11 +1,12 @@
 // Writers who compete for a few keys with `append`, readers, and the history of each key.
 import { setTimeout as delay } from 'node:timers/promises'
+import { until } from '../../../benchmarks/until.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { parseToken } from '../../../src/client/common/token.ts'
 import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import type { Topic } from '../../../src/client/typed/topic.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { eventually } from '../numbered-stream.ts'
+import { STEP_WAIT } from '../numbered-stream.ts'
 import type { History, RegisterOperation } from './porcupine.ts'
 
 export const TOPIC = 'registers'
@@ -52,10 +53,14 @@ export class AppendRecorder {
   /** Resolves once every key has had so many more successes. */
   async progress(count: number): Promise<void> {
     const before = this.#storedCounts()
-    await eventually(`${count} more appends to every key`, async () => {
-      if (this.#failures.length > 0) throw this.#failures[0]
-      return this.#storedCounts().every((now, i) => now >= before[i]! + count) || null
-    })
+    await until(
+      `${count} more appends to every key`,
+      async () => {
+        if (this.#failures.length > 0) throw this.#failures[0]
+        return this.#storedCounts().every((now, i) => now >= before[i]! + count) || null
+      },
+      STEP_WAIT,
+    )
   }
 
   async stop(): Promise<void> {

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { until } from '../../../benchmarks/until.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
@@ -10,7 +11,7 @@ import { packageFile } from '../../../src/server/package-files.ts'
 import { mutantOf } from '../../simulation/mutants/mutants.ts'
 import { removeDirectory } from '../command.ts'
 import { MixedCluster } from '../mixed-cluster.ts'
-import { eventually } from '../numbered-stream.ts'
+import { STEP_WAIT } from '../numbered-stream.ts'
 import { AppendRecorder, KEYS, PAIRED_KEY, TOPIC } from './append-recorder.ts'
 import { buildMutant } from './mutant-build.ts'
 import { checkHistories, type History, type RegisterOperation, type Verdict } from './porcupine.ts'
@@ -33,12 +34,16 @@ function check(name: string, histories: readonly History[]): Promise<readonly Ve
 
 /** A broker that was paused can still name itself, so the receipts tell which metadata is current. */
 function leaderOfFullIsr({ admin }: Client, recorder: AppendRecorder): Promise<number> {
-  return eventually('a leader with a full ISR', async () => {
-    const partition = (await admin.describeTopic(TOPIC).catch(() => null))?.partitions[0]
-    return partition?.isr.length === 3 && partition.leaderEpoch >= recorder.leaderEpoch
-      ? partition.leader
-      : null
-  })
+  return until(
+    'a leader with a full ISR',
+    async () => {
+      const partition = (await admin.describeTopic(TOPIC).catch(() => null))?.partitions[0]
+      return partition?.isr.length === 3 && partition.leaderEpoch >= recorder.leaderEpoch
+        ? partition.leader
+        : null
+    },
+    STEP_WAIT,
+  )
 }
 
 /**
@@ -65,10 +70,14 @@ async function cutOff(cluster: MixedCluster, leader: number, recorder: AppendRec
   network.reset(links, null)
   const election = { kind: 'replica', replica: links[0]!.from } as const
   const { admin } = connect(election.replica)
-  await eventually('an append at a successor', async () => {
-    await admin.electLeaders({ topic: TOPIC, election, timeoutMs: 2_000 }).catch(() => {})
-    return recorder.leaderEpoch > leaderEpoch || null
-  })
+  await until(
+    'an append at a successor',
+    async () => {
+      await admin.electLeaders({ topic: TOPIC, election, timeoutMs: 2_000 }).catch(() => {})
+      return recorder.leaderEpoch > leaderEpoch || null
+    },
+    STEP_WAIT,
+  )
   await Promise.all(
     KEYS.flatMap((key) => [
       recorder.get(topic, key, 'plain-get'),
@@ -142,7 +151,11 @@ async function recordPlannedMove(): Promise<readonly History[]> {
   await recorder.progress(APPENDS_PER_STEP)
   const oldLeader = await leaderOfFullIsr(clients[0]!, recorder)
   await admin.standbys.promote({ nodeId: 4 })
-  await eventually('node 4 is in sync', async () => (await admin.listReassignments()).length === 0 || null)
+  await until(
+    'node 4 is in sync',
+    async () => (await admin.listReassignments()).length === 0 || null,
+    STEP_WAIT,
+  )
   await admin.electLeaders({ topic: TOPIC, election: { kind: 'replica', replica: 4 } })
   await recorder.progress(APPENDS_PER_STEP)
   await cluster.command(packageFile('.'), ['broker', 'drain', String(oldLeader), '--allow-fewer-replicas'])

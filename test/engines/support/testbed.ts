@@ -3,9 +3,9 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
 import type { CommandLine } from '../../../benchmarks/peers/processes.ts'
+import { until } from '../../../benchmarks/until.ts'
 import { freePorts } from '../../../src/cli/local/free-ports.ts'
 import { lastLines } from '../../../src/cli/local/last-lines.ts'
 
@@ -82,19 +82,20 @@ export class Testbed {
 
   /** Polls until `check` neither throws nor returns false. So it can hold `expect` calls, and the last failure is reported. */
   async until(condition: string, check: () => unknown): Promise<void> {
-    for (const deadlineMs = performance.now() + WAIT_MS; ; await delay(POLL_MS)) {
-      let failure = ''
+    let failure = ''
+    const holds = async (): Promise<boolean> => {
+      failure = ''
       try {
-        if ((await check()) !== false) return
+        if ((await check()) !== false) return true
       } catch (error) {
         failure = (error as Error).message
       }
       const dead = [...this.#daemons].find(({ child }) => (child.exitCode ?? child.signalCode) !== null)
       if (dead !== undefined) throw new Error(`${dead.name} exited before ${condition}.\n${logTail(dead)}`)
-      if (performance.now() < deadlineMs) continue
-      const logs = [...this.#daemons].map(logTail).join('\n')
-      throw new Error(`Waited ${WAIT_MS / 1_000} s until ${condition}. ${failure}\n${logs}`)
+      return false
     }
+    const describe = (): string => `${condition}. ${failure}\n${[...this.#daemons].map(logTail).join('\n')}`
+    await until(describe, holds, { timeoutMs: WAIT_MS, pollMs: POLL_MS })
   }
 
   /** Cleanups run in reverse order, after the processes were killed. */

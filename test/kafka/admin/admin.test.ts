@@ -68,7 +68,7 @@ afterAll(async () => {
 
 const codesOf = (rows: readonly { readonly errorCode: number }[]): number[] =>
   rows.map(({ errorCode }) => errorCode)
-const until = (check: () => Promise<void>): Promise<void> => vi.waitFor(check, { timeout: 60_000 })
+const PATIENCE = { timeout: 60_000 }
 const assigned = (...lists: number[][]) => ({
   ...DEFAULTS,
   assignments: lists.map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds })),
@@ -427,7 +427,7 @@ describe('cluster', () => {
       topics: [{ topic: 'move', partitionAssignment: [{ partition: 0, replicas: [3, 1] }] }],
       timeout: 30_000,
     })
-    await until(async () => expect((await replicasOf('move'))[0]).toEqual([3, 1]))
+    await vi.waitFor(async () => expect((await replicasOf('move'))[0]).toEqual([3, 1]), PATIENCE)
     const all = await socket.call(electLeadersApi, 2, { topicPartitions: null })
     expect(all.replicaElectionResults).toMatchObject([
       { topic: 'move', partitionResult: [{ partitionId: 0, errorCode: 0 }] },
@@ -459,10 +459,10 @@ describe('cluster', () => {
     await create('stuck', [1, 3])
     sockets.pop()!.close()
     await cluster.stopNode(3)
-    await until(async () => {
+    await vi.waitFor(async () => {
       const { brokers } = await socket.call(describeClusterApi, 2, { includeFencedBrokers: true })
       expect(brokers.map(({ isFenced }) => isFenced)).toEqual([false, false, true])
-    })
+    }, PATIENCE)
     await allApplied()
     expect(
       codesOf(

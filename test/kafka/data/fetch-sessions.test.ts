@@ -26,8 +26,7 @@ let session: SessionClient
 let topic = ''
 
 const cache = () => node.broker!.services.fetch.sessions
-const until = (holds: () => boolean | Promise<boolean>) =>
-  vi.waitUntil(holds, { timeout: FOR_EVER_MS, interval: 2 })
+const PATIENCE = { timeout: FOR_EVER_MS, interval: 2 }
 
 async function produceTo(index: number): Promise<void> {
   const topicData = [{ name: topic, partitionData: [{ index, records: BATCH }] }]
@@ -57,7 +56,10 @@ async function prepare(partitions: number, brokerIds = [1]): Promise<void> {
   session = new SessionClient(await KafkaSocket.open(node.kafka!), 12)
   for (let partition = 0; partition < partitions; partition++) session.seek(topic, partition, 0)
   const topics = topicsOf(session.positions.values())
-  await until(async () => summary(await other.call(fetchApi, 12, { topics })).every(([, code]) => code === 0))
+  await vi.waitUntil(
+    async () => summary(await other.call(fetchApi, 12, { topics })).every(([, code]) => code === 0),
+    PATIENCE,
+  )
 }
 
 beforeAll(async () => {
@@ -72,7 +74,7 @@ beforeAll(async () => {
 beforeEach(() => async () => {
   vi.restoreAllMocks()
   session.kafka.close()
-  await until(() => cache().count === 0)
+  await vi.waitUntil(() => cache().count === 0, PATIENCE)
   expect([cache().partitions, cache().memory.usedBytes]).toEqual([0, 0])
 })
 afterAll(async () => {
@@ -89,7 +91,7 @@ describe('Kafka fetch sessions', () => {
     const translate = vi.spyOn(PartitionTranslator.prototype, 'toResponse')
     expect(summary(await session.fetch())).toEqual([])
     const waiting = session.fetch(WAITING)
-    await until(() => cache().parked === 1)
+    await vi.waitUntil(() => cache().parked === 1, PATIENCE)
     await produceTo(17)
     expect(summary(await waiting)).toEqual([[17, 0, 1]])
     session.seek(topic, 17, 1)
@@ -196,7 +198,7 @@ describe('Kafka fetch sessions', () => {
     await prepare(2)
     await session.fetch()
     const waiting = session.fetch(WAITING)
-    await until(() => cache().parked === 1)
+    await vi.waitUntil(() => cache().parked === 1, PATIENCE)
     const acl = {
       principal: 'User:*',
       operation: 'read',
@@ -238,12 +240,12 @@ describe('Kafka fetch sessions', () => {
     expect(summary(await session.fetch())).toEqual([])
 
     const waiting = next({})
-    await until(() => cache().parked === 1)
+    await vi.waitUntil(() => cache().parked === 1, PATIENCE)
     await client.admin.electLeaders({ topic, election: { kind: 'replica', replica: 2 } })
     expect(await waiting).toMatchObject({ errorCode: 6 })
     expect(await next({})).toMatchObject({ errorCode: 6, currentLeader: { leaderId: 2 } })
     await client.admin.electLeaders({ topic, election: { kind: 'replica', replica: 1 } })
-    await until(async () => (await next({ maxWaitMs: 0 })).errorCode === 0)
+    await vi.waitUntil(async () => (await next({ maxWaitMs: 0 })).errorCode === 0, PATIENCE)
     await produceTo(0)
     expect(summary(await session.fetch(WAITING))).toEqual([[0, 0, 1]])
   })

@@ -5,7 +5,8 @@ import type { Client } from '../../../src/client/client.ts'
 import { type FileOperation, randomPowerLoss } from '../../../src/io/storage/files/memory-file-system.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { readAll, send, TOPIC, waitingOn } from '../text-topic.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
+import { readAll, send, TOPIC } from '../text-topic.ts'
 
 describe('a cluster of three nodes', () => {
   let cluster: TestCluster

@@ -7,7 +7,8 @@ import type { FileSystem } from '../../../src/io/storage/files/file-system.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { TOPIC, WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
+import { TOPIC, WITHOUT_JOURNAL } from '../text-topic.ts'
 
 const NODES: readonly NodeId[] = [1, 2, 3]
 const TEXTS = Array.from({ length: 40 }, (_, i) => `record ${i} ${'x'.repeat(900)}`)

@@ -6,7 +6,8 @@ import { batchSizeOf } from '../../../src/formats/record/batch-format.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { readAll, TOPIC, WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
+import { readAll, TOPIC, WITHOUT_JOURNAL } from '../text-topic.ts'
 
 const TEXTS = Array.from({ length: 12 }, (_, i) => `record ${i}`)
 /** Replicas are three of the five, so the quorum stands while two of them are down. */

@@ -6,7 +6,8 @@ import { baseOffsetOf, batchSizeOf, HEADER_BYTES } from '../../../src/formats/re
 import type { NodeId, Offset } from '../../../src/model/ids.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { TOPIC, WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
+import { TOPIC, WITHOUT_JOURNAL } from '../text-topic.ts'
 
 const NODES: readonly NodeId[] = [1, 2, 3]
 const COMMITTED = 4

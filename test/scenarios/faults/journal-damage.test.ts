@@ -4,7 +4,8 @@ import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file
 import { RING_POSITION } from '../../../src/io/storage/journal/journal-format.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { readAll, send, TOPIC, waitingOn } from '../text-topic.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
+import { readAll, send, TOPIC } from '../text-topic.ts'
 
 const TEXTS = Array.from({ length: 12 }, (_, i) => `record ${i}`)
 

@@ -10,7 +10,8 @@ import type { NodeId } from '../../../src/model/ids.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { capture } from '../../cli/capture.ts'
-import { readAll, send, TOPIC, WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
+import { readAll, send, TOPIC, WITHOUT_JOURNAL } from '../text-topic.ts'
 
 const TEXTS = Array.from({ length: 6 }, (_, i) => `record ${i}`)
 const ALL = { topic: null, partitions: null, replica: null, yes: false, json: false }

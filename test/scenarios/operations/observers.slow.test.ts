@@ -4,7 +4,8 @@ import type { Client } from '../../../src/client/client.ts'
 import type { PartitionView } from '../../../src/client/cluster/cluster-view.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { send, TOPIC, waitingOn } from '../text-topic.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
+import { send, TOPIC } from '../text-topic.ts'
 
 describe('a topic with an observer', () => {
   let cluster: TestCluster

@@ -6,7 +6,7 @@ import type { Client } from '../../../src/client/client.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { waitingOn } from '../text-topic.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
 
 describe('a cluster whose controllers change', () => {
   let cluster: TestCluster

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { waitingOn } from '../text-topic.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
 
 const TOPIC = 't'
 const decoder = new TextDecoder()

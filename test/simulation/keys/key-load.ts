@@ -139,7 +139,7 @@ export class KeyLoad implements ModelledLoad {
     const context = this.#context
     await this.#awaitTransactions()
     const reader = context.cluster.client()
-    await this.#eventually(async () => {
+    await this.#retryUntilSettled(async () => {
       for (const replica of this.#observer.replicas(context.cluster.runningNodes())) {
         const why = isWritten(replica.model) ? await readReplica(context, reader, replica) : null
         if (why !== null) return why
@@ -147,7 +147,7 @@ export class KeyLoad implements ModelledLoad {
       return null
     })
     for (const table of [this.#table, new TableReader(context)])
-      await this.#eventually(() => table.checkAtEnd())
+      await this.#retryUntilSettled(() => table.checkAtEnd())
   }
 
   /** Writes few keys, so that the checks at rest see the others as the faults left them. */
@@ -156,11 +156,12 @@ export class KeyLoad implements ModelledLoad {
     const writer = new KeyWriter(context, this.#driver.process, context.random('last-writer'))
     for (let partition = 0; partition < context.topic.partitions; partition++) {
       const [key, heldKey] = KEYS.filter((one) => context.partitionOf(ACCOUNTS, one) === partition)
-      await this.#eventually(() =>
+      await this.#retryUntilSettled(() =>
         context.keys.hasTransactions ? writer.updateDuringTransaction(heldKey!, key!) : writer.update(key!),
       )
     }
-    for (const topic of [ACCOUNTS, EVENTS]) await this.#eventually(() => writer.appendAtEnd(topic, KEYS[0]!))
+    for (const topic of [ACCOUNTS, EVENTS])
+      await this.#retryUntilSettled(() => writer.appendAtEnd(topic, KEYS[0]!))
   }
 
   /** With a wrong clock, or after a failed rewrite, a replica waits for longer than a run lasts. */
@@ -169,7 +170,7 @@ export class KeyLoad implements ModelledLoad {
     const { clock } = this.#driver.process
     const mayBeLate = clocksAheadMs !== undefined || faults.some((fault) => DELAYING_FAULTS.includes(fault))
     const giveUpAtMs = mayBeLate ? clock.monotonicMs() + LATE_ERASURE_WAIT_MS : Number.POSITIVE_INFINITY
-    await this.#eventually(async () => clock.monotonicMs() < giveUpAtMs && (await eraser.whyPending()))
+    await this.#retryUntilSettled(async () => clock.monotonicMs() < giveUpAtMs && (await eraser.whyPending()))
   }
 
   #awaitTransactions(): Promise<void> {
@@ -178,7 +179,7 @@ export class KeyLoad implements ModelledLoad {
     )
   }
 
-  #eventually(attempt: () => Promise<unknown>): Promise<void> {
+  #retryUntilSettled(attempt: () => Promise<unknown>): Promise<void> {
     return this.#driver.settle('PROGRESS', () => this.#whyFails(attempt))
   }
 

@@ -16,7 +16,7 @@ import { ORDERS } from '../transactions/transaction-plan.ts'
 import type { LogCut } from './backup-invariants.ts'
 import type { ReadRecord } from './committed-log.ts'
 import { injectStoreFaults } from './store-faults.ts'
-import { eventually, LIMIT, type TieringContext } from './tiering-context.ts'
+import { LIMIT, retryUntilSuccess, type TieringContext } from './tiering-context.ts'
 import { BUCKET, STORE_URL, storeSettings } from './tiering-plan.ts'
 
 const FAULTS: readonly FaultName[] = [
@@ -83,22 +83,22 @@ export class RestoredCluster {
     const cuts = allCuts.filter(({ log }) => !isInternalTopicName(log.model.topic))
     await this.#awaitHealthy()
     const download = randomChance(this.#context.random('restored in place'), 50) ? false : null
-    const restoreId = await this.#eventually(() =>
+    const restoreId = await this.#retryUntilSuccess(() =>
       restores.start({ from: STORE_URL, backupId, configs: KEEPS_RECORDS, download }),
     )
     const useEarly = async (): Promise<void> => {
-      await this.#eventually(() => restores.wait(restoreId, { until: 'usable', ...LIMIT }))
+      await this.#retryUntilSuccess(() => restores.wait(restoreId, { until: 'usable', ...LIMIT }))
       await Promise.all(cuts.map((cut) => this.#checkReplica(cut, 'leader')))
       await Promise.all(
         cuts.filter(({ log }) => log.model.topic === ORDERS).map((cut) => this.#checkWrite(cut)),
       )
-      for (const { topic } of await this.#eventually(() => restores.listInPlace(LIMIT))) {
-        await this.#eventually(() => restores.download(topic, LIMIT))
-        await this.#eventually(() => restores.waitForDownload(topic, LIMIT))
+      for (const { topic } of await this.#retryUntilSuccess(() => restores.listInPlace(LIMIT))) {
+        await this.#retryUntilSuccess(() => restores.download(topic, LIMIT))
+        await this.#retryUntilSuccess(() => restores.waitForDownload(topic, LIMIT))
       }
     }
     await Promise.all([useEarly(), this.#injectFaults()])
-    await this.#eventually(() => restores.wait(restoreId, LIMIT))
+    await this.#retryUntilSuccess(() => restores.wait(restoreId, LIMIT))
     const bucket = cluster.buckets.get(BUCKET)
     const sourcePrefix = `${image().clusterId}/`
     await this.#driver.settle(
@@ -193,7 +193,7 @@ export class RestoredCluster {
     })
   }
 
-  #eventually<T>(request: () => Promise<T>): Promise<T> {
-    return eventually(this.#context, this.#driver, request)
+  #retryUntilSuccess<T>(request: () => Promise<T>): Promise<T> {
+    return retryUntilSuccess(this.#context, this.#driver, request)
   }
 }

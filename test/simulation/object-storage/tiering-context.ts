@@ -26,7 +26,7 @@ export interface TieringContext extends TieringLoadOptions {
 }
 
 /** Repeats a request until it succeeds. @throws InvariantViolation if that takes too long */
-export async function eventually<T>(
+export async function retryUntilSuccess<T>(
   context: TieringContext,
   driver: LoadDriver,
   request: () => Promise<T>,

@@ -15,7 +15,7 @@ import { backUp, disturbUploads, replaceReplicas, TIERING_ON } from './operators
 import { RestoredCluster } from './restored-cluster.ts'
 import { injectStoreFaults } from './store-faults.ts'
 import { TierInvariants } from './tier-invariants.ts'
-import { eventually, LIMIT, type TieringContext, type TieringLoadOptions } from './tiering-context.ts'
+import { LIMIT, retryUntilSuccess, type TieringContext, type TieringLoadOptions } from './tiering-context.ts'
 import { BUCKET, EVENTS } from './tiering-plan.ts'
 
 export class TieringLoad implements ModelledLoad {
@@ -135,9 +135,9 @@ export class TieringLoad implements ModelledLoad {
       tiering.hasBackups && backUp(context, process),
     ])
     if (tiering.switchesTiering)
-      await this.#eventually(() => admin.alterConfigs({ topic: EVENTS, set: TIERING_ON, ...LIMIT }))
+      await this.#retryUntilSuccess(() => admin.alterConfigs({ topic: EVENTS, set: TIERING_ON, ...LIMIT }))
     if (plan.settings['backup.interval.ms']! > 0)
-      await this.#eventually(() =>
+      await this.#retryUntilSuccess(() =>
         admin.brokers.alterConfigs({ broker: null, set: { 'backup.interval.ms': '0' }, ...LIMIT }),
       )
   }
@@ -181,9 +181,9 @@ export class TieringLoad implements ModelledLoad {
   /** Prefers a backup that was taken under load and faults. */
   async #checkLastBackup(): Promise<void> {
     const { backups } = this.#driver.process.client.admin
-    if (this.#backups.lastWhole === undefined) await this.#eventually(() => backups.create(LIMIT))
+    if (this.#backups.lastWhole === undefined) await this.#retryUntilSuccess(() => backups.create(LIMIT))
     const [backupId] = this.#backups.lastWhole!
-    await this.#eventually(async () => {
+    await this.#retryUntilSuccess(async () => {
       const { problems } = await backups.verify({ backupId, ...LIMIT })
       demand(
         problems.length === 0,
@@ -193,7 +193,7 @@ export class TieringLoad implements ModelledLoad {
     })
   }
 
-  #eventually<T>(request: () => Promise<T>): Promise<T> {
-    return eventually(this.#context, this.#driver, request)
+  #retryUntilSuccess<T>(request: () => Promise<T>): Promise<T> {
+    return retryUntilSuccess(this.#context, this.#driver, request)
   }
 }

@@ -5,6 +5,7 @@ import { createClient } from '../../../src/client/node.ts'
 import { type StartClusterOptions, startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
+import { waitingOn } from '../../support/cluster-wait.ts'
 
 const TOPIC = 't'
 const decoder = new TextDecoder()
@@ -20,13 +21,7 @@ async function start(options: StartClusterOptions = {}): Promise<TestCluster> {
   return cluster
 }
 
-async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
-  for (let i = 0; i < 4_000; i++) {
-    if (await condition().catch(() => false)) return
-    await new Promise<void>((resolve) => cluster!.clock.setTimer(5, resolve))
-  }
-  throw new Error(`never: ${what}`)
-}
+const until = waitingOn(() => cluster!, { despiteErrors: true })
 
 /** A call that waits for a node that is cut off gives up soon. */
 const IMPATIENT = { connectTimeoutMs: 300, requestTimeoutMs: 300 }

@@ -3,7 +3,8 @@ import { generateKeyPairSync, randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Outcome, run, start, succeed, until } from '../../support/processes.ts'
+import { until } from '../../../../benchmarks/until.ts'
+import { type Outcome, PROCESS_WAIT, run, start, succeed } from '../../support/processes.ts'
 import { type Requirement, tool } from '../../support/tools.ts'
 
 export const API_SERVER_NEEDS: readonly Requirement[] = [
@@ -65,8 +66,9 @@ export async function startApiServer(): Promise<ApiServer> {
     processes.push(server)
     await server.waitForOutput('Serving securely')
     await until(
-      async () => (await api.run('kubectl', ['get', '--raw=/readyz'])).code === 0,
       () => `kube-apiserver:\n${server.output()}`,
+      async () => (await api.run('kubectl', ['get', '--raw=/readyz'])).code === 0,
+      PROCESS_WAIT,
     )
     await succeed(api.run('kubectl', ['create', '-f', '-'], JSON.stringify(SERVICE_MONITOR_DEFINITION)))
     await succeed(api.run('kubectl', ['wait', '--for=condition=Established', 'crd', '--all', '--timeout=2m']))

@@ -1,8 +1,10 @@
 // A stand-in for the kubelet: runs one pod of a rendered template as a container of Docker or Podman, and its probes.
+
+import { until } from '../../../../benchmarks/until.ts'
 import type { Engine } from '../../support/engine.ts'
 import type { Container } from '../../support/engine-container.ts'
 import type { Host } from '../../support/network.ts'
-import { type Outcome, succeed, until } from '../../support/processes.ts'
+import { type Outcome, PROCESS_WAIT, succeed } from '../../support/processes.ts'
 import type { Manifest, PodTemplate, Probe } from './manifests.ts'
 import { type PodIdentity, podEnvironment } from './pod-environment.ts'
 import { projectVolume } from './volumes.ts'
@@ -89,14 +91,16 @@ export function startPod(options: PodOptions): Pod {
     probe: (probe) => runProbe(spec[probe]),
     async waitUntilReady() {
       await until(
-        async () => hasExited || (await runProbe(spec.startupProbe)).code === 0,
         () => `the startup probe of ${name}:\n${container.logs()}`,
+        async () => hasExited || (await runProbe(spec.startupProbe)).code === 0,
+        PROCESS_WAIT,
       )
       const { exec } = spec.readinessProbe
       if (exec !== undefined) return container.waitUntilHealthy(exec.command)
       await until(
-        async () => (await runProbe(spec.readinessProbe)).code === 0,
         () => `the readiness probe of ${name}:\n${container.logs()}`,
+        async () => (await runProbe(spec.readinessProbe)).code === 0,
+        PROCESS_WAIT,
       )
     },
     async delete(signal) {

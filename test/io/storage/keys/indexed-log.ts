@@ -46,7 +46,7 @@ export async function openIndexedLog(
   const indexes = new KeyIndexes({ environment, tasks, maxBytes })
   const index = indexes.open(log, () => log.logEndOffset)
   const lookup = new KeyLookup(environment as never)
-  const until = async (condition: () => boolean) => {
+  const runClockUntil = async (condition: () => boolean) => {
     for (let turns = 0; !condition(); turns++) {
       if (failures.length > 0 || turns > 100_000) throw failures[0] ?? new Error('The condition never held.')
       clock.runPending()
@@ -59,7 +59,7 @@ export async function openIndexedLog(
       isDone = true
     }
     work.then(settle, settle)
-    await until(() => isDone)
+    await runClockUntil(() => isDone)
     return await work
   }
   const { get, history, compareWithScan } = readersOf(index, lookup)
@@ -69,7 +69,7 @@ export async function openIndexedLog(
     indexes,
     lookup,
     clock,
-    until,
+    runClockUntil,
     done,
     history,
     get: (key: string) => done(get(key)),
@@ -80,7 +80,7 @@ export async function openIndexedLog(
     /** Lets the periodic check run, and all work that it starts. */
     async settle() {
       clock.advance(1_000)
-      await until(() => tasks.runningCount === 0)
+      await runClockUntil(() => tasks.runningCount === 0)
     },
     async close() {
       await done(indexes.close(index))

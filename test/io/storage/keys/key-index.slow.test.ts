@@ -51,7 +51,7 @@ describe('a key index', () => {
           store = await openIndexedLog(disk, { seed: random.u32() })
         } else {
           store.clock.advance(1_000)
-          await store.until(() => index.isCurrent || index.problem !== null)
+          await store.runClockUntil(() => index.isCurrent || index.problem !== null)
           if (!index.isCurrent) await store.settle()
           await store.expectEqualToScan(keys)
         }
@@ -125,7 +125,7 @@ describe('a key index', () => {
           : expect(awaited.latestErasure(null, { startOffset: 0, endOffset: 300 })).rejects.toThrow()
       store.clock.advance(1)
       await ended
-      await store.until(() => awaited.isCurrent)
+      await store.runClockUntil(() => awaited.isCurrent)
       expect(indexes.some(({ isOutrun }) => isOutrun)).toBe(false)
       expect(indexes.filter(({ coveredBelow }) => coveredBelow > 0).length).toBeLessThan(10)
       await store.settle()
@@ -285,7 +285,9 @@ describe('KEY-10: damage', () => {
       const store = await openIndexedLog(disk)
       await store.append(pairsOf(300))
       await store.log.flush()
-      await store.until(() => count >= crashAt || (store.index.isCurrent && store.runFiles().length === 1))
+      await store.runClockUntil(
+        () => count >= crashAt || (store.index.isCurrent && store.runFiles().length === 1),
+      )
       hasCrashed = count >= crashAt
       await expectAllFound(
         await openIndexedLog(disk.afterPowerLoss(randomPowerLoss(seededRandom(crashAt))), { seed: 2 }),
