@@ -129,10 +129,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   canStandbyServe(standbyId: NodeId, offset: Offset, lagMaxMs: number): boolean {
     const { followerLiveness, environment } = this.#options
     if (followerLiveness.silentMs(standbyId) > followerLiveness.silenceUntilDownMs) return false
-    const nowMs = environment.clock.monotonicMs()
+    const leader = { logEndOffset: this.stateMachine.logEndOffset, nowMs: environment.clock.monotonicMs() }
     return (
       !followerLiveness.isDiskFull(standbyId) &&
-      this.stateMachine.isStandbyCurrent(standbyId, offset, { nowMs, lagMaxMs })
+      this.stateMachine.standbys.isCurrent(standbyId, offset, leader, lagMaxMs)
     )
   }
 

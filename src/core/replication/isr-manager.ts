@@ -168,7 +168,7 @@ export class IsrManager {
     )
   }
 
-  /** The non-observer replicas outside the ISR whose brokers are active, and which should therefore rejoin. */
+  /** The synchronous replicas outside the ISR whose brokers are active, and which should therefore rejoin. */
   get rejoinCandidates(): readonly FollowerProgress[] {
     const { isr } = this.#state
     return this.#followers.filter(

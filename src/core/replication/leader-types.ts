@@ -12,7 +12,7 @@ export interface PartitionLeaderOptions extends IsrManagerOptions, InitialLogSta
   readonly observers?: readonly NodeId[]
   /** The eligible leader replicas when this leadership began. */
   readonly elr?: readonly NodeId[]
-  /** The configured min.insync.replicas. The effective value is capped at the number of non-observer replicas. */
+  /** The configured min.insync.replicas. The effective value is capped at the number of synchronous replicas (all but the observers). */
   readonly minInsyncReplicas: number
   /** flush.messages: if 1, only fsynced records count toward the high watermark; if higher, written records count too. */
   readonly flushMessages: number

@@ -28,6 +28,7 @@ import type {
   ReplicaDescription,
   UnneededRecords,
 } from './leader-types.ts'
+import { StandbyProgress } from './standby-progress.ts'
 
 const NONE_UNNEEDED: UnneededRecords = { deletedBelow: 0, objectsEndOffset: null }
 
@@ -37,18 +38,17 @@ export class PartitionLeader {
   /** The log end offset when this leadership began. */
   readonly leaderEpochStartOffset: Offset
   readonly epochs: ReadonlyEpochHistory
+  readonly standbys = new StandbyProgress()
   readonly #highWatermark: HighWatermark
   /** The other replicas, in assignment order. */
   readonly #followers: readonly FollowerProgress[]
-  /** The standbys that have fetched. They are no replicas, so nothing that this leader decides depends on them. */
-  #standbys: Map<NodeId, FollowerProgress> | null = null
   #brokers: BrokerStates
   readonly #isrManager: IsrManager
   readonly #discardableBelowEpochOf: PartitionLeaderOptions['discardableBelowEpochOf']
   /** As configured; `#minIsr` is the effective value. */
   #minInsyncReplicas: number
-  /** The number of replicas that are not observers. */
-  #voterCount = 1
+  /** The number of synchronous replicas, which are all but the observers. It includes the leader. */
+  #synchronousCount = 1
   #flushMessages: number
   #logStartOffset: Offset
   #logEndOffset: Offset
@@ -130,8 +130,7 @@ export class PartitionLeader {
     assert(logEndOffset >= this.#logEndOffset, 'the log of a leader must not shrink')
     this.#advanceTime(nowMs)
     for (let i = 0; i < this.#followers.length; i++) this.#followers[i]!.beforeLeaderAppend(this)
-    if (this.#standbys !== null)
-      for (const standby of this.#standbys.values()) standby.beforeLeaderAppend(this)
+    this.standbys.beforeLeaderAppend(this)
     this.#logEndOffset = logEndOffset
     return this.#advanceHighWatermark(null)
   }
@@ -261,7 +260,7 @@ export class PartitionLeader {
     )
   }
 
-  /** Whether `tick` can pause until the next event: all non-observers are caught up in the ISR and no proposal is due or open. */
+  /** Whether `tick` can pause until the next event: all synchronous replicas are caught up in the ISR and no proposal is due or open. */
   get isIdle(): boolean {
     return this.#isrManager.isIdle(this, { mayBeUnsynced: this.#acksBeforeFsync })
   }
@@ -304,18 +303,6 @@ export class PartitionLeader {
     return (flushedOffset ?? UNKNOWN) >= endOffset
   }
 
-  /** Whether a standby has copied the log up to `offset`, and was caught up at most `lagMaxMs` before `nowMs`. */
-  isStandbyCurrent(
-    standbyId: NodeId,
-    offset: Offset,
-    { nowMs, lagMaxMs }: Record<'nowMs' | 'lagMaxMs', number>,
-  ): boolean {
-    const standby = this.#standbys?.get(standbyId)
-    if (standby === undefined || standby.isDamaged) return false
-    if (offset < standby.logStartOffset || offset > standby.logEndOffset) return false
-    return standby.hasBeenCaughtUp({ logEndOffset: this.#logEndOffset, nowMs }, lagMaxMs)
-  }
-
   describeReplicas(): readonly ReplicaDescription[] {
     const own: ReplicaDescription = {
       replicaId: this.brokerId,
@@ -352,7 +339,7 @@ export class PartitionLeader {
       const follower = this.#followers[i]!
       if (follower.replicaId === replicaId) return follower
     }
-    return this.#standbys?.get(replicaId) ?? null
+    return this.standbys.find(replicaId)
   }
 
   /**
@@ -396,17 +383,12 @@ export class PartitionLeader {
   }
 
   #addIfStandby(brokerId: NodeId): FollowerProgress | null {
-    if (this.#brokers.get(brokerId)?.isStandby !== true) return null
-    const standby = new FollowerProgress(brokerId, Number.NEGATIVE_INFINITY)
-    standby.isObserver = true
-    this.#standbys ??= new Map()
-    this.#standbys.set(brokerId, standby)
-    return standby
+    return this.#brokers.get(brokerId)?.isStandby === true ? this.standbys.add(brokerId) : null
   }
 
   #setObservers(observers: readonly NodeId[]): void {
     for (const follower of this.#followers) follower.isObserver = observers.includes(follower.replicaId)
-    this.#voterCount = 1 + this.#followers.filter(({ isObserver }) => !isObserver).length
+    this.#synchronousCount = 1 + this.#followers.filter(({ isObserver }) => !isObserver).length
   }
 
   #advanceTime(nowMs: number): void {
@@ -456,9 +438,9 @@ export class PartitionLeader {
     return this.#isrManager.state.isr.length > this.#minIsr
   }
 
-  /** min.insync.replicas, capped at the number of non-observer replicas. */
+  /** min.insync.replicas, capped at the number of synchronous replicas. */
   get #minIsr(): number {
-    return Math.min(this.#minInsyncReplicas, this.#voterCount)
+    return Math.min(this.#minInsyncReplicas, this.#synchronousCount)
   }
 
   /** The lowest offset reached by the replicas that a commit requires. The high watermark may advance to it. */
