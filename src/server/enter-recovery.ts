@@ -1,6 +1,6 @@
 // Moves a data directory from before a forced recovery into the recovered history, with its logs. Its old metadata is renamed first,
 // so after a crash it is either still refused or has nothing left of the old quorum.
-import { PointFile } from '../broker/partition/point-file.ts'
+import { PointFile } from '../broker/standby/point-file.ts'
 import type { FileDependencies } from '../io/storage/files/atomic-file.ts'
 import { joinPath } from '../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../io/storage/log-directory.ts'

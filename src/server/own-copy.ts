@@ -1,6 +1,6 @@
 // Tells the preview of a forced recovery on another node what a recovery on this one would keep.
 import type { BrokerNode } from '../broker/broker-node.ts'
-import type { PointFile } from '../broker/partition/point-file.ts'
+import type { PointFile } from '../broker/standby/point-file.ts'
 import type { ControllerNode } from '../controller/controller-node.ts'
 import { isStandbyNode } from '../core/metadata/cluster-image.ts'
 import type { NodeId } from '../model/ids.ts'

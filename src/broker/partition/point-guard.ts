@@ -5,13 +5,23 @@ import { SerialExecutor } from '../../base/async/serial-executor.ts'
 import type { Log } from '../../base/log.ts'
 import type { PointLimits } from '../../core/replication/deletion-limits.ts'
 import type { Tail } from '../../io/storage/directory/log-copy.ts'
-import type { PointCopies } from '../../io/storage/directory/point-copies.ts'
+import type { PointCopies, PointCopy } from '../../io/storage/directory/point-copies.ts'
 import { isOutOfSpace } from '../../io/storage/files/file-system.ts'
 import { type Offset, type PartitionKey, partitionKey, partitionOfKey } from '../../model/ids.ts'
 import type { PartitionPoint, StandbyCut, StandbyPoint } from '../../model/standby/standby-point.ts'
-import type { PointFile, StoredPoint } from './point-file.ts'
 
-type File = Pick<PointFile, 'write' | 'remove'> & { readonly copies: Pick<PointCopies, 'save'> }
+export interface StoredPoint extends StandbyPoint {
+  /** The copies that take the place of logs which no longer have the point's records. */
+  readonly copies: ReadonlyMap<PartitionKey, PointCopy>
+}
+
+/** What the guard needs of `PointFile`. */
+interface File {
+  readonly copies: Pick<PointCopies, 'save'>
+  write(point: StandbyPoint): Promise<void>
+  remove(): Promise<void>
+}
+
 type Source = Omit<Tail, 'offset'>
 type Partitions = Map<PartitionKey, PartitionPoint>
 

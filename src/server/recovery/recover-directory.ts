@@ -5,7 +5,7 @@
 // 2. Take a standby's logs back to its point. Clear the marks that would keep a log with a doubtful end from leading.
 // 3. Replace the metadata, in which the node is no standby. So a repetition from here on keeps the logs as they are.
 // 4. Mark the directory as `unsorted`.
-import { PointFile } from '../../broker/partition/point-file.ts'
+import { PointFile } from '../../broker/standby/point-file.ts'
 import { openStoredMetadata, type StoredMetadata } from '../../controller/stored-metadata.ts'
 import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import { standbysWithout } from '../../core/metadata/decisions/decide-standby.ts'

@@ -3,7 +3,7 @@
 
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { toLogSettings } from '../../broker/partition/local-logs.ts'
-import { PointFile } from '../../broker/partition/point-file.ts'
+import { PointFile } from '../../broker/standby/point-file.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'
 import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { LogRewind } from '../../core/metadata/recovery/rewind-plan.ts'

@@ -1,5 +1,5 @@
 // The checks before a standby is recovered, and the plan that takes it back to its point.
-import { PointFile } from '../../broker/partition/point-file.ts'
+import { PointFile } from '../../broker/standby/point-file.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { planRewind, type RewindPlan } from '../../core/metadata/recovery/rewind-plan.ts'
 import { endsAsPoint } from '../../core/replication/point-check.ts'

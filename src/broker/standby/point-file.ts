@@ -1,13 +1,14 @@
-// The file in which a standby keeps its point (ADR 111).
+// The file in which a standby keeps its point: the offsets, one range for each partition, at which its logs are consistent with each
+// other. A recovery takes the standby's logs back to that point (ADR 111).
 
 import { integer, nullable, SchemaError, struct, text } from '../../base/schema.ts'
-import { PointCopies, type PointCopy } from '../../io/storage/directory/point-copies.ts'
+import { PointCopies } from '../../io/storage/directory/point-copies.ts'
 import { AtomicFile, type FileDependencies, isObject } from '../../io/storage/files/atomic-file.ts'
 import { joinPath } from '../../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { metadataOffsetSchema } from '../../model/id-schemas.ts'
-import type { PartitionKey } from '../../model/ids.ts'
 import { partitionPointsSchema, type StandbyPoint } from '../../model/standby/standby-point.ts'
+import type { StoredPoint } from '../partition/point-guard.ts'
 
 const NAME = 'standby-point'
 
@@ -20,11 +21,6 @@ const contentSchema = struct({
 })
 
 type Directory = Pick<LogDirectory, 'path' | 'fileSystem' | 'recovery' | 'spareBytes'>
-
-export interface StoredPoint extends StandbyPoint {
-  /** These take the place of their logs, which no longer have the point's records. */
-  readonly copies: ReadonlyMap<PartitionKey, PointCopy>
-}
 
 /** Calls must not overlap. */
 export class PointFile {
