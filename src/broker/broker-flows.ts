@@ -58,7 +58,14 @@ export function createServices(broker: WholeBroker, requireMetadata: () => void)
       waitForNextImage: (timeoutMs) =>
         metadataWaiters.waitUntilReached(image().metadataOffset + 1, timeoutMs),
     }),
-    produce: new ProduceHandler({ environment, registry, counters, verifier, timers, backpressure }),
+    produce: new ProduceHandler({
+      environment,
+      registry,
+      counters,
+      verifier,
+      converters: { timers },
+      backpressure,
+    }),
     fetch: new ConsumerFetch({ environment, registry, counters, budget, tasks, readBuffers }),
     describeReplicas: new DescribeReplicasHandler({ registry }),
     deleteRecords: new DeleteRecordsHandler({

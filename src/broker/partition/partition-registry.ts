@@ -414,6 +414,7 @@ export class PartitionRegistry {
       // The leader gives a timer without a key one.
       cleanupCompacts: config.cleanupCompacts && topic.name !== TIMERS_TOPIC,
       isInternal: isWrittenOnlyByBrokers(topic.name),
+      converter: topic.name === TIMERS_TOPIC ? 'timers' : null,
       keyPartition: config.hasKeyIndex ? placement : null,
       keyCheck:
         topic.keyCheck?.phase === 'enforcing' ? { ...placement, checkId: topic.keyCheck.checkId } : null,

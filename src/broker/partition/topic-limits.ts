@@ -13,6 +13,9 @@ type BatchConfigs = Pick<
   | 'timestampAfterMaxMs'
 >
 
+/** Names a feature that converts and appends the produced batches of a topic. See `BatchConverter`. */
+export type ConverterName = 'timers'
+
 /** The configs of a topic that the leader of a partition applies. */
 export interface TopicLimits extends Partial<BatchConfigs> {
   /** For log messages. */
@@ -24,6 +27,8 @@ export interface TopicLimits extends Partial<BatchConfigs> {
   readonly cleanupCompacts: boolean
   /** Whether only brokers may write to the topic. Its batches are stored as they are, whatever the cluster's defaults say. */
   readonly isInternal?: boolean
+  /** Set if produced batches go to a converter instead of straight to the log. */
+  readonly converter?: ConverterName | null
   /** Set if the topic has a key index. */
   readonly keyPartition?: KeyPartition | null
   /** Set while the topic has no key index yet, but its check already enforces the partitions of keys. */

@@ -10,7 +10,6 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { RECORD_ERRORS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
-import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
 import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
@@ -19,13 +18,13 @@ import type { PendingAck } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { enforcedKeyPartition } from '../partition/topic-limits.ts'
+import { type ConverterName, enforcedKeyPartition } from '../partition/topic-limits.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import { type WriteListener, WriteWatcher } from '../partition/write-watcher.ts'
+import type { BatchConverter, ConverterAppend } from './batch-converter.ts'
 import { BatchRecompressor, type Recompression, recompressionFor } from './batch-recompressor.ts'
 import { DecompressionScheduler } from './decompression-scheduler.ts'
 import type { IndexBackpressure } from './index-backpressure.ts'
-import type { TimerAppends } from './timer-append.ts'
 import {
   guardAppend,
   isTransactionalAppend,
@@ -75,8 +74,8 @@ export interface ProduceHandlerOptions {
   readonly registry: PartitionRegistry
   readonly counters: BrokerCounters
   readonly verifier: TransactionVerification
-  /** Without it, the timer topic takes no records. */
-  readonly timers?: TimerAppends
+  /** A topic whose limits name a converter takes no records unless that converter is here. */
+  readonly converters?: Readonly<Record<ConverterName, BatchConverter>>
   /** Without it, producers never wait for a key index. */
   readonly backpressure?: IndexBackpressure
 }
@@ -253,18 +252,19 @@ class ProduceOperation {
     }
   }
 
+  /** Batches that must be decompressed or converted can take long, so they wait for their turn in the scheduler. */
   #appendInTurn(append: HostedAppend): void {
     const { scheduler, recompressor } = this.#options
     const { key } = append.partition
     const { batches } = append.target
     try {
-      if (scheduler.isExempt(key, batches) && recompressionOf(append) === null && !isForTimers(append))
-        this.#appendAsSent(append)
+      if (scheduler.isExempt(key, batches) && recompressionOf(append) === null && !hasConverter(append))
+        this.#append(append, null)
       else {
         scheduler.run(key, {
           batches,
           mayUseThread: () => recompressor.mayUseThread(recompressionOf(append)),
-          run: () => this.#appendScheduled(append),
+          run: () => this.#runTurn(append),
         })
       }
     } catch (thrown) {
@@ -272,83 +272,67 @@ class ProduceOperation {
     }
   }
 
-  #appendScheduled(append: HostedAppend): Promise<void> | undefined {
+  /** Recompresses the batches if the topic demands it, and appends them. Returns a promise while a thread compresses them. */
+  #runTurn(append: HostedAppend): Promise<void> | undefined {
     const { target, counters } = append
-    if (isForTimers(append)) return this.#appendTimers(append)
     try {
-      const recompression = recompressionOf(append)
+      const recompression = hasConverter(append) ? null : recompressionOf(append)
       if (recompression === null) {
-        this.#appendAsSent(append)
+        this.#append(append, null)
         return undefined
       }
       const request = { batches: target.batches, acks: this.acks, counters }
       const role = requireWritableLeader(append)
       const { limits } = role
-      const converted = this.#options.recompressor.recompress(role, request, recompression)
-      if (converted instanceof Promise) {
-        return converted
+      const recompressed = this.#options.recompressor.recompress(role, request, recompression)
+      if (recompressed instanceof Promise) {
+        return recompressed
           .then((batches) => {
             const leader = requireWritableLeader(append)
             // The topic may have begun to get a key index since the batches were validated.
             if (enforcedKeyPartition(leader.limits) && !enforcedKeyPartition(limits))
               leader.validate(batches, this.acks)
-            this.#appendConverted(append, batches)
+            this.#append(append, batches)
           })
           .catch((thrown: unknown) => this.#reject(append, thrown))
       }
-      this.#appendConverted(append, converted)
+      this.#append(append, recompressed)
     } catch (thrown) {
       this.#reject(append, thrown)
     }
     return undefined
   }
 
-  #appendTimers(append: HostedAppend): undefined {
-    const { batches, pipelined: isPipelined, expectsMore } = append.target
-    try {
-      const role = requireWritableLeader(append)
-      const { timers } = this.#options
-      if (timers === undefined) throw new VltavaError('INVALID_TOPIC')
-      if (expectsMore === true) role.log.coalesceAppends()
-      const appended = timers.append(role, {
-        batches,
-        acks: this.acks,
-        isPipelined,
-        transactionVersion: append.transaction?.version,
-        permissions: this.#request.permissions,
-        principal: this.#request.principal,
-        requireWritable() {
-          if (requireWritableLeader(append) !== role)
-            throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
-        },
-      })
-      if (appended instanceof Promise)
-        appended
-          .then((result) => this.#onAppended(append, role, result))
-          .catch((thrown: unknown) => this.#reject(append, thrown))
-      else this.#onAppended(append, role, appended)
-    } catch (thrown) {
-      this.#reject(append, thrown)
+  /**
+   * Appends the batches of one partition, and starts the wait for their acknowledgement. It looks up the leader itself, because the
+   * leadership may have ended during an earlier step. It has no closures, whose context every append would have to allocate.
+   * @param recompressed validated batches that replace those of the request
+   */
+  #append(append: HostedAppend, recompressed: Uint8Array | null): void {
+    const { target, transaction } = append
+    const role = requireWritableLeader(append)
+    const converter = this.#converterOf(role)
+    if (target.expectsMore === true) role.log.coalesceAppends()
+    if (converter !== null) {
+      const result = converter.append(role, toConverterAppend(append, role, this.#request))
+      if (result instanceof Promise)
+        result.then(this.#onAppended.bind(this, append, role)).catch(this.#reject.bind(this, append))
+      else this.#onAppended(append, role, result)
+      return
     }
-  }
-
-  #appendAsSent(append: HostedAppend): void {
-    const { target } = append
-    const { batches } = target
-    const role = requireWritableLeader(append)
-    if (target.expectsMore === true) role.log.coalesceAppends()
-    const appended = role.append(batches, this.acks, target.pipelined, append.transaction?.version)
+    const batches = recompressed ?? target.batches
+    if (recompressed === null) role.validate(batches, this.acks)
+    const appended = role.appendValidated(batches, this.acks, target.pipelined, transaction?.version)
+    if (recompressed !== null)
+      this.#options.recompressor.holdGrowth(batches.length - target.batches.length, appended.written)
     this.#onAppended(append, role, appended)
   }
 
-  /** Looks up the leader again, because the leadership may have ended while a thread compressed the batches. */
-  #appendConverted(append: HostedAppend, converted: Uint8Array): void {
-    const { target } = append
-    const role = requireWritableLeader(append)
-    if (target.expectsMore === true) role.log.coalesceAppends()
-    const appended = role.appendValidated(converted, this.acks, target.pipelined, append.transaction?.version)
-    this.#options.recompressor.holdGrowth(converted.length - target.batches.length, appended.written)
-    this.#onAppended(append, role, appended)
+  #converterOf({ limits }: LeaderRole): BatchConverter | null {
+    if (!limits.converter) return null
+    const converter = this.#options.converters?.[limits.converter]
+    if (converter === undefined) throw new VltavaError('INVALID_TOPIC')
+    return converter
   }
 
   #onAppended(
@@ -406,8 +390,23 @@ function requireWritableLeader({ partition, target, transaction }: HostedAppend)
   return role
 }
 
-function isForTimers({ partition }: HostedAppend): boolean {
-  return partition.leader?.limits.topicName === TIMERS_TOPIC
+function hasConverter({ partition }: HostedAppend): boolean {
+  return Boolean(partition.leader?.limits.converter)
+}
+
+function toConverterAppend(append: HostedAppend, role: LeaderRole, request: ProduceOptions): ConverterAppend {
+  return {
+    batches: append.target.batches,
+    acks: request.acks,
+    isPipelined: append.target.pipelined,
+    transactionVersion: append.transaction?.version,
+    permissions: request.permissions,
+    principal: request.principal,
+    requireWritable() {
+      if (requireWritableLeader(append) !== role)
+        throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
+    },
+  }
 }
 
 function recompressionOf({ partition: { leader }, target }: HostedAppend): Recompression | null {

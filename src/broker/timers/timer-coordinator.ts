@@ -13,7 +13,7 @@ import { jobControl, VersionGate } from '../cluster/version-gate.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { TimerAppend, TimerAppends } from '../requests/timer-append.ts'
+import type { BatchConverter, ConverterAppend } from '../requests/batch-converter.ts'
 import type { JobTimersResponse, JobTimersUpdate } from './job-timer-updates.ts'
 import type { KeyTimersRequest, KeyTimersResponse } from './key-timers.ts'
 import { ScheduleCalculator } from './schedule-calculator.ts'
@@ -30,7 +30,7 @@ export type TimerCoordinatorOptions = Omit<
 > &
   TimerClockOptions
 
-export class TimerCoordinator implements TimerAppends {
+export class TimerCoordinator implements BatchConverter {
   readonly counts: TimerCounts = { published: 0, latenessMs: 0, dropped: 0, publishedRuns: 0, skippedRuns: 0 }
   readonly #options: TimerCoordinatorOptions
   readonly #finder: CoordinatorFinder
@@ -74,7 +74,7 @@ export class TimerCoordinator implements TimerAppends {
     return { topicId, partitions: this.#options.registry.appliedImage.topics.get(topicId)!.partitions.length }
   }
 
-  append(role: LeaderRole, append: TimerAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
+  append(role: LeaderRole, append: ConverterAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
     const shard = this.#shardOf(role)
     if (shard !== undefined) return shard.writer.append(append)
     throw new VltavaError(

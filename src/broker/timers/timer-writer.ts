@@ -23,7 +23,7 @@ import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
-import type { TimerAppend } from '../requests/timer-append.ts'
+import type { ConverterAppend } from '../requests/batch-converter.ts'
 import { type FirstRuns, planFirstRuns, type ScheduleUpsertOptions } from './schedule-upserts.ts'
 import { toTargetTopic } from './target-topics.ts'
 import type { TimerLog } from './timer-log.ts'
@@ -70,7 +70,7 @@ export class TimerWriter {
     this.#waits.wake()
   }
 
-  append(append: TimerAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
+  append(append: ConverterAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
     const { environment, timerClock } = this.#options
     const knowsTime = timerClock.refresh() === null || timerClock.hasReading
     const isReady = knowsTime && this.#queue === null && this.#log !== null
@@ -89,7 +89,7 @@ export class TimerWriter {
     return result
   }
 
-  async #appendLater(append: TimerAppend, arrivedAtMs: number): Promise<LeaderAppendResult> {
+  async #appendLater(append: ConverterAppend, arrivedAtMs: number): Promise<LeaderAppendResult> {
     const { environment, timerClock, registry } = this.#options
     await this.#waitUntil(() => this.#log !== null, arrivedAtMs + LOAD_WAIT_MAX_MS)
     const refreshed = timerClock.refresh()
@@ -109,7 +109,7 @@ export class TimerWriter {
 
   /** Whether a schedule still owes the run that is being published is known only from the marker (JOB-08). */
   #appendSchedules(
-    append: TimerAppend,
+    append: ConverterAppend,
     upserts: readonly ScheduleUpsert[],
     arrivedAtMs: number,
   ): Promise<LeaderAppendResult> {
@@ -142,7 +142,7 @@ export class TimerWriter {
   }
 
   /** @returns without `firstRuns`, the schedules of the batch; if `mayWait`, the missing targets instead of refusing the batch. */
-  #tryAppend(append: TimerAppend, mayWait: boolean, firstRuns?: FirstRuns): LeaderAppendResult | Needs {
+  #tryAppend(append: ConverterAppend, mayWait: boolean, firstRuns?: FirstRuns): LeaderAppendResult | Needs {
     const { batches, acks, isPipelined, transactionVersion } = append
     append.requireWritable()
     const log = this.#requireLog()
@@ -173,7 +173,7 @@ export class TimerWriter {
 
   #convert(
     { index, role }: TimerLog,
-    { batches, permissions, principal }: TimerAppend,
+    { batches, permissions, principal }: ConverterAppend,
     decompressed: Uint8Array | undefined,
     { needs, firstRuns }: { readonly needs: Needs; readonly firstRuns: FirstRuns | undefined },
   ): Uint8Array {

@@ -111,8 +111,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     item: 'STO-19',
     edit: {
       file: 'src/broker/requests/produce-flow.ts',
-      text: 'const appended = role.append(batches, this.acks, target.pipelined, append.transaction?.version)',
-      replacement: `const appended = role.append(batches, this.acks, target.pipelined, append.transaction?.version)
+      text: 'const appended = role.appendValidated(batches, this.acks, target.pipelined, transaction?.version)',
+      replacement: `const appended = role.appendValidated(batches, this.acks, target.pipelined, transaction?.version)
       queueMicrotask(() => batches.fill(0))`,
     },
     killer: { kind: 'simulation', expected: /INV-|CHK-|LIVENESS|JEP-4/ },
