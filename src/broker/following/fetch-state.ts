@@ -20,8 +20,9 @@ export function buildFetchState(role: FollowerRole, maxBytes: number): FetchStat
   if (request === null) return null
   const { topicId, partition, log } = role
   // The leader waits for deletions on this disk. Those of objects are committed in the metadata.
-  const logStartOffset = role.reportedLogStartOffset
-  const damaged = log.health.corruptRanges.length > 0 || role.hasGap || role.stateMachine.awaitsComparison
+  const logStartOffset = role.logChanges.reportedLogStartOffset
+  const damaged =
+    log.health.corruptRanges.length > 0 || role.logChanges.hasGap || role.stateMachine.awaitsComparison
   const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch } = request
   const body = {
     topicId,

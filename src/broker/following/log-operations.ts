@@ -21,7 +21,7 @@ export class LogOperations {
 
   /** Returns whether the partition must wait for an operation. */
   apply(key: PartitionKey, { role, request }: FetchState, response: FetchResponse<LeaderBatches>): boolean {
-    const truncatedBefore = role.truncatedRecords
+    const truncatedBefore = role.logChanges.truncatedRecords
     const done = role.handleResponse(request, response, this.#writes)
     if (done === null) return false
     if (this.started.at(-1)?.done !== done) this.started.push({ done, partitions: [] })

@@ -502,7 +502,7 @@ export class ReplicaFetcher {
   #fetchAfterLogOperation({ partitions }: LogOperation): void {
     const next = new LogOperations()
     for (const { key, role, truncatedBefore } of partitions) {
-      const records = role.truncatedRecords - truncatedBefore
+      const records = role.logChanges.truncatedRecords - truncatedBefore
       if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
       if (this.#continued.has(key)) this.#continued.onApplied(key, role, next)
       // Only a response starts a comparison, and the leader sends none for an idle log whose fetch stays the same.

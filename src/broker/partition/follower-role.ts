@@ -1,16 +1,10 @@
-// The follower role of a partition. It passes each fetch response to the replication core (PartitionFollower) and applies the
-// result to the log: append, truncate, or restart at a new offset.
+// Keeps a follower's log a copy of its leader's, for one leader epoch. ReplicaFetcher asks this role what to fetch, and gives it each
+// response. The role lets its pure core (PartitionFollower) decide what the response means. Usually it then appends the batches, and
+// the next fetch reports the new log end to the leader. After a failure it backs off. Every change that removes records is left to
+// FollowerLogChanges.
 
 import { AssertionError } from '../../base/assert.ts'
-import type { LogFields } from '../../base/log.ts'
-import { hasMissedRemovals } from '../../core/log/compaction-mixing.ts'
-import {
-  doubtfulBelow,
-  mustEmptyOnTruncation,
-  pendingLogStartOffset,
-} from '../../core/replication/deletion-limits.ts'
 import type {
-  BatchComparison,
   FetchRequest,
   FetchResponse,
   FollowerAction,
@@ -19,26 +13,16 @@ import type {
 import { baseOffsetOf, HEADER_BYTES, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { validateBatches } from '../../formats/record/batch-validation.ts'
 import { clipLeadingEmptyBatch } from '../../formats/record/empty-batch.ts'
-import type { Tail } from '../../io/storage/directory/log-copy.ts'
 import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import type { LeaderCompaction } from '../../io/storage/upkeep/log-compaction.ts'
 import { toVltavaError } from '../../model/errors.ts'
-import type {
-  LeaderEpoch,
-  NodeId,
-  Offset,
-  PartitionIndex,
-  PartitionKey,
-  TopicId,
-  TopicPartition,
-} from '../../model/ids.ts'
+import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { ParkedFetches } from './delayed-requests.ts'
-import type { LocalStartLoader } from './local-start-loader.ts'
-import type { RefusedTruncation } from './log-conflicts.ts'
-import type { PointGuard } from './point-guard.ts'
+import type { Peers } from '../cluster/peers.ts'
+import { compareLastBatch } from './batch-comparison.ts'
+import { FollowerLogChanges, type FollowerLogChangesOptions } from './follower-log-changes.ts'
+import type { LogConflicts } from './log-conflicts.ts'
 import { ReadableFollower, type ReadableFollowerOptions } from './readable-replica.ts'
 import { type WriteListener, WriteWatcher } from './write-watcher.ts'
 
@@ -50,72 +34,39 @@ const INITIAL_BACKOFF_MS = 5
 const BACKOFF_MAX_MS = 400
 /** The fetch backoff while the disk is full. It is long because the follower would have to discard whatever it fetches. */
 const DISK_FULL_RETRY_MS = 1_000
-const TRUNCATION_RETRY_MS = 1_000
 
 export interface LeaderBatches extends LeaderCompaction {
   readonly bytes: Uint8Array
 }
 
-export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'clock'> {
-  readonly environment: BrokerEnvironment
-  /** Called only for a partition with objects. */
-  readonly createStartLoader: () => LocalStartLoader
-  readonly onTruncationRefused: (refusal: RefusedTruncation) => void
-  readonly saveTail: (tail: Tail) => Promise<string | null>
-  /** For the records that a forced recovery has given up; null if the topic's records are of no use to an operator. */
-  readonly saveGivenUpTail: FollowerRoleOptions['saveTail'] | null
-  readonly compareLastBatch: () => Promise<BatchComparison>
-  /** Awaited before the next append. */
-  readonly onTruncated: () => Promise<void> | null
-  readonly key: PartitionKey
-  readonly pointGuard: Pick<PointGuard, 'limitsOf' | 'beforeDiscard'>
+export interface FollowerRoleOptions
+  extends FollowerLogChangesOptions,
+    Omit<ReadableFollowerOptions, 'clock'> {
+  readonly peers: Pick<Peers, 'toBroker'>
+  readonly conflicts: Pick<LogConflicts, 'onTruncationRefused'>
 }
 
 export class FollowerRole implements TopicPartition, WriteListener {
   readonly kind = 'follower'
   readonly stateMachine: PartitionFollower
   readonly log: PartitionLog
+  /** Serves the consumers that read from this follower. */
   readonly replica: ReadableFollower
-  readonly #environment: BrokerEnvironment
-  readonly #highWatermarkWaiters: ParkedFetches
-  readonly #createStartLoader: () => LocalStartLoader
-  readonly #onTruncationRefused: FollowerRoleOptions['onTruncationRefused']
-  readonly #saveTail: FollowerRoleOptions['saveTail']
-  readonly #saveGivenUpTail: FollowerRoleOptions['saveGivenUpTail']
-  readonly #compareLastBatch: FollowerRoleOptions['compareLastBatch']
-  readonly #onTruncated: FollowerRoleOptions['onTruncated']
-  readonly #key: PartitionKey
-  readonly #pointGuard: FollowerRoleOptions['pointGuard']
-  #comparedFromOffset: Offset = 0
-  #doubtfulBelow: Offset = 0
-  #localStartLoader: LocalStartLoader | null = null
-  #hasGap: boolean
-  #hasEnded = false
+  readonly logChanges: FollowerLogChanges
+  readonly #options: FollowerRoleOptions
   /** The latest log operation, such as an append. Appends to many logs may share it. */
   #logOperation: Promise<void> | null = null
   /** The log end offset after the append in flight; null without one. */
   #pendingAppendEndOffset: Offset | null = null
   #backoffUntilMs: number | null = null
   #failureCount = 0
-  /** The high watermark to report until the records below the leader's log start offset are deleted locally; otherwise null. */
-  #frozenHighWatermark: Offset | null = null
-  #truncatedRecordCount = 0
 
   constructor(options: FollowerRoleOptions) {
+    this.#options = options
     this.stateMachine = options.stateMachine
     this.log = options.log
-    this.#environment = options.environment
-    this.#createStartLoader = options.createStartLoader
-    this.#onTruncationRefused = options.onTruncationRefused
-    this.#saveTail = options.saveTail
-    this.#saveGivenUpTail = options.saveGivenUpTail
-    this.#compareLastBatch = options.compareLastBatch
-    this.#onTruncated = options.onTruncated
-    this.#key = options.key
-    this.#pointGuard = options.pointGuard
-    this.#hasGap = options.log.hasGap
-    this.#highWatermarkWaiters = options.highWatermarkWaiters
     this.replica = new ReadableFollower({ ...options, clock: options.environment.clock })
+    this.logChanges = new FollowerLogChanges(options, this.replica)
   }
 
   get topicId(): TopicId {
@@ -134,54 +85,25 @@ export class FollowerRole implements TopicPartition, WriteListener {
     return this.stateMachine.leaderEpoch
   }
 
-  /** The value is frozen while this log has records below the leader's log start, which cannot be checked for divergence. */
   get highWatermark(): Offset {
-    return this.#frozenHighWatermark ?? this.stateMachine.highWatermark
-  }
-
-  /** Counts only a gap from before this role. A new one is no damage: the leader's deletion has arrived before its metadata. */
-  get hasGap(): boolean {
-    this.#hasGap &&= this.log.hasGap
-    return this.#hasGap
-  }
-
-  /** The leader's log start when it confirmed this log. It could not compare the records below. */
-  get comparedFromOffset(): Offset {
-    return this.#comparedFromOffset
-  }
-
-  /** Whether the leader has deleted records that this log still has. */
-  get hasDeletedRecords(): boolean {
-    return this.#leaderLogStartOffset > this.log.localLogStartOffset
-  }
-
-  /** Leaves out the records that a standby keeps for its point. The leader responds at once while this is below its own start. */
-  get reportedLogStartOffset(): Offset {
-    const { localLogStartOffset } = this.log
-    if (this.#pendingLogStartOffset !== null) return localLogStartOffset
-    return Math.max(localLogStartOffset, this.#leaderLogStartOffset)
-  }
-
-  get truncatedRecords(): number {
-    return this.#truncatedRecordCount
+    return this.logChanges.frozenHighWatermark ?? this.stateMachine.highWatermark
   }
 
   get remainingBackoffMs(): number {
     if (this.#backoffUntilMs === null) return 0
-    const remainingMs = this.#backoffUntilMs - this.#environment.clock.monotonicMs()
+    const remainingMs = this.#backoffUntilMs - this.#options.environment.clock.monotonicMs()
     if (remainingMs <= 0) this.#backoffUntilMs = null
     return Math.max(0, remainingMs)
   }
 
   /** Ends the role. Resolves when the log operation in flight has finished, so that the next role starts after it. */
   async end(): Promise<void> {
-    this.#hasEnded = true
     this.replica.end()
     await this.#logOperation
   }
 
   nextFetch(): FetchRequest | null {
-    return this.#hasEnded || this.remainingBackoffMs > 0 ? null : this.stateMachine.nextFetch()
+    return this.replica.hasEnded || this.remainingBackoffMs > 0 ? null : this.stateMachine.nextFetch()
   }
 
   /**
@@ -193,41 +115,44 @@ export class FollowerRole implements TopicPartition, WriteListener {
     response: FetchResponse<LeaderBatches>,
     writes = new WriteWatcher(),
   ): Promise<void> | null {
-    if (this.#hasEnded) return null
-    const highWatermarkBefore = this.stateMachine.highWatermark
-    if (response.kind === 'records' && !this.stateMachine.matchesLeader)
-      this.#onCompared(response.logStartOffset)
-    const localStart = this.#localStartFor(response)
-    const action = this.stateMachine.onFetchResponse(
+    const { stateMachine, logChanges, replica } = this
+    if (replica.hasEnded) return null
+    const highWatermarkBefore = stateMachine.highWatermark
+    if (response.kind === 'records' && !stateMachine.matchesLeader)
+      logChanges.onCompared(response.logStartOffset)
+    const localStart = logChanges.localStartFor(response)
+    const action = stateMachine.onFetchResponse(
       request,
       localStart === null
-        ? this.#checkRemovals(response)
+        ? logChanges.checkRemovals(response)
         : { kind: 'tiered', borderOffset: localStart.offset },
     )
     if (action.kind === 'idle') {
       this.#failureCount = 0
-      this.replica.markReplicationProgress()
+      replica.markReplicationProgress()
     }
-    if (this.#pendingLogStartOffset !== null) {
-      this.#freezeHighWatermark(highWatermarkBefore)
-      this.log.producers.forgetUncommitted(this.highWatermark, this.#pendingLogStartOffset)
-    }
+    logChanges.checkLogStart(highWatermarkBefore)
     if (action.kind === 'append' && this.#isPlainAppend(action.batches)) {
       const written = this.#appendToLog(action.batches)
-      this.replica.wakeConsumersIfChanged()
+      replica.wakeConsumersIfChanged()
       if (written === null) return null
       this.#logOperation = writes.watch(written, this)
       return this.#logOperation
     }
-    const done = this.#advanceLogStartAfter(this.#applyFollowerAction(action, localStart))
-    this.replica.wakeConsumersIfChanged()
+    const done = logChanges.advanceLogStartAfter(this.#applyFollowerAction(action, localStart))
+    replica.wakeConsumersIfChanged()
     if (done === null) return null
-    this.#logOperation = done.finally(this.replica.wakeConsumersIfChanged.bind(this.replica))
+    this.#logOperation = done.finally(replica.wakeConsumersIfChanged.bind(replica))
     return this.#logOperation
   }
 
-  onWriteFailed(error: unknown): void {
-    this.#handleAppendFailure(error)
+  /** Handles an append that was rejected, or whose write failed. The batches are fetched again after a backoff. */
+  onWriteFailed(thrown: unknown): void {
+    if (thrown instanceof AssertionError) throw thrown
+    const { code, message } = toVltavaError(thrown)
+    this.#pendingAppendEndOffset = null
+    this.stateMachine.appendRejected()
+    this.#backOff(code, message)
   }
 
   /** Called when the log is written up to `endOffset`. Tells the state machine if that completes the append in flight. */
@@ -247,14 +172,14 @@ export class FollowerRole implements TopicPartition, WriteListener {
   }
 
   onLeaderHighWatermark(update: { readonly leaderEpoch: LeaderEpoch; readonly highWatermark: Offset }): void {
-    if (this.#hasEnded) return
+    if (this.replica.hasEnded) return
     this.stateMachine.onHighWatermark(update)
     this.replica.wakeConsumersIfChanged()
   }
 
   /** False while consumer fetches are parked on this follower: `tick` must then reject them if the leader stops responding. */
   get isIdle(): boolean {
-    return this.#highWatermarkWaiters.isEmpty
+    return this.#options.highWatermarkWaiters.isEmpty
   }
 
   tick(): void {
@@ -262,31 +187,9 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.replica.wakeConsumersIfChanged()
   }
 
-  /** Where to start again if the fetch offset is only in the store. Until that is loaded, the response counts as a failure. */
-  #localStartFor(response: FetchResponse<LeaderBatches>): LocalStart | null {
-    if (response.kind !== 'error' || response.code !== 'OFFSET_MOVED_TO_TIERED_STORAGE') return null
-    if (response.logStartOffset! <= this.log.logEndOffset && !this.hasGap) return null
-    this.#localStartLoader ??= this.#createStartLoader()
-    return this.#localStartLoader.poll(response.logStartOffset!)
-  }
-
-  /** Withholds the leader's batches from a log that needs tombstones or markers which they may lack. */
-  #checkRemovals(response: FetchResponse<LeaderBatches>): FetchResponse<LeaderBatches> {
-    if (response.kind !== 'records') return response
-    const removedBelow = response.batches[0]?.removedBelow ?? 0
-    if (removedBelow === 0) return response
-    const { localLogStartOffset, logEndOffset, compaction, transactions } = this.log
-    if (localLogStartOffset >= logEndOffset && transactions.openTransactions().length === 0) return response
-    const own = { logEndOffset, removedBelow: compaction.removedBelow }
-    if (!hasMissedRemovals(own, { removedBelow, highWatermark: response.highWatermark })) return response
-    const { topicId, partition } = this
-    this.#environment.log.warn('log-missed-tombstones', { topicId, partition, logEndOffset, removedBelow })
-    return { kind: 'outdated', logStartOffset: response.logStartOffset }
-  }
-
   /** Whether the batches start at the log end, and the log needs no other change before or after their append. */
   #isPlainAppend(batches: readonly LeaderBatches[]): boolean {
-    if (batches.length !== 1 || this.#frozenHighWatermark !== null) return false
+    if (batches.length !== 1 || this.logChanges.frozenHighWatermark !== null) return false
     const { bytes } = batches[0]!
     const { log } = this
     return (
@@ -304,18 +207,20 @@ export class FollowerRole implements TopicPartition, WriteListener {
       case 'append':
         return this.#append(action.batches)
       case 'truncate':
-        return this.#truncate(action)
+        return this.logChanges.truncate(action)
       case 'restart-at':
         return localStart === null
-          ? this.#truncateFullyAndStartAt(action.offset)
-          : this.#startAfterObjects(localStart)
+          ? this.logChanges.restartAt(action.offset)
+          : this.logChanges.restartAfterObjects(localStart)
       case 'compare':
-        return this.#compareLastBatch().then(async (result) => {
-          if (!this.#hasEnded) await this.#applyFollowerAction(this.stateMachine.compared(result), null)
+        return compareLastBatch(this.#options.peers, this.leaderId, this.log).then(async (result) => {
+          if (!this.replica.hasEnded)
+            await this.#applyFollowerAction(this.stateMachine.compared(result), null)
         })
       case 'conflict': {
         const { leaderId, leaderEpoch, highWatermark } = this.stateMachine
-        this.#onTruncationRefused({ leaderId, leaderEpoch, offset: action.offset, highWatermark })
+        const refusal = { leaderId, leaderEpoch, offset: action.offset, highWatermark }
+        this.#options.conflicts.onTruncationRefused(this.#options.key, refusal)
         this.#backOff('OFFSET_OUT_OF_RANGE', `leader ${leaderId} lacks committed records`)
         return null
       }
@@ -328,106 +233,35 @@ export class FollowerRole implements TopicPartition, WriteListener {
     }
   }
 
-  #onCompared(leaderLogStartOffset: Offset): void {
-    const log = { leaderLogStartOffset, highWatermark: this.stateMachine.highWatermark }
-    this.#comparedFromOffset = leaderLogStartOffset
-    this.#doubtfulBelow = doubtfulBelow(log, this.#pointGuard.limitsOf(this.#key)) || this.#doubtfulBelow
-  }
-
-  /** Capped at this log's end. */
-  get #leaderLogStartOffset(): Offset {
-    return Math.min(this.stateMachine.logStartOffset, this.log.logEndOffset)
-  }
-
-  get #pendingLogStartOffset(): Offset | null {
-    if (!this.hasDeletedRecords) return null
-    const log = {
-      localLogStartOffset: this.log.localLogStartOffset,
-      leaderLogStartOffset: this.#leaderLogStartOffset,
-      doubtfulBelow: this.#doubtfulBelow,
-    }
-    return pendingLogStartOffset(log, this.#pointGuard.limitsOf(this.#key))
-  }
-
-  #advanceLogStartAfter(operation: Promise<void> | null): Promise<void> | null {
-    if (this.#frozenHighWatermark === null) return operation
-    return (operation ?? Promise.resolve()).then(() => this.#advanceLogStart())
-  }
-
-  /** Deletes the records below the leader's log start offset. Retries after an error, such as a full disk. */
-  async #advanceLogStart(): Promise<void> {
-    const { log, topicId, partition } = this
-    for (let offset = this.#pendingLogStartOffset; offset !== null; offset = this.#pendingLogStartOffset) {
-      try {
-        if (offset > this.#pointGuard.limitsOf(this.#key).startOffset) {
-          await this.#beforeDiscard(0, 'the leader has deleted records before they were copied')
-          if (this.#hasEnded) return
-        }
-        await log.deleteRecordsBefore(offset)
-      } catch (thrown) {
-        if (thrown instanceof AssertionError) throw thrown
-        this.replica.markReplicationFailing()
-        this.#environment.log.error('log-trim-failed', { topicId, partition, offset, error: thrown })
-        await new Promise<void>((resolve) => this.#environment.clock.setTimer(TRUNCATION_RETRY_MS, resolve))
-      }
-      if (this.#hasEnded) return
-    }
-    this.#frozenHighWatermark = null
-    this.replica.setAwaitsLogStartAdvance(false)
-  }
-
-  #freezeHighWatermark(highWatermark: Offset): void {
-    this.#frozenHighWatermark ??= highWatermark
-    this.replica.setAwaitsLogStartAdvance(true)
-  }
-
   #append(received: readonly LeaderBatches[]): Promise<void> | null {
     const batches = this.#alignToLogEnd(received)
+    const append = (): Promise<void> | null =>
+      this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches)
     const baseOffset = this.#baseOffsetBelowLogStart(batches)
-    if (baseOffset === null) return this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches)
-    // The batch starts below the log start offset. Freeze the high watermark until it is appended and the log is trimmed.
-    this.#freezeHighWatermark(Math.max(this.stateMachine.highWatermark, this.log.localLogStartOffset))
-    this.replica.invalidateReads()
-    return this.#resetLogAndAppend(batches, baseOffset)
-  }
-
-  /** Moves the end of the empty log back to the base offset of the first batch, and appends there. */
-  async #resetLogAndAppend(batches: readonly LeaderBatches[], baseOffset: Offset): Promise<void> {
-    const { log, stateMachine, topicId, partition } = this
-    const startOffset = log.localLogStartOffset
-    const fields = { topicId, partition, offset: baseOffset, logEndOffset: startOffset }
-    // Keep the log start offset: if it moved back and this replica became leader, deleted records and used offsets would return.
-    const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
-    if ((await this.#discardFrom(0, empty, fields)) && !this.#hasEnded) {
-      // Emptying the log has reset its `compactedBelow` offset, so store the leader's value again before appending.
-      await (this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches))
-    } else stateMachine.appendRejected()
-    // The next role inherits this log, whose end must not be below its start.
-    if (log.logEndOffset < startOffset)
-      await this.#retryTruncation(() => log.truncateFullyAndStartAt(startOffset), fields)
+    return baseOffset === null ? append() : this.logChanges.restartAtBatch(baseOffset, append)
   }
 
   /** Clips a leading empty batch (left by the leader's compaction) that starts before this log's end offset. */
   #alignToLogEnd(batches: readonly LeaderBatches[]): readonly LeaderBatches[] {
     const [first, ...rest] = batches
     if (first === undefined) return batches
-    const parts = clipLeadingEmptyBatch(first.bytes, this.log.logEndOffset, this.#environment.cpu)
+    const parts = clipLeadingEmptyBatch(first.bytes, this.log.logEndOffset, this.#options.environment.cpu)
     return parts.length === 1 && parts[0] === first.bytes
       ? batches
       : [...parts.map((bytes) => ({ ...first, bytes })), ...rest]
   }
 
-  /** Before appending from a compacted log, durably record that offsets may have gaps. */
+  /** Stores durably that the leader's log is compacted, so that offsets may have gaps, and then appends. Null if that is stored already. */
   #recordLeaderCompaction(batches: readonly LeaderBatches[]): Promise<void> | null {
     const { compaction } = this.log
     // All parts come from one response.
     if (!compaction.mustRecordLeaderCompaction(batches[0]!)) return null
     return compaction.recordLeaderCompaction(batches[0]!).then(
       async () => {
-        if (this.#hasEnded) this.stateMachine.appendRejected()
+        if (this.replica.hasEnded) this.stateMachine.appendRejected()
         else await this.#appendNow(batches)
       },
-      (error: unknown) => this.#handleAppendFailure(error),
+      (error: unknown) => this.onWriteFailed(error),
     )
   }
 
@@ -445,7 +279,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   }
 
   #appendNow(batches: readonly LeaderBatches[]): Promise<void> | null {
-    return this.#appendToLog(batches)?.catch((error: unknown) => this.#handleAppendFailure(error)) ?? null
+    return this.#appendToLog(batches)?.catch((error: unknown) => this.onWriteFailed(error)) ?? null
   }
 
   /** Returns the promise of the write, whose failure the caller must handle; null if the batches were rejected. */
@@ -455,7 +289,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
       // Validate all batches before appending any: after a partial append, PartitionFollower would have a stale log end offset.
       for (const { bytes } of batches) {
         validateBatches(bytes, {
-          cpu: this.#environment.cpu,
+          cpu: this.#options.environment.cpu,
           maxBytes: BATCH_ABSOLUTE_MAX_BYTES,
           origin: 'log',
           checkRecords: false,
@@ -469,115 +303,8 @@ export class FollowerRole implements TopicPartition, WriteListener {
       }
       return last
     } catch (thrown) {
-      this.#handleAppendFailure(thrown)
+      this.onWriteFailed(thrown)
       return null
-    }
-  }
-
-  #handleAppendFailure(thrown: unknown): void {
-    if (thrown instanceof AssertionError) throw thrown
-    const { code, message } = toVltavaError(thrown)
-    this.#pendingAppendEndOffset = null
-    this.stateMachine.appendRejected()
-    this.#backOff(code, message)
-  }
-
-  async #truncate(action: { readonly offset: Offset; readonly belowHighWatermark: boolean }): Promise<void> {
-    const { stateMachine, log, topicId, partition, leaderEpoch } = this
-    const fields = { topicId, partition, offset: action.offset, logEndOffset: log.logEndOffset, leaderEpoch }
-    this.replica.invalidateReads()
-    if (stateMachine.mustSaveTail(action.offset)) {
-      await this.#save(this.#saveTail, action.offset, fields)
-      if (this.#hasEnded) return
-    }
-    if (action.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
-    else this.#environment.log.info('log-truncated', fields)
-    const { compactedBelow } = log.compaction
-    const emptiesLog =
-      action.offset < log.logEndOffset &&
-      mustEmptyOnTruncation(action.offset, {
-        compactedBelow,
-        hasTransactions: log.producers.transactionsFlag.isSet,
-        mayLoseCommitted: stateMachine.mayLoseCommitted(action.offset),
-      })
-    // A log empties itself if it is truncated within its compacted part.
-    const offset = emptiesLog ? Math.min(action.offset, compactedBelow - 1) : action.offset
-    const truncate = (): Promise<void> => log.truncateTo(offset)
-    if (!(await this.#discardFrom(emptiesLog ? 0 : action.offset, truncate, fields))) return
-    this.#truncatedRecordCount += fields.logEndOffset - log.logEndOffset
-    stateMachine.truncated(log.logEndOffset)
-  }
-
-  async #truncateFullyAndStartAt(offset: Offset): Promise<void> {
-    const { stateMachine, log, topicId, partition } = this
-    const fields = { topicId, partition, offset, logEndOffset: log.logEndOffset }
-    this.replica.invalidateReads()
-    this.#environment.log.warn('log-restarted', fields)
-    if (!(await this.#discardFrom(0, () => log.truncateFullyAndStartAt(offset), fields))) return
-    // Records that the leader has deleted do not count as truncated.
-    this.#truncatedRecordCount += Math.max(0, fields.logEndOffset - offset)
-    stateMachine.restarted()
-  }
-
-  async #startAfterObjects(start: LocalStart): Promise<void> {
-    const { stateMachine, log, topicId, partition } = this
-    const fields = { topicId, partition, offset: start.offset, logEndOffset: log.logEndOffset }
-    this.replica.invalidateReads()
-    if (!(await this.#discardFrom(0, () => log.startAfterObjects(start), fields))) return
-    this.#environment.log.info('log-started-from-store', fields)
-    stateMachine.restarted()
-  }
-
-  async #save(save: FollowerRoleOptions['saveTail'], offset: Offset, fields: LogFields): Promise<void> {
-    await this.#retryTruncation(async () => {
-      const path = await save({ log: this.log, offset, isCancelled: () => this.#hasEnded })
-      if (path !== null) this.#environment.log.warn('log-tail-saved', { ...fields, path })
-    }, fields)
-  }
-
-  /**
-   * First saves what a forced recovery has given up, and what a standby's point needs from `offset` on.
-   * @returns false if the role ended before the truncation
-   */
-  async #discardFrom(offset: Offset, truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {
-    const { givenUpFrom } = this.stateMachine
-    if (givenUpFrom !== null && this.#saveGivenUpTail !== null) {
-      await this.#save(this.#saveGivenUpTail, givenUpFrom, fields)
-      if (this.#hasEnded) return false
-    }
-    const reason = offset === 0 ? 'a log is copied again' : 'the leader lacks committed records'
-    let isCancelled = false
-    const truncateUnlessEnded = async (): Promise<void> => {
-      isCancelled = this.#hasEnded
-      if (!isCancelled) await truncate()
-    }
-    const discard = (): Promise<void> =>
-      this.#beforeDiscard(offset, reason)?.then(truncateUnlessEnded) ?? truncate()
-    return (await this.#retryTruncation(discard, fields)) && !isCancelled
-  }
-
-  #beforeDiscard(offset: Offset, reason: string): Promise<void> | null {
-    const source = { log: this.log, isCancelled: () => this.#hasEnded }
-    return this.#pointGuard.beforeDiscard(this.#key, offset, reason, source)
-  }
-
-  /**
-   * Retries a truncation until it succeeds: a full disk or a read error is transient, and giving up would stop the replica.
-   * @returns false if the role ended first
-   */
-  async #retryTruncation(truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {
-    for (;;) {
-      try {
-        await truncate()
-        await this.#onTruncated()
-        return true
-      } catch (thrown) {
-        if (thrown instanceof AssertionError) throw thrown
-        this.replica.markReplicationFailing()
-        this.#environment.log.error('truncation-failed', { ...fields, error: thrown })
-        await new Promise<void>((resolve) => this.#environment.clock.setTimer(TRUNCATION_RETRY_MS, resolve))
-        if (this.#hasEnded) return false
-      }
     }
   }
 
@@ -586,7 +313,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const { topicId, partition } = this
     const retryMs = Math.min(BACKOFF_MAX_MS, INITIAL_BACKOFF_MS * 2 ** this.#failureCount++)
     const backoffMs = code === 'DISK_FULL' ? DISK_FULL_RETRY_MS : retryMs
-    this.#backoffUntilMs = this.#environment.clock.monotonicMs() + backoffMs
-    this.#environment.log.debug('replica-fetch-refused', { topicId, partition, code, reason })
+    this.#backoffUntilMs = this.#options.environment.clock.monotonicMs() + backoffMs
+    this.#options.environment.log.debug('replica-fetch-refused', { topicId, partition, code, reason })
   }
 }

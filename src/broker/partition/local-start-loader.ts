@@ -3,11 +3,11 @@
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { Offset } from '../../model/ids.ts'
-import { isWorthLogging, type RemoteReplicaOptions } from './remote-replica.ts'
+import { isWorthLogging, type RemoteAlignmentOptions } from './remote-alignment.ts'
 
 const RETRY_MS = 2_000
 
-type LocalStartLoaderOptions = Pick<RemoteReplicaOptions, 'environment' | 'tasks' | 'log' | 'history'>
+type LocalStartLoaderOptions = Pick<RemoteAlignmentOptions, 'environment' | 'tasks' | 'log' | 'history'>
 
 export class LocalStartLoader {
   readonly #options: LocalStartLoaderOptions

@@ -33,13 +33,14 @@ import type { PartitionHistory } from '../object-storage/reads/partition-history
 import { ImagePublisher } from './image-publisher.ts'
 import { LocalLogs, type LocalLogsOptions, type LocalPartitionAssignment } from './local-logs.ts'
 import type { LogConflicts } from './log-conflicts.ts'
-import type { Partition, RemoteTargetState } from './partition.ts'
+import type { Partition } from './partition.ts'
 import {
   type LogCreationPriority,
   PartitionScheduler,
   type ReconcileTask,
   type ReconcileTaskKind,
 } from './partition-scheduler.ts'
+import type { RemoteTargetState } from './remote-replica.ts'
 import type { TopicLimits } from './topic-limits.ts'
 
 /** The backoff after a failure for lack of disk space, file descriptors or permissions. */

@@ -1,27 +1,21 @@
-// A hosted partition. It owns its log and its current role (LeaderRole or FollowerRole), and changes roles with the metadata.
+// One replica of a partition on this broker. It owns the log and the current role (LeaderRole or FollowerRole). When the metadata
+// names a new leader epoch, `update` ends the old role and waits for its writes before it starts the next, so two roles never change
+// the log at once. Only the log, the high watermark and the lists of waiting fetches outlast a role.
+//
+// This class also checks the *lease*. A broker that has lost contact with the controller cannot learn of a new leader, so after a while
+// its replicas count as *cut off*, and refuse clients (core/replication/leader-lease.ts).
 
-import { assert } from '../../base/assert.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
-import { rangeInPlace } from '../../core/log/remote-part.ts'
-import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
-import { isBeingAdded } from '../../core/metadata/reassignment.ts'
-import { compactableBelow, localDeletableBelow } from '../../core/replication/deletion-limits.ts'
+import { compactableBelow } from '../../core/replication/deletion-limits.ts'
 import { UNKNOWN } from '../../core/replication/follower-progress.ts'
-import type { BrokerStates } from '../../core/replication/join-eligibility.ts'
-import { PartitionFollower } from '../../core/replication/partition-follower.ts'
-import { PartitionLeader } from '../../core/replication/partition-leader.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
-import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import {
-  type BrokerEpoch,
   type LeaderEpoch,
-  type NodeId,
   type Offset,
   type PartitionIndex,
   type PartitionKey,
@@ -29,45 +23,24 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
-import { untrustedRanges } from '../../model/object-storage/log-damage.ts'
-import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
-import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
 import type { LeaseKeeper } from '../cluster/lease-keeper.ts'
-import type { Peers } from '../cluster/peers.ts'
-import type { BrokerSettings } from '../common/broker-environment.ts'
-import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
-import { compareLastBatch } from './batch-comparison.ts'
 import { ParkedFetches } from './delayed-requests.ts'
-import { FollowerRole } from './follower-role.ts'
+import type { FollowerRole } from './follower-role.ts'
 import type { Tickable } from './lag-check.ts'
-import { LeaderRole, type LeaderRoleOptions } from './leader-role.ts'
-import { LocalStartLoader } from './local-start-loader.ts'
-import type { LogConflicts } from './log-conflicts.ts'
-import type { PointGuard } from './point-guard.ts'
+import type { LeaderRole } from './leader-role.ts'
 import type { ReadableReplica } from './readable-replica.ts'
 import { RemoteReplica } from './remote-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
-import type { TopicLimits } from './topic-limits.ts'
+import {
+  createFollowerRole,
+  createLeaderRole,
+  type PartitionTargetState,
+  type RoleServices,
+  servesConsumers,
+} from './role-factory.ts'
 
-export interface PartitionTargetState {
-  readonly image: PartitionImage
-  readonly brokerEpoch: BrokerEpoch
-  readonly brokers: BrokerStates
-  readonly limits: TopicLimits
-  /** The first leader epoch after the last forced recovery, if there was one. */
-  readonly recoveryEpoch?: LeaderEpoch | undefined
-  /** Present if the image has a remote log. */
-  readonly remote?: RemoteTargetState | undefined
-}
-
-export interface RemoteTargetState {
-  readonly remoteLog: RemoteLog
-  readonly history: () => PartitionHistory
-  /** Requests another `update`, because the log is now ready to lead. */
-  readonly onPrepared: () => void
-}
-
+/** The fetchers through which this broker's followers copy from their leaders. */
 export interface LeaderFetchers {
   follow(partition: Partition, role: FollowerRole): void
   unfollow(partition: Partition): void
@@ -77,19 +50,9 @@ export interface LeaderFetchers {
   markChanged(partition: Partition): void
 }
 
-export interface PartitionServices
-  extends Pick<
-    LeaderRoleOptions,
-    'environment' | 'isrProposer' | 'followerLiveness' | 'lagCheck' | 'remoteReads'
-  > {
-  readonly nodeId: NodeId
-  readonly settings: BrokerSettings
+export interface PartitionServices extends RoleServices {
   readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
   readonly fetchers: LeaderFetchers
-  readonly peers: Pick<Peers, 'toBroker'>
-  readonly conflicts: LogConflicts
-  readonly pointGuard: PointGuard
-  readonly directory: Pick<LogDirectory, 'lowerHighWatermark' | 'saveTail' | 'saveGivenUpTail'>
   readonly lease: Pick<LeaseKeeper, 'hasExpired' | 'possibleLeaders'>
   readonly keyIndexes: Pick<KeyIndexes, 'open' | 'close'>
   readonly tasks: TaskScope
@@ -111,8 +74,7 @@ export class Partition implements TopicPartition, Tickable {
   #leaderEpoch: LeaderEpoch = -1
   /** Requests that wait for a newer leader epoch. Created lazily, because a broker can host ten thousand partitions. */
   #epochWaiters: ThresholdWaiters | null = null
-  #remote: RemoteTargetState | null = null
-  #remoteReplica: RemoteReplica | null = null
+  #remote: RemoteReplica | null = null
   #isClosed = false
   #hasSteppedAside = false
 
@@ -164,63 +126,28 @@ export class Partition implements TopicPartition, Tickable {
     return Math.max(this.#role?.highWatermark ?? this.#highWatermark, this.log.localLogStartOffset)
   }
 
-  /** From the applied metadata. */
-  get remoteLog(): RemoteLog | null {
-    return this.#remote?.remoteLog ?? null
+  /** Null unless the partition has records in the object store. */
+  get remote(): RemoteReplica | null {
+    return this.#remote
   }
 
-  /** A log with a gap counts as damaged: the replica leaves the ISR if another can lead. */
+  /** Whether records are missing between the objects and the local log. The replica then leaves the ISR if another can lead. */
   get hasGap(): boolean {
-    return (this.follower ?? this.log).hasGap
-  }
-
-  /** Why this replica cannot load its log from the store in order to lead; null unless the last attempt failed. */
-  get remoteProblem(): string | null {
-    return this.#remoteReplica?.preparationProblem ?? null
-  }
-
-  get localDeletableBelow(): Offset {
-    const role = this.#role
-    const range = this.log.remoteRange
-    if (role === null || range === null) return 0
-    const log = {
-      firstReadableOffset: this.log.firstReadableOffset,
-      highWatermark: role.highWatermark,
-      objectsEndOffset: range.endOffset,
-      untrustedRanges: untrustedRanges(this.remoteLog?.damage),
-      mayDiverge:
-        role.kind === 'follower' && (!role.stateMachine.matchesLeader || role.stateMachine.isTruncating),
-    }
-    return localDeletableBelow(log, this.#services.pointGuard.limitsOf(this.key))
+    return (this.follower?.logChanges ?? this.log).hasGap
   }
 
   get compactableBelow(): Offset {
     return compactableBelow(this.highWatermark, this.#services.pointGuard.limitsOf(this.key))
   }
 
-  /** Whether a standby could free disk space here without its point. */
-  get isHeldByPoint(): boolean {
-    const { startOffset } = this.#services.pointGuard.limitsOf(this.key)
-    const uploadedBelow = Math.min(this.log.remoteRange?.endOffset ?? 0, this.highWatermark)
-    return this.follower?.hasDeletedRecords === true || uploadedBelow > startOffset
-  }
-
-  /** Lets a standby delete the records that it kept only for its previous point. */
+  /** Lets a standby delete the records that it kept only for its previous consistent point. */
   pointMoved(): void {
-    if (this.follower?.hasDeletedRecords) this.#services.fetchers.markChanged(this)
+    if (this.follower?.logChanges.hasDeletedRecords) this.#services.fetchers.markChanged(this)
   }
 
   /** Whether the partition has followed the metadata into a leader epoch without a leader, so that its log no longer grows. */
   isWithoutRoleIn(leaderEpoch: LeaderEpoch): boolean {
     return this.#role === null && this.#leaderEpoch === leaderEpoch
-  }
-
-  /** Deletes the whole segments below the offset and `localDeletableBelow`. Their records stay in the log. */
-  async deleteLocalBefore(offset: Offset): Promise<void> {
-    const { log } = this
-    const limit = Math.min(offset, this.localDeletableBelow)
-    if (limit <= log.localLogStartOffset) return
-    await this.#useRemoteReplica().changeLog(() => log.deleteUploadedBefore(limit))
   }
 
   /** The replica that serves a consumer, or null. `fromReplica` says whether the consumer accepts a follower. */
@@ -249,7 +176,7 @@ export class Partition implements TopicPartition, Tickable {
     if (this.#role?.kind === 'leader') return this.#role
     throw new VltavaError(
       'NOT_LEADER_OR_FOLLOWER',
-      this.#remoteReplica?.isPreparing === true
+      this.#remote?.isPreparing === true
         ? `Broker ${this.#services.nodeId} is loading this partition from the object store; try again.`
         : `Broker ${this.#services.nodeId} does not lead this partition.`,
       { definite: true },
@@ -340,7 +267,7 @@ export class Partition implements TopicPartition, Tickable {
     await this.#endRole()
     this.#applyRemoteLog(target)
     if (image.leader === this.#services.nodeId) await this.#becomeLeader(target)
-    else if (image.leader !== null) this.#becomeFollower(image.leader, target)
+    else if (image.leader !== null) this.#becomeFollower(target)
     this.#leaderEpoch = image.leaderEpoch
     this.#epochWaiters?.advanceTo(image.leaderEpoch)
     this.#services.lagCheck.tickUntilIdle(this)
@@ -382,7 +309,7 @@ export class Partition implements TopicPartition, Tickable {
 
   #isRoleUnchanged(image: PartitionImage): boolean {
     const role = this.#role
-    if (this.#remoteReplica?.isPreparing === true)
+    if (this.#remote?.isPreparing === true)
       return image.leader === this.#services.nodeId && image.leaderEpoch === this.#leaderEpoch
     if (role === null || role.leaderEpoch !== image.leaderEpoch) return false
     return role.kind === 'leader' ? image.leader === this.#services.nodeId : image.leader === role.leaderId
@@ -404,51 +331,28 @@ export class Partition implements TopicPartition, Tickable {
     const startBefore = log.logStartOffset
     // An upload or a deletion can close the gap.
     if (this.hasGap) this.#services.fetchers.markChanged(this)
-    this.#remote = remote
-    log.setRemoteRange(rangeInPlace(remote.remoteLog))
+    this.#remote ??= new RemoteReplica(this, remote, this.#services)
+    this.#remote.update(remote)
     if (log.logStartOffset > startBefore) this.logStartMoved(log.logStartOffset)
   }
 
   #alignWithObjects(): void {
-    const role = this.#role
-    if (this.#remote === null || role === null || this.#isClosed) return
-    const replica = this.#useRemoteReplica()
-    replica.loadMissingEpochs()
-    // Followers take the log start offset from the leader, as without objects.
-    if (role.kind === 'leader')
-      replica.trimTo(() => Math.min(this.#requireRemote().remoteLog.range.startOffset, role.highWatermark))
-  }
-
-  #requireRemote(): RemoteTargetState {
-    assert(this.#remote !== null, 'only a partition with a remote log has objects')
-    return this.#remote
-  }
-
-  #useRemoteReplica(): RemoteReplica {
-    this.#remoteReplica ??= new RemoteReplica({
-      ...this.#services,
-      log: this.log,
-      remoteLog: () => this.#requireRemote().remoteLog,
-      history: () => this.#requireRemote().history(),
-      onPrepared: () => this.#requireRemote().onPrepared(),
-    })
-    return this.#remoteReplica
+    if (!this.#isClosed) this.#remote?.alignWithObjects()
   }
 
   /** Resolves to whether the log continues the objects, whose records then count as committed. */
-  async #prepareToLead(): Promise<boolean> {
+  async #prepareToLead(remote: RemoteReplica): Promise<boolean> {
     const { log } = this
     // Records that are loaded from the store must not inherit the high watermark of those that they replace.
     this.#highWatermark = Math.min(this.#highWatermark, log.logEndOffset)
-    if (!(await this.#useRemoteReplica().prepareToLead())) return false
+    if (!(await remote.prepareToLead())) return false
     this.#highWatermark = Math.max(this.#highWatermark, log.remoteRange?.endOffset ?? 0)
     await this.#services.directory.lowerHighWatermark(this.key, log.logEndOffset)
     return true
   }
 
   #endRole(): Promise<unknown> {
-    const stopped = this.#remoteReplica?.stop()
-    this.#remoteReplica = null
+    const stopped = this.#remote?.endRole()
     return stopped === undefined ? this.#endReplication() : Promise.all([stopped, this.#endReplication()])
   }
 
@@ -479,90 +383,17 @@ export class Partition implements TopicPartition, Tickable {
   }
 
   async #becomeLeader(target: PartitionTargetState): Promise<void> {
-    const { image, brokers, brokerEpoch, limits } = target
-    const { environment, settings, nodeId, followerLiveness, isrProposer, lagCheck } = this.#services
-    const { log, highWatermarkWaiters } = this
-    if (this.#remote !== null && !(await this.#prepareToLead())) return
+    const { image } = target
+    const { log } = this
+    if (this.#remote !== null && !(await this.#prepareToLead(this.#remote))) return
     // Start the leader epoch before serving, so that followers can find where their logs diverge (REP-08).
     await log.beginEpoch(image.leaderEpoch)
     if (this.#isClosed) return
-    const stateMachine = new PartitionLeader({
-      brokerId: nodeId,
-      brokerEpoch,
-      leaderEpoch: image.leaderEpoch,
-      partitionEpoch: image.partitionEpoch,
-      replicas: image.replicas,
-      observers: image.observers,
-      isr: image.isr,
-      elr: image.elr,
-      synced: image.synced,
-      brokers,
-      minInsyncReplicas: limits.minInsyncReplicas,
-      flushMessages: limits.flushMessages,
-      discardableBelowEpochOf: (replicaId) => discardableBelowEpoch(image, replicaId),
-      logStartOffset: log.logStartOffset,
-      logEndOffset: log.logEndOffset,
-      flushedOffset: log.flushedOffset,
-      highWatermark: this.#highWatermark,
-      epochs: log.epochs,
-      lagTimeMaxMs: settings.replicaLagTimeMaxMs,
-      health: followerLiveness,
-      nowMs: environment.clock.monotonicMs(),
-    })
-    this.#role = new LeaderRole({
-      environment,
-      stateMachine,
-      log,
-      limits,
-      highWatermarkWaiters,
-      isrProposer,
-      followerLiveness,
-      lagCheck,
-      hostedPartition: this,
-      remoteReads: this.#services.remoteReads,
-    })
+    this.#role = createLeaderRole(this, this.#highWatermark, target, this.#services)
   }
 
-  #becomeFollower(leaderId: NodeId, target: PartitionTargetState): void {
-    const { image, brokers, recoveryEpoch = 0 } = target
-    const { environment, settings, nodeId, directory, pointGuard } = this.#services
-    const { log, highWatermarkWaiters } = this
-    const lossEpoch = discardableBelowEpoch(image, nodeId)
-    // A replica that has been in the ISR since a recovery has followed it, and so has a standby with a point.
-    const hasFollowedRecovery = lossEpoch < recoveryEpoch || pointGuard.pointAtMs !== null
-    const stateMachine = new PartitionFollower({
-      leaderId,
-      leaderEpoch: image.leaderEpoch,
-      discardableBelowEpoch: lossEpoch,
-      recoveryEpoch: hasFollowedRecovery ? undefined : recoveryEpoch,
-      suspectElectionEpoch: image.suspectElectionEpoch,
-      // A promoted standby is being added until it joins the ISR.
-      savesCommittedFromEpoch:
-        brokers.get(nodeId)?.isStandby || isBeingAdded(image, nodeId) ? recoveryEpoch : undefined,
-      logStartOffset: log.localLogStartOffset,
-      logEndOffset: log.logEndOffset,
-      flushedOffset: log.flushedOffset,
-      highWatermark: this.#highWatermark,
-      epochs: log.epochs,
-    })
-    const role = new FollowerRole({
-      environment,
-      settings,
-      stateMachine,
-      log,
-      highWatermarkWaiters,
-      key: this.key,
-      pointGuard,
-      servesConsumers: servesConsumers(target, nodeId),
-      remoteReads: this.#services.remoteReads,
-      onTruncationRefused: (refusal) => this.#services.conflicts.onTruncationRefused(this.key, refusal),
-      saveTail: (tail) => directory.saveTail(tail),
-      saveGivenUpTail: holdsOnlyProgress(target.limits) ? null : (tail) => directory.saveGivenUpTail(tail),
-      compareLastBatch: () => compareLastBatch(this.#services.peers, leaderId, log),
-      onTruncated: () => directory.lowerHighWatermark(this.key, log.logEndOffset),
-      createStartLoader: () =>
-        new LocalStartLoader({ ...this.#services, log, history: () => this.#requireRemote().history() }),
-    })
+  #becomeFollower(target: PartitionTargetState): void {
+    const role = createFollowerRole(this, this.#highWatermark, target, this.#services)
     this.#role = role
     this.#services.fetchers.follow(this, role)
   }
@@ -571,7 +402,7 @@ export class Partition implements TopicPartition, Tickable {
     this.#services.environment.log.info('partition-role', {
       topicId: this.topicId,
       partition: this.partition,
-      role: this.#role?.kind ?? (this.#remoteReplica?.isPreparing === true ? 'loading' : 'offline'),
+      role: this.#role?.kind ?? (this.#remote?.isPreparing === true ? 'loading' : 'offline'),
       leader: image.leader,
       leaderEpoch: image.leaderEpoch,
       isr: image.isr,
@@ -579,15 +410,4 @@ export class Partition implements TopicPartition, Tickable {
       highWatermark: this.#highWatermark,
     })
   }
-}
-
-function holdsOnlyProgress({ topicName }: TopicLimits): boolean {
-  return topicName === OFFSETS_TOPIC || topicName === TRANSACTIONS_TOPIC
-}
-
-/** Consumers may read from ISR members, and from observers and standbys, which they expect to lag. */
-function servesConsumers({ image, brokers }: PartitionTargetState, nodeId: NodeId): boolean {
-  return (
-    image.isr.includes(nodeId) || image.observers.includes(nodeId) || brokers.get(nodeId)?.isStandby === true
-  )
 }

@@ -1,185 +1,132 @@
-// Keeps the log of one replica in line with the partition's objects. Work that needs the store runs in the background, and a role
-// change waits only for its local disk operation. So a slow store delays neither the metadata nor other partitions.
+// The part of a hosted partition that deals with its *remote log*: the records that tiering or a restore keeps as objects in the
+// object store. It tells the local log which offsets the objects cover, and deletes local segments that the objects have too.
+// A partition without a remote log has no RemoteReplica.
 
-import { AssertionError } from '../../base/assert.ts'
-import type { TaskScope } from '../../base/async/task-scope.ts'
-import type { Backoff } from '../../base/backoff.ts'
-import { lacksRemoteEpochs, leaderPreparation } from '../../core/log/remote-part.ts'
-import { baseOffsetOf } from '../../formats/record/batch-format.ts'
-import { clipLeadingEmptyBatch } from '../../formats/record/empty-batch.ts'
+import { rangeInPlace } from '../../core/log/remote-part.ts'
+import { localDeletableBelow, trimmableBelow } from '../../core/replication/deletion-limits.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
+import type { Offset, PartitionKey } from '../../model/ids.ts'
+import { untrustedRanges } from '../../model/object-storage/log-damage.ts'
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
+import type { FollowerRole } from './follower-role.ts'
+import type { LeaderRole } from './leader-role.ts'
+import { LocalStartLoader } from './local-start-loader.ts'
+import type { PointGuard } from './point-guard.ts'
+import { RemoteAlignment, type RemoteAlignmentOptions } from './remote-alignment.ts'
 
-const BACKOFF: Backoff = { baseMs: 100, maxMs: 2_000 }
-
-export interface RemoteReplicaOptions {
-  readonly environment: BrokerEnvironment
-  readonly tasks: TaskScope
-  readonly log: PartitionLog
-  /** The applied metadata, which can change during a task. */
-  readonly remoteLog: () => RemoteLog
+export interface RemoteTargetState {
+  readonly remoteLog: RemoteLog
   readonly history: () => PartitionHistory
-  /** Called when the log is ready after `prepareToLead` returned false. */
+  /** Requests another `Partition.update`, because the log is now ready to lead. */
   readonly onPrepared: () => void
 }
 
-type TaskName = 'prepare-to-lead' | 'load-epochs' | 'trim'
+interface Host {
+  readonly key: PartitionKey
+  readonly log: PartitionLog
+  readonly leader: LeaderRole | null
+  readonly follower: FollowerRole | null
+}
 
-/** Serves one role, or the preparation for it. */
+type Services = Pick<RemoteAlignmentOptions, 'environment' | 'tasks'> & { readonly pointGuard: PointGuard }
+
 export class RemoteReplica {
-  readonly #options: RemoteReplicaOptions
-  readonly #runningTasks = new Set<TaskName>()
-  readonly #tasks: TaskScope
-  readonly #logOperations = new Set<Promise<unknown>>()
-  #preparationProblem: string | null = null
+  readonly #host: Host
+  readonly #services: Services
+  #target: RemoteTargetState
+  /** The background work of the current role; null until the role needs any. */
+  #alignment: RemoteAlignment | null = null
 
-  constructor(options: RemoteReplicaOptions) {
-    this.#options = options
-    this.#tasks = options.tasks.child()
+  constructor(host: Host, target: RemoteTargetState, services: Services) {
+    this.#host = host
+    this.#target = target
+    this.#services = services
   }
 
+  /** The remote log as the applied metadata describes it. */
+  get remoteLog(): RemoteLog {
+    return this.#target.remoteLog
+  }
+
+  /** Whether the replica is loading its log from the store in order to lead. */
   get isPreparing(): boolean {
-    return this.#runningTasks.has('prepare-to-lead')
+    return this.#alignment?.isPreparing === true
   }
 
-  get preparationProblem(): string | null {
-    return this.#preparationProblem
+  /** Why the last attempt of that load failed; null if it did not. */
+  get problem(): string | null {
+    return this.#alignment?.preparationProblem ?? null
   }
 
-  /** Resolves to whether the replica can lead now. If not, its log is loaded from the store in the background. */
-  async prepareToLead(): Promise<boolean> {
-    const { log, remoteLog, onPrepared } = this.#options
-    if (leaderPreparation(remoteLog(), log) !== null) {
-      this.#startTask('prepare-to-lead', () => this.#loadLog(), onPrepared)
-      return false
+  get localDeletableBelow(): Offset {
+    const { key, log, leader, follower } = this.#host
+    const role = leader ?? follower
+    if (role === null || log.remoteRange === null) return 0
+    const tiered = {
+      firstReadableOffset: log.firstReadableOffset,
+      highWatermark: role.highWatermark,
+      objectsEndOffset: log.remoteRange.endOffset,
+      untrustedRanges: untrustedRanges(this.remoteLog.damage),
+      mayDiverge:
+        follower !== null && (!follower.stateMachine.matchesLeader || follower.stateMachine.isTruncating),
     }
-    const { startOffset } = remoteLog().range
-    if (log.logEndOffset < startOffset) await log.truncateFullyAndStartAt(startOffset)
-    // A full disk must not keep the replica from leading; `trimTo` retries.
-    else if (log.localLogStartOffset < startOffset)
-      await log.deleteRecordsBefore(startOffset).catch(rethrowBug)
-    return true
+    return localDeletableBelow(tiered, this.#services.pointGuard.limitsOf(key))
   }
 
-  /** Deletes the local records below a committed log start offset. */
-  trimTo(startOffset: () => Offset): void {
-    const { log } = this.#options
-    const offset = startOffset()
-    if (log.localLogStartOffset >= offset) return
-    const trim = (): Promise<void> => this.changeLog(() => log.deleteRecordsBefore(startOffset()))
-    this.#startTask('trim', trim, () => {
-      if (startOffset() > offset) this.trimTo(startOffset)
-    })
+  /** Deletes the whole segments below both the offset and `localDeletableBelow`. Their records stay readable in the store. */
+  async deleteLocalBefore(offset: Offset): Promise<void> {
+    const { log } = this.#host
+    const limit = Math.min(offset, this.localDeletableBelow)
+    if (limit <= log.localLogStartOffset) return
+    await this.#useAlignment().changeLog(() => log.deleteUploadedBefore(limit))
   }
 
-  loadMissingEpochs(): void {
-    const { log, history } = this.#options
-    if (!lacksRemoteEpochs(log)) return
-    this.#startTask('load-epochs', async () => {
-      const range = log.remoteRange
-      if (range === null) return
-      const epochs = await history().epochs(range)
-      await this.changeLog(() => log.prependEpochs(epochs, range.endOffset))
-    })
+  update(target: RemoteTargetState): void {
+    this.#target = target
+    this.#host.log.setRemoteRange(rangeInPlace(target.remoteLog))
   }
 
-  /** Runs an operation for which the next role must wait. Skips it after `stop`. */
-  async changeLog(change: () => Promise<unknown>): Promise<void> {
-    if (this.#tasks.isStopped) return
-    const operation = change()
-    this.#logOperations.add(operation)
-    try {
-      await operation
-    } finally {
-      this.#logOperations.delete(operation)
+  /** Resolves to whether the replica can lead now. If not, its log is loaded from the store, and `onPrepared` is called then. */
+  prepareToLead(): Promise<boolean> {
+    return this.#useAlignment().prepareToLead()
+  }
+
+  /** Loads the leader epochs that the log lacks. On a leader, it also deletes the local records below the start of the objects. */
+  alignWithObjects(): void {
+    const { leader, follower } = this.#host
+    if (leader === null && follower === null) return
+    const alignment = this.#useAlignment()
+    alignment.loadMissingEpochs()
+    // Followers take the log start offset from the leader, as they do without objects.
+    if (leader !== null)
+      alignment.trimTo(() => trimmableBelow(this.remoteLog.range.startOffset, leader.highWatermark))
+  }
+
+  createStartLoader(): LocalStartLoader {
+    return new LocalStartLoader(this.#workOptions())
+  }
+
+  /** Stops the background work of the role that ends. A returned promise resolves once that work no longer changes the log. */
+  endRole(): Promise<void> | undefined {
+    const stopped = this.#alignment?.stop()
+    this.#alignment = null
+    return stopped
+  }
+
+  #useAlignment(): RemoteAlignment {
+    this.#alignment ??= new RemoteAlignment(this.#workOptions())
+    return this.#alignment
+  }
+
+  #workOptions(): RemoteAlignmentOptions {
+    return {
+      environment: this.#services.environment,
+      tasks: this.#services.tasks,
+      log: this.#host.log,
+      remoteLog: () => this.remoteLog,
+      history: () => this.#target.history(),
+      onPrepared: () => this.#target.onPrepared(),
     }
   }
-
-  /** Once this resolves, the log is no longer changed from here. */
-  async stop(): Promise<void> {
-    this.#tasks.cancel()
-    await Promise.allSettled(this.#logOperations)
-  }
-
-  async #loadLog(): Promise<void> {
-    const { environment, log, remoteLog, history } = this.#options
-    const { range } = remoteLog()
-    const { topicId, partition, logEndOffset } = log
-    const preparation = leaderPreparation(remoteLog(), log)
-    if (preparation === 'start-at-remote-end') {
-      await history().beforeDiscard(log)
-      const start = await history().localStartFrom(range, range.endOffset)
-      await this.changeLog(async () => {
-        await log.startAfterObjects(start)
-        environment.log.info('log-started-from-store', {
-          topicId,
-          partition,
-          offset: start.offset,
-          logEndOffset,
-        })
-      })
-    } else if (preparation === 'download') {
-      const fromOffset = Math.max(logEndOffset, range.startOffset)
-      for await (const batches of history().download(range, fromOffset)) {
-        await this.changeLog(() => this.#appendDownloaded(batches, fromOffset, range.endOffset))
-        if (this.#tasks.isStopped) return
-        this.#preparationProblem = null
-      }
-      await this.changeLog(() => log.flush())
-    }
-    if (leaderPreparation(remoteLog(), log) !== null)
-      throw new VltavaError(
-        'REMOTE_OBJECT_DAMAGED',
-        `The objects of ${range.manifest} do not end at offset ${range.endOffset} in leader epoch ${range.lastEpoch}, as the metadata says.`,
-      )
-  }
-
-  /** Every download yields the same records, so it can continue what an earlier leader has replicated. */
-  async #appendDownloaded(batches: Uint8Array, fromOffset: Offset, endOffset: Offset): Promise<void> {
-    const { environment, log, remoteLog } = this.#options
-    const parts = clipLeadingEmptyBatch(batches, fromOffset, environment.cpu)
-    const baseOffset = baseOffsetOf(parts[0]!, 0)
-    const isEmpty = log.logEndOffset <= Math.max(log.localLogStartOffset, remoteLog().range.startOffset)
-    // The log can start inside its first batch.
-    const restarts = isEmpty && baseOffset !== log.logEndOffset
-    if (restarts) await log.truncateFullyAndStartAt(baseOffset)
-    // Aborted records are left out, as after a compaction.
-    const compaction = { compactedBelow: Math.max(endOffset, log.compaction.compactedBelow) }
-    if (log.compaction.mustRecordLeaderCompaction(compaction))
-      await log.compaction.recordLeaderCompaction(compaction)
-    for (const bytes of parts) await log.appendAsFollower(bytes).written
-    if (restarts) await log.deleteRecordsBefore(fromOffset)
-  }
-
-  #startTask(name: TaskName, work: () => Promise<void>, onDone?: () => void): void {
-    if (this.#tasks.isStopped || this.#runningTasks.has(name)) return
-    const { environment, log } = this.#options
-    const { topicId, partition } = log
-    let failures = 0
-    const onFailure = (error: Error): void => {
-      if (name === 'prepare-to-lead') this.#preparationProblem = toVltavaError(error).message
-      if (isWorthLogging(++failures))
-        environment.log.warn('tiered-replica-waits', { topicId, partition, task: name, error })
-    }
-    const task = { name: `tiering-${name}`, onError: { retry: Error, backoff: BACKOFF, onFailure } }
-    this.#runningTasks.add(name)
-    this.#tasks.spawn(task, async () => {
-      await work()
-      this.#runningTasks.delete(name)
-      if (!this.#tasks.isStopped) onDone?.()
-    })
-  }
-}
-
-/** The first failure, and then about one a minute. */
-export function isWorthLogging(failureCount: number): boolean {
-  return failureCount % 30 === 1
-}
-
-function rethrowBug(error: unknown): void {
-  if (error instanceof AssertionError) throw error
 }

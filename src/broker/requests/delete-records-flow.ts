@@ -52,7 +52,7 @@ export class DeleteRecordsHandler {
         await this.#whenCommitted(givenUp, deadlineMs)
         return {
           error: null,
-          logStartOffset: Math.max(request.beforeOffset!, partition.remoteLog!.range.startOffset),
+          logStartOffset: Math.max(request.beforeOffset!, partition.remote!.remoteLog.range.startOffset),
         }
       }
       const role = partition.requireLeader()

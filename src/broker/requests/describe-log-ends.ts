@@ -34,7 +34,8 @@ export function handleDescribeLogEnds(
   }
 }
 
-function reportOf({ log, highWatermark, remoteLog }: Partition): LogReport {
+function reportOf({ log, highWatermark, remote }: Partition): LogReport {
+  const remoteLog = remote?.remoteLog ?? null
   const { logStartOffset, localLogStartOffset, logEndOffset, remoteRange } = log
   const gap = log.hasGap ? localLogStartOffset - (remoteRange?.endOffset ?? 0) : 0
   return {

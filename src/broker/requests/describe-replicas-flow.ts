@@ -33,7 +33,7 @@ export class DescribeReplicasHandler {
       role.checkEpoch(request.currentLeaderEpoch)
       const replicas = await replicaLags(role)
       const tiers = this.#hasTiers(role.log)
-        ? { tiers: await measureTiers(role.log, partition.remoteLog?.damage, this.#inPlace(role.log)) }
+        ? { tiers: await measureTiers(role.log, partition.remote?.remoteLog.damage, this.#inPlace(role.log)) }
         : {}
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
       return { error: null, leaderEpoch: role.leaderEpoch, replicas: [...replicas], ...tiers }

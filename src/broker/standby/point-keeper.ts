@@ -1,8 +1,10 @@
 // Moves a standby's point forward (ADR 111): requests a cut, waits until the logs and the metadata on this disk have it, and stores it.
 // Only one cut is pursued at a time, or a standby that lags would never reach any.
+
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { choreBrokerOf, isStandbyNode, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { isHeldByPoint } from '../../core/replication/deletion-limits.ts'
 import { checkPoint, type PointCheck } from '../../core/replication/point-check.ts'
 import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
 import { isOperatorFixable } from '../../io/storage/files/storage-failure.ts'
@@ -14,6 +16,7 @@ import type { PartitionPoint, StandbyCut } from '../../model/standby/standby-poi
 import { STANDBY_OBSTACLE_MAX_CHARACTERS, type StandbyReport } from '../../model/standby/standby-status.ts'
 import { PEER_TIMEOUT } from '../cut/partition-cut.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { NextPoint, PointGuard } from '../partition/point-guard.ts'
 
 const CHECK_INTERVAL_MS = 50
@@ -203,7 +206,7 @@ export class PointKeeper {
     const isCompared = follower?.stateMachine.matchesLeader === true && !follower.stateMachine.isTruncating
     return checkPoint(point, {
       leaderEpoch: assigned.leaderEpoch,
-      comparedFromOffset: isCompared ? follower.comparedFromOffset : null,
+      comparedFromOffset: isCompared ? follower.logChanges.comparedFromOffset : null,
       localLogStartOffset: log.localLogStartOffset,
       logEndOffset: log.logEndOffset,
       flushedOffset: log.flushedOffset,
@@ -217,7 +220,12 @@ export class PointKeeper {
   async #freeDiskIfFull(): Promise<void> {
     const { directory, registry, pointGuard } = this.#options
     if (directory.readOnlyReason === null) return
-    if (pointGuard.hasCopies || [...registry.hostedPartitions].some(({ isHeldByPoint }) => isHeldByPoint))
+    const isHeld = ({ key, log, follower, highWatermark }: Partition): boolean => {
+      const hasDeletedRecords = follower?.logChanges.hasDeletedRecords === true
+      const objectsEndOffset = log.remoteRange?.endOffset ?? 0
+      return isHeldByPoint({ hasDeletedRecords, objectsEndOffset, highWatermark }, pointGuard.limitsOf(key))
+    }
+    if (pointGuard.hasCopies || [...registry.hostedPartitions].some(isHeld))
       await pointGuard.remove('the disk is full of records that only the point needs')
     throw obstacle("The standby's disk is full.")
   }

@@ -82,7 +82,8 @@ function* damageProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<
 
 function* readProblems(nodeId: NodeId, registry: PartitionRegistry, scrub: LogScrub): Iterable<NodeFinding> {
   const { topics } = registry.appliedImage
-  for (const { topicId, partition, leader, remoteProblem } of registry.hostedPartitions) {
+  for (const { topicId, partition, leader, remote } of registry.hostedPartitions) {
+    const remoteProblem = remote?.problem ?? null
     if (leader !== null || remoteProblem === null) continue
     const topic = topics.get(topicId)
     const assigned = topic?.partitions[partition]

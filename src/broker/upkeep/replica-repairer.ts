@@ -84,7 +84,7 @@ export class ReplicaRepairer {
       sources.set(brokerId, (offset) => this.#readFromReplica(brokerId, { ...request, offset }))
     // A download has removed aborted records and producer ids, which the objects would bring back.
     const isDownloaded =
-      partition.remoteLog?.inPlace !== undefined && offset < partition.log.compaction.compactedBelow
+      partition.remote?.remoteLog.inPlace !== undefined && offset < partition.log.compaction.compactedBelow
     if (
       remoteReads !== undefined &&
       !isDownloaded &&

@@ -24,6 +24,19 @@ export function localDeletableBelow(log: TieredLog, point: PointLimits): Offset 
   return Math.min(storedBelow, log.highWatermark, point.startOffset)
 }
 
+/** A leader deletes its local records below this offset, after retention or DeleteRecords has moved the start of the objects. */
+export function trimmableBelow(objectsStartOffset: Offset, highWatermark: Offset): Offset {
+  return Math.min(objectsStartOffset, highWatermark)
+}
+
+/** Whether a standby keeps records of this log only for its point, so that giving up the point would free disk space. */
+export function isHeldByPoint(
+  log: Pick<TieredLog, 'highWatermark' | 'objectsEndOffset'> & { readonly hasDeletedRecords: boolean },
+  point: PointLimits,
+): boolean {
+  return log.hasDeletedRecords || Math.min(log.objectsEndOffset, log.highWatermark) > point.startOffset
+}
+
 /** Stands for the high watermark in compactions and erasures. A standby must not drop a record in favour of one beyond its point. */
 export function compactableBelow(highWatermark: Offset, point: PointLimits): Offset {
   return Math.min(highWatermark, point.lastStableOffset)

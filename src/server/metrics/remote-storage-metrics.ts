@@ -112,7 +112,8 @@ export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
     (broker) =>
       countWhere(
         hostedPartitions(broker),
-        ({ localReplica }) => localReplica.leader !== null && localReplica.remoteLog?.damage !== undefined,
+        ({ localReplica }) =>
+          localReplica.leader !== null && localReplica.remote?.remoteLog.damage !== undefined,
       ),
   ),
   remoteLogGauge(

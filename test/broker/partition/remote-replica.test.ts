@@ -109,10 +109,10 @@ describe('a new leader', () => {
     await update({ ...ELECTED, remoteLog: remoteLogOf({ startOffset: 7, endOffset: 10 }, DOWNLOAD) })
     await settled()
     await update({ partitionEpoch: 5 })
-    expect([partition.leader, partition.remoteProblem]).toEqual([null, expect.stringContaining('is down')])
+    expect([partition.leader, partition.remote!.problem]).toEqual([null, expect.stringContaining('is down')])
     clock.advance(100)
     await untilLeader()
-    expect([requested, partition.remoteProblem]).toEqual([[7, 8], null])
+    expect([requested, partition.remote!.problem]).toEqual([[7, 8], null])
     expect(partition.requireLeader().bounds).toMatchObject({
       logStartOffset: 7,
       highWatermark: 7,
@@ -127,7 +127,7 @@ describe('a follower', () => {
   it('OBJ-04: local deletion -> waits for the leader to confirm the log, and stops at the end of the objects', async () => {
     const { partition, update, log } = await follower()
     await update({ remoteLog: remoteLogOf({ endOffset: 4 }) })
-    expect(partition.localDeletableBelow).toBe(0)
+    expect(partition.remote!.localDeletableBelow).toBe(0)
     const role = partition.follower!
     await role.handleResponse(role.nextFetch()!, {
       kind: 'records',
@@ -135,10 +135,10 @@ describe('a follower', () => {
       highWatermark: 5,
       logStartOffset: 0,
     })
-    await partition.deleteLocalBefore(5)
-    expect([partition.localDeletableBelow, log.localLogStartOffset]).toEqual([4, 0])
+    await partition.remote!.deleteLocalBefore(5)
+    expect([partition.remote!.localDeletableBelow, log.localLogStartOffset]).toEqual([4, 0])
     await update({ remoteLog: remoteLogOf({ endOffset: 5 }) })
-    await partition.deleteLocalBefore(5)
+    await partition.remote!.deleteLocalBefore(5)
     expect([log.logStartOffset, log.localLogStartOffset]).toEqual([0, 5])
   })
 
@@ -193,9 +193,9 @@ describe('local deletion without space for the producer state', () => {
       followerReaches(8, 3)
       await update({ remoteLog: remoteLogOf({ endOffset: 8, lastEpoch: 3 }) })
 
-      await partition.deleteLocalBefore(8)
+      await partition.remote!.deleteLocalBefore(8)
       isFull = outcome === 'stays full'
-      await partition.deleteLocalBefore(8)
+      await partition.remote!.deleteLocalBefore(8)
       const { log: restarted } = await openTestLog(disk.afterKill())
       for (const baseOffset of [5, 6, 7])
         expect(restarted.appendAsLeader(batchAt(baseOffset), 4)).toMatchObject({

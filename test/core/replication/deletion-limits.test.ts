@@ -2,11 +2,13 @@ import { describe, expect, it } from 'vitest'
 import {
   compactableBelow,
   doubtfulBelow,
+  isHeldByPoint,
   localDeletableBelow,
   mustCopyAgain,
   mustEmptyOnTruncation,
   mustRefill,
   pendingLogStartOffset,
+  trimmableBelow,
 } from '../../../src/core/replication/deletion-limits.ts'
 import { leaderWith } from './leader-fixture.ts'
 
@@ -28,6 +30,24 @@ describe('deletion limits', () => {
   ])('local deletion with %s', (_, change, point, expected) => {
     const log = { firstReadableOffset: 2, highWatermark: 12, objectsEndOffset: 10, untrustedRanges: [] }
     expect(localDeletableBelow({ ...log, mayDiverge: false, ...change }, point)).toBe(expected)
+  })
+
+  it.each([
+    [4, 9, 4],
+    [9, 4, 4],
+  ])('objects from %i, committed to %i -> trimmed below %i', (start, highWatermark, expected) => {
+    expect(trimmableBelow(start, highWatermark)).toBe(expected)
+  })
+
+  it.each([
+    ['nothing uploaded beyond its start', {}, POINT, false],
+    ['records that the leader has deleted', { hasDeletedRecords: true }, POINT, true],
+    ['uploaded records', { objectsEndOffset: 5 }, POINT, true],
+    ['uploaded records above the high watermark', { objectsEndOffset: 5, highWatermark: 4 }, POINT, false],
+    ['uploaded records, but no point', { objectsEndOffset: 5 }, NO_POINT, false],
+  ])('space held by a point, for a log with %s', (_, change, point, expected) => {
+    const log = { hasDeletedRecords: false, objectsEndOffset: 4, highWatermark: 9 }
+    expect(isHeldByPoint({ ...log, ...change }, point)).toBe(expected)
   })
 
   it.each([

@@ -104,7 +104,7 @@ describe('replicas of a tiered partition', () => {
     await topic.send(['lost'])
     first.kill()
     second.start()
-    await virtual.until(() => Boolean(topic.replicaOn(second)?.remoteProblem), 120_000)
+    await virtual.until(() => Boolean(topic.replicaOn(second)?.remote?.problem), 120_000)
     expect(topic.leaders).toEqual([])
 
     bucket.heal()

@@ -108,7 +108,7 @@ describe('the point of a standby', () => {
     await regions.virtual.pass(1_000)
     const { registry, image } = regions.stage.node(4).server!.broker!
     const hosted = registry.find(registry.keyOf(image.topicIds.get('orders')!, 0))!
-    expect([hosted.log.logStartOffset, hosted.follower!.reportedLogStartOffset]).toEqual([0, 1])
+    expect([hosted.log.logStartOffset, hosted.follower!.logChanges.reportedLogStartOffset]).toEqual([0, 1])
 
     await regions.untilPoint()
     await regions.virtual.until(() => hosted.log.logStartOffset === 1, 2_000)

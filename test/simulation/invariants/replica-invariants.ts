@@ -72,7 +72,7 @@ export class ReplicaInvariants {
     const state = this.#stateOf(node, partition)
     const who = (): string => `${key}: node ${node.id}`
     // A follower that starts again from the object store empties its log first, and a full disk can leave it so.
-    const isEmptied = log.logEndOffset === 0 && Boolean(partition.remoteLog)
+    const isEmptied = log.logEndOffset === 0 && partition.remote !== null
     // So does one whose log starts later than that of its leader. It then has no record that a consumer could miss.
     const copiesAgain = partition.leader === null && log.logEndOffset === log.logStartOffset
     demand(

@@ -70,7 +70,7 @@ export class ClusterHistory {
     for (const id of leader!.stateMachine.isr.isr) {
       const copy = this.#context.world.cluster.node(id).server?.broker?.registry.find(key)
       // A node that has just restarted may not know the objects yet.
-      if (copy?.follower?.leaderEpoch !== leader!.leaderEpoch || copy.remoteLog !== null) continue
+      if (copy?.follower?.leaderEpoch !== leader!.leaderEpoch || copy.remote !== null) continue
       demand(
         copy.log.logStartOffset <= logStartOffset,
         'WHOLE-COPY',

@@ -216,8 +216,8 @@ export class HistoryDownloader {
     })
   }
 
-  #isWanted({ remoteLog, isClosed }: Partition): boolean {
-    return remoteLog?.inPlace === 'downloading' && !isClosed && !this.#context.tasks.isStopped
+  #isWanted({ remote, isClosed }: Partition): boolean {
+    return remote?.remoteLog.inPlace === 'downloading' && !isClosed && !this.#context.tasks.isStopped
   }
 
   #remainingBytes({ topic, partitions }: InPlaceTopic): number {

@@ -79,7 +79,7 @@ export class RestoreRunner {
     let finishedBytes = 0
     for (const restoring of this.#ledPartitions(this.#context.image(), restoreId)) {
       const replica = this.#replicaOf(restoring)
-      if (replica?.remoteProblem) problem ??= `${labelOf(restoring)}: ${replica.remoteProblem}`
+      if (replica?.remote?.problem) problem ??= `${labelOf(restoring)}: ${replica.remote.problem}`
       const { startOffset, endOffset, sizeBytes } = restoring.remoteLog.range
       const share = ((replica?.log.logEndOffset ?? 0) - startOffset) / Math.max(1, endOffset - startOffset)
       const bytes = restoring.source.download

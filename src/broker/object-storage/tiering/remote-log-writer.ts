@@ -78,7 +78,7 @@ export class RemoteLogWriter {
   }
 
   get current(): RemoteLog {
-    return this.#partition.remoteLog ?? { version: 0, range: emptyRange(0), source: null }
+    return this.#partition.remote?.remoteLog ?? { version: 0, range: emptyRange(0), source: null }
   }
 
   /** Whether the partition has yet to apply a commit, so that any change would be refused. */

@@ -59,7 +59,8 @@ export async function planTieredRetention(
 /** The offset below which a replica may delete its segments; null if all stay. */
 export async function planLocalRetention(partition: Partition, limits: TimedLimits): Promise<Offset | null> {
   const segments = await segmentsAfter(partition.log, 0, limits)
-  const { log, localDeletableBelow: deletableBelow } = partition
+  const { log, remote } = partition
+  const deletableBelow = remote?.localDeletableBelow ?? 0
   const plan = planRetention({ segments, logStartOffset: log.localLogStartOffset, deletableBelow }, limits)
   return plan?.logStartOffset ?? null
 }

@@ -118,11 +118,11 @@ export class TieringManager {
 
   /** A leadership keeps its TieredLeader after tiering is turned off, because one of its commits may still be in flight. */
   #leaderOf(partition: Partition): TieredLeader | null {
-    const { leader: role, remoteLog } = partition
+    const { leader: role, remote } = partition
     if (role === null) return null
     const known = this.#leaders.get(partition)
     if (known?.role === role) return known
-    if (!remoteLog?.range.manifest && this.#tieredConfigsOf(partition) === null) return null
+    if (!remote?.remoteLog.range.manifest && this.#tieredConfigsOf(partition) === null) return null
     const leader = new TieredLeader(partition, role, this.#services)
     this.#leaders.set(partition, leader)
     this.#checks.reschedule()
@@ -130,7 +130,7 @@ export class TieringManager {
   }
 
   #loadingLeaderOf(partition: Partition): LoadingLeader | null {
-    if (partition.remoteLog?.damage === undefined || partition.remoteProblem === null) return null
+    if (partition.remote?.remoteLog.damage === undefined || partition.remote.problem === null) return null
     const known = this.#loadingLeaders.get(partition)
     if (known?.role.hasEnded === false) return known
     const assigned = partitionOf(this.#options.image(), partition)
@@ -165,7 +165,8 @@ export class TieringManager {
       const loading = this.#loadingLeaderOf(partition)
       if (loading !== null) this.#schedule(loading)
       const hasCopies =
-        probe.problem === null && partition.localDeletableBelow > partition.log.localLogStartOffset
+        probe.problem === null &&
+        (partition.remote?.localDeletableBelow ?? 0) > partition.log.localLogStartOffset
       if (leader === null && !hasCopies) continue
       try {
         await leader?.check()
@@ -216,7 +217,7 @@ export class TieringManager {
     // The store may have been slow enough for an operator to raise the limits.
     const offset = Math.min(storedBelow, (await this.#expiredBelow(partition, await clockCheck.now())) ?? 0)
     const previousStartOffset = partition.log.localLogStartOffset
-    await partition.deleteLocalBefore(offset)
+    await partition.remote?.deleteLocalBefore(offset)
     const { topicId, partition: index, localLogStartOffset } = partition.log
     if (localLogStartOffset === previousStartOffset) return false
     this.#options.environment.log.info('local-retention', { topicId, partition: index, localLogStartOffset })

@@ -180,7 +180,7 @@ describe('a copy of a cluster', () => {
       const before = dataKeys(copy)
       await copy.send('x')
       const [hosted] = copy.brokers[0]!.registry.hostedPartitions
-      await copy.done(hosted!.deleteLocalBefore(4))
+      await copy.done(hosted!.remote!.deleteLocalBefore(4))
       expect(copy.localStartOffset).toBe(4)
       copy.kill()
       for (const key of copy.bucket.keys())

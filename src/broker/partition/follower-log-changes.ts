@@ -1,0 +1,328 @@
+// Carries out every change by which a follower loses records. FollowerRole handles the usual fetch, and calls this class to:
+//
+// - truncate the log where it diverges from the leader's,
+// - empty the log, so that it starts again at the leader's log start, after the objects in the store, or at an earlier batch,
+// - delete the records that the leader has deleted from its start.
+//
+// PartitionFollower and core/replication/deletion-limits.ts decide what goes. This class first saves the records that someone may
+// still need, and it retries after disk errors. Two kinds of records are saved. A *tail* that may have been committed is copied to a
+// file for the operator. On a standby, PointGuard copies a log before it loses records of the *point*, which is the consistent state
+// to which a recovery would take the standby's logs back. docs/internals/deletions.md lists what permits each change.
+
+import { AssertionError } from '../../base/assert.ts'
+import type { LogFields } from '../../base/log.ts'
+import { hasMissedRemovals } from '../../core/log/compaction-mixing.ts'
+import {
+  doubtfulBelow,
+  mustEmptyOnTruncation,
+  pendingLogStartOffset,
+} from '../../core/replication/deletion-limits.ts'
+import type { FetchResponse, PartitionFollower } from '../../core/replication/partition-follower.ts'
+import type { LogDirectory } from '../../io/storage/log-directory.ts'
+import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import type { LeaderCompaction } from '../../io/storage/upkeep/log-compaction.ts'
+import type { Offset, PartitionKey } from '../../model/ids.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { LocalStartLoader } from './local-start-loader.ts'
+import type { PointGuard } from './point-guard.ts'
+import type { ReadableFollower } from './readable-replica.ts'
+
+const RETRY_MS = 1_000
+
+export interface FollowerLogChangesOptions {
+  readonly environment: BrokerEnvironment
+  readonly key: PartitionKey
+  readonly log: PartitionLog
+  readonly stateMachine: PartitionFollower
+  readonly directory: Pick<LogDirectory, 'lowerHighWatermark' | 'saveTail' | 'saveGivenUpTail'>
+  readonly pointGuard: Pick<PointGuard, 'limitsOf' | 'beforeDiscard'>
+  /** Whether to save the records that a forced recovery has given up. False if the topic's records are of no use to an operator. */
+  readonly savesGivenUpTail: boolean
+  /** Returns null while this broker's metadata shows no objects for the partition. The leader's metadata may be newer. */
+  readonly createStartLoader: () => LocalStartLoader | null
+}
+
+export class FollowerLogChanges {
+  readonly #options: FollowerLogChangesOptions
+  readonly #log: PartitionLog
+  readonly #replica: ReadableFollower
+  #comparedFromOffset: Offset = 0
+  #doubtfulBelow: Offset = 0
+  #localStartLoader: LocalStartLoader | null = null
+  #hasGap: boolean
+  #frozenHighWatermark: Offset | null = null
+  #truncatedRecordCount = 0
+
+  /** @param replica is told when consumers must not read, and knows whether the follower role has ended */
+  constructor(options: FollowerLogChangesOptions, replica: ReadableFollower) {
+    this.#options = options
+    this.#log = options.log
+    this.#replica = replica
+    this.#hasGap = options.log.hasGap
+  }
+
+  /**
+   * The high watermark to report until the log start has advanced to the leader's; null if it need not advance. The leader cannot
+   * check the records below its own log start for divergence, so a higher value could mark wrong records as committed.
+   */
+  get frozenHighWatermark(): Offset | null {
+    return this.#frozenHighWatermark
+  }
+
+  /**
+   * Whether records are missing between the objects and the local log. Only a gap from before this role counts. A new one is no
+   * damage: the leader's deletion has arrived before the metadata that explains it.
+   */
+  get hasGap(): boolean {
+    this.#hasGap &&= this.#log.hasGap
+    return this.#hasGap
+  }
+
+  /** The leader's log start offset when the leader confirmed this log. The leader could not compare the records below it. */
+  get comparedFromOffset(): Offset {
+    return this.#comparedFromOffset
+  }
+
+  /** Whether the leader has deleted records that this log still has. */
+  get hasDeletedRecords(): boolean {
+    return this.#leaderLogStartOffset > this.#log.localLogStartOffset
+  }
+
+  /**
+   * The log start offset to send in a fetch. It leaves out the records that a standby keeps only for its point, because the leader
+   * responds to a fetch at once as long as this offset is below its own start.
+   */
+  get reportedLogStartOffset(): Offset {
+    const { localLogStartOffset } = this.#log
+    if (this.#pendingLogStartOffset !== null) return localLogStartOffset
+    return Math.max(localLogStartOffset, this.#leaderLogStartOffset)
+  }
+
+  get truncatedRecords(): number {
+    return this.#truncatedRecordCount
+  }
+
+  /** Call when the leader accepts a fetch position for the first time, before the state machine sees the response. */
+  onCompared(leaderLogStartOffset: Offset): void {
+    const { stateMachine, pointGuard, key } = this.#options
+    const log = { leaderLogStartOffset, highWatermark: stateMachine.highWatermark }
+    this.#comparedFromOffset = leaderLogStartOffset
+    this.#doubtfulBelow = doubtfulBelow(log, pointGuard.limitsOf(key)) || this.#doubtfulBelow
+  }
+
+  /**
+   * Returns the state with which the log starts again if the leader has the fetch offset only in the object store. Returns null for
+   * any other response, and while that state is being loaded. The response then counts as a failed fetch.
+   */
+  localStartFor(response: FetchResponse<unknown>): LocalStart | null {
+    if (response.kind !== 'error' || response.code !== 'OFFSET_MOVED_TO_TIERED_STORAGE') return null
+    if (response.logStartOffset! <= this.#log.logEndOffset && !this.hasGap) return null
+    this.#localStartLoader ??= this.#options.createStartLoader()
+    return this.#localStartLoader?.poll(response.logStartOffset!) ?? null
+  }
+
+  /** Turns the response into an order to copy the log again, if the leader has removed tombstones or markers that this log needs. */
+  checkRemovals<B extends LeaderCompaction>(response: FetchResponse<B>): FetchResponse<B> {
+    if (response.kind !== 'records') return response
+    const removedBelow = response.batches[0]?.removedBelow ?? 0
+    if (removedBelow === 0) return response
+    const { topicId, partition, localLogStartOffset, logEndOffset, compaction, transactions } = this.#log
+    if (localLogStartOffset >= logEndOffset && transactions.openTransactions().length === 0) return response
+    const own = { logEndOffset, removedBelow: compaction.removedBelow }
+    if (!hasMissedRemovals(own, { removedBelow, highWatermark: response.highWatermark })) return response
+    const fields = { topicId, partition, logEndOffset, removedBelow }
+    this.#options.environment.log.warn('log-missed-tombstones', fields)
+    return { kind: 'outdated', logStartOffset: response.logStartOffset }
+  }
+
+  /** Call after the state machine has seen a response. If the leader's log start has moved, this freezes the high watermark. */
+  checkLogStart(highWatermarkBefore: Offset): void {
+    const offset = this.#pendingLogStartOffset
+    if (offset === null) return
+    this.#log.producers.forgetUncommitted(this.#freezeHighWatermark(highWatermarkBefore), offset)
+  }
+
+  /** If the high watermark is frozen, advances the log start once `operation` has finished. Returns a promise for both, or null. */
+  advanceLogStartAfter(operation: Promise<void> | null): Promise<void> | null {
+    if (this.#frozenHighWatermark === null) return operation
+    return (operation ?? Promise.resolve()).then(this.#advanceLogStart.bind(this))
+  }
+
+  /** Deletes the records below the leader's log start offset, and then releases the frozen high watermark. */
+  async #advanceLogStart(): Promise<void> {
+    const { pointGuard, key } = this.#options
+    const { topicId, partition } = this.#log
+    for (let offset = this.#pendingLogStartOffset; offset !== null; offset = this.#pendingLogStartOffset) {
+      try {
+        if (offset > pointGuard.limitsOf(key).startOffset) {
+          await this.#protectPoint(0, 'the leader has deleted records before they were copied')
+          if (this.#replica.hasEnded) return
+        }
+        await this.#log.deleteRecordsBefore(offset)
+      } catch (thrown) {
+        await this.#pauseAfterFailure('log-trim-failed', { topicId, partition, offset }, thrown)
+      }
+      if (this.#replica.hasEnded) return
+    }
+    this.#frozenHighWatermark = null
+    this.#replica.setAwaitsLogStartAdvance(false)
+  }
+
+  /** Removes the records from `offset` on, which diverge from the leader's. */
+  async truncate(action: { readonly offset: Offset; readonly belowHighWatermark: boolean }): Promise<void> {
+    const { stateMachine, environment, log } = this.#options
+    const fields = { ...this.#logFields(action.offset), leaderEpoch: stateMachine.leaderEpoch }
+    this.#replica.invalidateReads()
+    if (stateMachine.mustSaveTail(action.offset)) {
+      await this.#save('saveTail', action.offset, fields)
+      if (this.#replica.hasEnded) return
+    }
+    if (action.belowHighWatermark) environment.log.error('log-truncated-below-high-watermark', fields)
+    else environment.log.info('log-truncated', fields)
+    const { compactedBelow } = log.compaction
+    const emptiesLog =
+      action.offset < log.logEndOffset &&
+      mustEmptyOnTruncation(action.offset, {
+        compactedBelow,
+        hasTransactions: log.producers.transactionsFlag.isSet,
+        mayLoseCommitted: stateMachine.mayLoseCommitted(action.offset),
+      })
+    // A log empties itself if it is truncated within its compacted part.
+    const offset = emptiesLog ? Math.min(action.offset, compactedBelow - 1) : action.offset
+    if (!(await this.#discardFrom(emptiesLog ? 0 : action.offset, () => log.truncateTo(offset), fields)))
+      return
+    this.#truncatedRecordCount += fields.logEndOffset - log.logEndOffset
+    stateMachine.truncated(log.logEndOffset)
+  }
+
+  /** Empties the log, which then starts at `offset`. */
+  async restartAt(offset: Offset): Promise<void> {
+    const { stateMachine, environment, log } = this.#options
+    const fields = this.#logFields(offset)
+    this.#replica.invalidateReads()
+    environment.log.warn('log-restarted', fields)
+    if (!(await this.#discardFrom(0, () => log.truncateFullyAndStartAt(offset), fields))) return
+    // Records that the leader has deleted do not count as truncated.
+    this.#truncatedRecordCount += Math.max(0, fields.logEndOffset - offset)
+    stateMachine.restarted()
+  }
+
+  /** Empties the log, which then starts at the end of an object. The earlier records stay readable in the object store. */
+  async restartAfterObjects(start: LocalStart): Promise<void> {
+    const { stateMachine, environment, log } = this.#options
+    const fields = this.#logFields(start.offset)
+    this.#replica.invalidateReads()
+    if (!(await this.#discardFrom(0, () => log.startAfterObjects(start), fields))) return
+    environment.log.info('log-started-from-store', fields)
+    stateMachine.restarted()
+  }
+
+  /**
+   * Moves the end of an empty log back to the base offset of a batch that begins below the log start, and calls `append` to write the
+   * batch there. The high watermark stays frozen until `advanceLogStartAfter` has trimmed the log.
+   */
+  async restartAtBatch(baseOffset: Offset, append: () => Promise<void> | null): Promise<void> {
+    const { stateMachine, log } = this.#options
+    const startOffset = log.localLogStartOffset
+    const fields = this.#logFields(baseOffset)
+    this.#freezeHighWatermark(Math.max(stateMachine.highWatermark, startOffset))
+    this.#replica.invalidateReads()
+    // Keep the log start offset: if it moved back and this replica became leader, deleted records and used offsets would return.
+    const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
+    if ((await this.#discardFrom(0, empty, fields)) && !this.#replica.hasEnded) await append()
+    else stateMachine.appendRejected()
+    // The next role inherits this log, whose end must not be below its start.
+    if (log.logEndOffset < startOffset)
+      await this.#retry(() => log.truncateFullyAndStartAt(startOffset), fields)
+  }
+
+  /** The leader's log start offset, capped at this log's end. */
+  get #leaderLogStartOffset(): Offset {
+    return Math.min(this.#options.stateMachine.logStartOffset, this.#log.logEndOffset)
+  }
+
+  get #pendingLogStartOffset(): Offset | null {
+    if (!this.hasDeletedRecords) return null
+    const log = {
+      localLogStartOffset: this.#log.localLogStartOffset,
+      leaderLogStartOffset: this.#leaderLogStartOffset,
+      doubtfulBelow: this.#doubtfulBelow,
+    }
+    return pendingLogStartOffset(log, this.#options.pointGuard.limitsOf(this.#options.key))
+  }
+
+  /** Returns the frozen value, which is an earlier one if the high watermark was frozen already. */
+  #freezeHighWatermark(highWatermark: Offset): Offset {
+    this.#frozenHighWatermark ??= highWatermark
+    this.#replica.setAwaitsLogStartAdvance(true)
+    return this.#frozenHighWatermark
+  }
+
+  #logFields(offset: Offset): LogFields & { readonly logEndOffset: Offset } {
+    const { topicId, partition, logEndOffset } = this.#log
+    return { topicId, partition, offset, logEndOffset }
+  }
+
+  /**
+   * Runs `truncate`, which removes the records from `offset` on. Before that, it saves the records that a forced recovery has given
+   * up, and those that a standby's point needs.
+   * @returns false if the role ended before the truncation
+   */
+  async #discardFrom(offset: Offset, truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {
+    const { givenUpFrom } = this.#options.stateMachine
+    if (givenUpFrom !== null && this.#options.savesGivenUpTail) {
+      await this.#save('saveGivenUpTail', givenUpFrom, fields)
+      if (this.#replica.hasEnded) return false
+    }
+    const reason = offset === 0 ? 'a log is copied again' : 'the leader lacks committed records'
+    let isCancelled = false
+    const truncateUnlessEnded = async (): Promise<void> => {
+      isCancelled = this.#replica.hasEnded
+      if (!isCancelled) await truncate()
+    }
+    const discard = (): Promise<void> =>
+      this.#protectPoint(offset, reason)?.then(truncateUnlessEnded) ?? truncate()
+    return (await this.#retry(discard, fields)) && !isCancelled
+  }
+
+  async #save(method: 'saveTail' | 'saveGivenUpTail', offset: Offset, fields: LogFields): Promise<void> {
+    const { directory, environment, log } = this.#options
+    await this.#retry(async () => {
+      const path = await directory[method]({ log, offset, isCancelled: () => this.#replica.hasEnded })
+      if (path !== null) environment.log.warn('log-tail-saved', { ...fields, path })
+    }, fields)
+  }
+
+  #protectPoint(offset: Offset, reason: string): Promise<void> | null {
+    const { pointGuard, key, log } = this.#options
+    return pointGuard.beforeDiscard(key, offset, reason, { log, isCancelled: () => this.#replica.hasEnded })
+  }
+
+  /**
+   * Retries a step until it succeeds, because a full disk or a read error is transient, and giving up would stop the replica. Then it
+   * lowers the checkpointed high watermark to the log end, so that the checkpoint cannot cover the records that are appended next.
+   * @returns false if the role ended first
+   */
+  async #retry(step: () => Promise<void>, fields: LogFields): Promise<boolean> {
+    const { directory, key, log } = this.#options
+    for (;;) {
+      try {
+        await step()
+        await directory.lowerHighWatermark(key, log.logEndOffset)
+        return true
+      } catch (thrown) {
+        await this.#pauseAfterFailure('truncation-failed', fields, thrown)
+        if (this.#replica.hasEnded) return false
+      }
+    }
+  }
+
+  #pauseAfterFailure(event: string, fields: LogFields, error: unknown): Promise<void> {
+    if (error instanceof AssertionError) throw error
+    const { clock, log } = this.#options.environment
+    this.#replica.markReplicationFailing()
+    log.error(event, { ...fields, error })
+    return new Promise((resolve) => clock.setTimer(RETRY_MS, resolve))
+  }
+}
