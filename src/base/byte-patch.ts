@@ -1,6 +1,10 @@
-// The difference between two byte strings that are nearly equal. docs/reference/storage-format.md describes the bytes of a patch.
+// Computes and applies a patch: the difference between two nearly equal byte strings, the base and the target. A partition leader uses
+// patches to store a small change of a queue's state without writing the whole state again.
+//
+// A patch has the target's length, a hash of the base, and a list of edits. Each edit skips bytes of the base, inserts new bytes, and then
+// copies bytes of the base. docs/reference/storage-format.md describes the encoding.
 
-/** A run that both strings have, by its start in each. */
+/** A run of bytes that both strings have. It starts at `from` in the base, and at `to` in the target. */
 interface Match {
   readonly from: number
   readonly to: number
@@ -13,8 +17,8 @@ const FNV_OFFSET_BASIS = 0x811c9dc5
 const FNV_PRIME = 0x01000193
 
 /**
- * Returns null if more than `editsMax` bytes would have to be inserted or deleted. Time and memory grow with the square of that
- * number.
+ * Returns the patch that turns `base` into `target`, or null if more than `editsMax` bytes would have to be inserted or deleted. Time and
+ * memory grow with the square of that number.
  */
 export function createPatch(base: Uint8Array, target: Uint8Array, editsMax: number): Uint8Array | null {
   const matches = findMatches(base, target, editsMax)
@@ -39,7 +43,7 @@ export function createPatch(base: Uint8Array, target: Uint8Array, editsMax: numb
   return Uint8Array.from(patch)
 }
 
-/** Returns null if the patch was made for another base, is malformed, or gives more than `maxBytes`. */
+/** Returns the target; null if the patch was made for another base, is malformed, or would produce more than `maxBytes`. */
 export function applyPatch(base: Uint8Array, patch: Uint8Array, maxBytes: number): Uint8Array | null {
   const cursor = { position: 0 }
   const length = readInteger(patch, cursor)
@@ -62,12 +66,12 @@ export function applyPatch(base: Uint8Array, patch: Uint8Array, maxBytes: number
   return to === length ? target : null
 }
 
-/** The length of the bytes that the patch gives. */
+/** The length of the target, without applying the patch. */
 export function patchedLength(patch: Uint8Array): number {
   return readInteger(patch, { position: 0 })
 }
 
-/** Returns Infinity for a malformed number, which then fails every check of a length. */
+/** Reads an unsigned varint. Returns Infinity for a malformed one, which then fails every check of a length. */
 function readInteger(bytes: Uint8Array, cursor: { position: number }): number {
   let value = 0
   for (let factor = 1; factor < 2 ** 32 && cursor.position < bytes.length; factor *= 0x80) {
@@ -85,8 +89,8 @@ function hashOf(bytes: Uint8Array): number {
 }
 
 /**
- * Myers' greedy search for the shortest edit script. `rows[edits][deletions]` is the furthest position in the base that this many
- * edits reach, if that many of them are deletions.
+ * Finds the runs that both strings share, with Myers' greedy search for the shortest edit script. `rows[e][d]` is the furthest position in
+ * the base that can be reached with `e` single-byte edits, of which `d` are deletions.
  */
 function findMatches(base: Uint8Array, target: Uint8Array, editsMax: number): Match[] | null {
   if (Math.abs(base.length - target.length) > editsMax) return null

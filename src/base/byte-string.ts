@@ -1,4 +1,4 @@
-/** Engines limit the number of arguments. */
+/** The most bytes passed to one call of `String.fromCharCode`, because JavaScript engines limit the number of arguments. */
 const STEP_BYTES = 4096
 
 /** A string with one character for each byte, so that bytes can be the key of a Map. Such strings sort as their bytes do. */

@@ -1,14 +1,17 @@
-// Divides places among callers (HTTP-12). One caller may take all of them while no other asks for any.
+// Shares a limited resource of the HTTP gateway, such as connections or requests in progress, fairly among its callers (HTTP-12). A FairSet
+// records which caller holds each item, and a caller's share is the set of its items. The set has no limit of its own. Its user asks it
+// whose item to evict when the resource is used up (`largestShare`), or whose item to serve next (`takeNext`). So one caller may use the
+// whole resource while no other caller needs any.
 
 /**
- * Names a caller from the outside in, such as a user and then one of that user's end users. Shares are equal at each level, so a caller
- * who invents names at an inner level only divides its own share. No caller's name may be the beginning of another's.
+ * A caller's name is a path, such as a user and then one of that user's end users. Shares are compared level by level, so a caller who
+ * invents names at an inner level only divides its own share. No caller's path may be a prefix of another caller's path.
  */
 export type Caller = readonly string[]
 
 interface Share<T> {
   count: number
-  /** The inner shares, or at the last level the items. */
+  /** The shares of the next level, by name. A share at the last level has `items` instead. */
   inner: Map<string, Share<T>> | null
   items: Set<T> | null
 }
@@ -53,7 +56,7 @@ export class FairSet<T> {
     return share.items!.delete(item)
   }
 
-  /** The first level at which the caller's name holds nothing; null if the caller itself holds an item. */
+  /** The first level of the caller's path under which no item is held yet; null if the caller itself holds an item. */
   firstNewLevel(caller: Caller): number | null {
     let share: Share<T> | undefined = this.#root
     for (const [level, name] of caller.entries()) {
@@ -64,8 +67,8 @@ export class FairSet<T> {
   }
 
   /**
-   * The items of the caller who holds the most, oldest first. If `asking` holds as much as any other, the result is its own items, so
-   * that two callers never take a place from each other in turn.
+   * The items of the caller who holds the most, oldest first. If the caller `asking` holds as many as any other, the result is its own
+   * items, so that two callers do not keep evicting each other's.
    */
   largestShare(asking: Caller = []): ReadonlySet<T> {
     let share = this.#root
@@ -80,7 +83,7 @@ export class FairSet<T> {
     return share.items ?? new Set()
   }
 
-  /** Removes the oldest item of the caller whose turn it is, and returns it with that caller. The set must not be empty. */
+  /** Picks the next caller round-robin, removes its oldest item, and returns both. The set must not be empty. */
   takeNext(): readonly [T, Caller] {
     let share = this.#root
     while (share.inner !== null) {

@@ -26,7 +26,7 @@ export function randomFrom(u32: () => number): Random {
   }
 }
 
-/** Has no modulo bias. */
+/** An integer in [0, limit), without modulo bias. */
 export function randomBelow(u32: () => number, limit: number): number {
   if (!Number.isInteger(limit) || limit < 1 || limit > 2 ** 32) {
     throw new RangeError(`below(limit): limit must be an integer from 1 to 2^32, got ${limit}`)

@@ -1,12 +1,14 @@
+// The interface of the pool of buffers into which a node receives large messages (ADR 110). Reusing them saves garbage collections, but is
+// only safe once nobody reads a buffer any more. So the pool reuses a buffer only after three reports:
+// - `handOver`: the receiver of the message needs nothing of it any more, except record batches that a log has yet to write.
+// - `onWritten`: logs have written all of those batches.
+// - `endLoan`: every loan has ended. A loan is a view that stays valid after the write, such as an entry in a log's cache.
+// If a report never comes, the buffer is left to the garbage collector. So error paths, and readers that keep their views, need no code.
 import { concatBytes } from './bytes.ts'
 
-/**
- * The buffers in which a node receives large messages (ADR 110). A buffer is reused only after three reports: its message was
- * handed over, all its batches were written, and every loan has ended. Without any one of them it is left to the garbage
- * collector, so error paths and readers that keep their views need no code. Views of other buffers are ignored.
- */
+/** The pool ignores a report about a view whose buffer it does not own. */
 export interface ReceiveBuffers {
-  /** Reports that only this many bytes of batches in the view's message are still needed, each until a log has written it. */
+  /** Reports that only `batchesBytes` bytes of batches in the view's message are still needed, each batch until a log has written it. */
   handOver(view: Uint8Array, batchesBytes: number): void
   /** Reports that a log has written the batches. After this turn of the event loop, only loans of them are valid. */
   onWritten(batches: Uint8Array): void
@@ -22,7 +24,7 @@ export interface ReceiveBuffers {
   adopt(buffer: ArrayBufferLike): void
 }
 
-/** For nodes without sockets. */
+/** An implementation that pools nothing, for nodes without sockets. */
 export const UNPOOLED_BUFFERS: ReceiveBuffers = {
   handOver: () => {},
   onWritten: () => {},

@@ -1,14 +1,19 @@
-/** With responses this many times slower than the fastest, a disk or a CPU is the limit, and more messages would slow it down. */
+// Helps a sender decide whether to overlap its requests, or to wait for a response and send a larger batch. It splits the measured time of
+// an exchange (a request and its response) into two parts:
+// - Distance is the latency of the network, estimated by the shortest sample. Overlapping exchanges can hide it.
+// - Work is the rest, which is spent on a disk or a CPU. Only larger batches reduce it.
+
+/** If the usual time is this multiple of the shortest, a disk or a CPU is the limit, and more messages would only slow it down. */
 const SLOWDOWN_MAX = 3
-/** A queue makes times vary. So this many long samples in a row that are this close together show a longer route. */
+/**
+ * Detects that the network route has become longer, which the shortest sample alone would never show. Queueing makes times vary, so steady
+ * long times count as a new distance: `samples` in a row, each at least `minMs`, and all within a factor of `spread`.
+ */
 const NEW_ROUTE = { samples: 12, minMs: 10, spread: 1.25 } as const
 
-/**
- * Splits the time of a repeated exchange into distance and work. The shortest sample is the distance, which overlapping exchanges
- * can hide. The rest is work, which only larger batches reduce.
- */
+/** The measured times of one kind of exchange with one other party. */
 export class ResponseTimes {
-  /** Infinity before the first sample. */
+  /** The estimate of the distance; Infinity before the first sample. */
   shortestMs: number = Number.POSITIVE_INFINITY
   /** The median of the last three samples, which ignores a single pause. */
   usualMs: number = Number.POSITIVE_INFINITY
@@ -21,7 +26,10 @@ export class ResponseTimes {
     return this.shortestMs >= minMs && this.usualMs < SLOWDOWN_MAX * this.shortestMs
   }
 
-  /** How far apart exchanges should begin, so that they do not queue up at the other end, and about `overlapMax` overlap at most. */
+  /**
+   * The time to leave between the starts of two exchanges. It is long enough that they do not queue up at the other end, and that no more
+   * than about `overlapMax` are in flight at once.
+   */
   gapMs(overlapMax: number): number {
     return Math.ceil(Math.max(this.shortestMs / overlapMax, this.usualMs - this.shortestMs))
   }

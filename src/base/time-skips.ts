@@ -1,12 +1,14 @@
-// How `advanceTime` of vltava/testing reaches brokers and clients (ADR 77). A skip moves the wall clock, but neither the monotonic
-// clock nor its timers, so no session or timeout notices it. Only the clocks of vltava/testing have skips.
+// The hooks through which `advanceTime` of vltava/testing reaches brokers and clients (ADR 77). A test calls it to skip time, for example
+// to make a delayed job due. A skip moves the wall clock, but neither the monotonic clock nor its timers, so no session or timeout notices
+// it. Brokers and clients register a `SkipListener`, which reports the work that must end before a skip, and the time at which their next
+// work is due. Only the clocks of vltava/testing have skips.
 import type { Clock, Timer } from './clock.ts'
 
 /** Work that must end before time moves on. */
 export interface Activity {
   /** A clause for an error message, such as "delayed records are being published". */
   readonly what: string
-  /** Set if the work depends on the application, which may hold it up on purpose. It changes whenever the work makes progress. */
+  /** Set if the work depends on the application, which may hold it up on purpose. The text changes whenever the work makes progress. */
   readonly progress?: string
 }
 
@@ -14,7 +16,7 @@ export interface Activity {
 export interface Subscription {
   readonly group: string | null
   readonly topics: readonly string[]
-  /** null for a queue. `nextOffset` is null while the worker takes no records from the partition. */
+  /** The worker's assigned partitions; null for a queue. `nextOffset` is null while the worker takes no records from the partition. */
   readonly owned:
     | readonly { readonly topic: string; readonly partition: number; readonly nextOffset: number | null }[]
     | null
@@ -67,7 +69,7 @@ export function agingTimeMs(clock: SkippableClock): number {
   return clock.monotonicMs() + skippedMs(clock)
 }
 
-/** For tokens and certificates: their issuers know nothing of skips, and an expiry would end sessions. */
+/** The clock without skips, for login tokens and certificates: their issuers know nothing of skips, and an expiry would end sessions. */
 export function unskippedClock(clock: SkippableClock): Clock {
   return clock.timeSkips?.unskippedClock ?? clock
 }

@@ -2,7 +2,7 @@
 
 export const LONE_SURROGATE = 'UTF-8 cannot hold a lone surrogate; call toWellFormed()'
 
-/** Browsers from before 2023 lack the method, which takes constant time for Latin-1 text. */
+/** Whether the text has no lone surrogate. The native method takes constant time for Latin-1 text, but browsers before 2023 lack it. */
 export function isWellFormed(text: string): boolean {
   return (text as { isWellFormed?(): boolean }).isWellFormed?.() ?? !/\p{Surrogate}/u.test(text)
 }

@@ -1,12 +1,12 @@
-// The timeout of an operation that is retried. A fixed one fails every attempt once a disk or a link is slower than it. So this one
-// follows the longest recent attempt, whether that succeeded or timed out.
+// Chooses the timeout of an operation that is retried. A fixed timeout fails every attempt once a disk or a link needs longer than it
+// allows. So this timeout follows the longest recent attempt, whether that attempt succeeded or timed out.
 import type { Clock } from '../clock.ts'
 
-/** An attempt may queue behind one like it, and the times vary. */
+/** The timeout is this multiple of the longest recent attempt, because an attempt may queue behind a similar one, and the times vary. */
 const HEADROOM = 3
 /** Enough for a dozen fsyncs of 5 s in a row. */
 export const ADAPTIVE_TIMEOUT_MAX_MS = 60_000
-/** A slow attempt counts for this many times its duration. Fast ones prove nothing, because they may have needed no write. */
+/** A slow attempt is remembered for this multiple of its duration. Fast attempts prove nothing, because they may have needed no write. */
 const MEMORY_FACTOR = 10
 
 export class AdaptiveTimeout {

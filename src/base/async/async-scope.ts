@@ -1,3 +1,6 @@
+// Lets code find out which asynchronous tasks it was called from, without being passed a parameter. The client uses this to notice that a
+// read was started inside one of its own transactions, and so must not wait for that transaction to end.
+
 /** The part of Node's `AsyncLocalStorage` that a scope needs. */
 export interface ContextStorage<Store> {
   run<Result>(store: Store, task: () => Result): Result
@@ -5,10 +8,13 @@ export interface ContextStorage<Store> {
   disable(): void
 }
 
-/** Reports which running tasks the calling code is a part of, across `await`. */
+/** `run` attaches a value to a task. Any code that the task calls, also after an `await`, gets that value from `enclosing`. */
 export class AsyncScope<Value> {
   readonly #storage: ContextStorage<readonly symbol[]> | null
-  /** The storage holds only the keys, because a socket that a task opens keeps its store for good. */
+  /**
+   * The value of each running task, by a unique key. The storage holds only these keys: a socket that a task opens keeps the task's store
+   * for as long as it lives, and would keep the values in memory too.
+   */
   readonly #running = new Map<symbol, Value>()
 
   /** @param storage null if the platform has none. All code then counts as a part of every running task. */
@@ -28,6 +34,7 @@ export class AsyncScope<Value> {
     }
   }
 
+  /** The values of the tasks that are still running, and that the calling code is a part of. */
   enclosing(): Value[] {
     return this.#enclosingKeys().map((key) => this.#running.get(key)!)
   }

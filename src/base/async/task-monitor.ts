@@ -28,11 +28,11 @@ interface FailureStreak {
 }
 
 export interface TaskMonitor {
-  /** A name appears with its first outcome. */
+  /** The totals by task name. A name is added when its first outcome is recorded. */
   readonly totals: Map<string, TaskTotals>
-  /** Kept for each task, so that the successes of one partition cannot hide the failures of another. */
+  /** The tasks that are failing now. Each has its own entry, so that the successes of one partition cannot hide the failures of another. */
   readonly failing: Map<TaskRun, TaskFailure>
-  /** By name. It covers the tasks that start anew for each attempt, and so leave `failing` at once. */
+  /** The failure streaks by task name. They cover tasks that are spawned anew for each attempt, and so leave `failing` at once. */
   readonly streaks: Map<string, FailureStreak>
 }
 

@@ -33,7 +33,7 @@ export class ThresholdWaiters {
     for (const waiter of this.#waiters) if (waiter.threshold <= value) this.#resolveWaiter(waiter)
   }
 
-  /** Later waits resolve at once too: a request can arrive during a shutdown, and its timer would keep the process alive. */
+  /** Resolves all waits. Later ones resolve at once: a request can arrive during a shutdown, and its timer would keep the process alive. */
   close(): void {
     this.#isClosed = true
     this.wakeAll()
