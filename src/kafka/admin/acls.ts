@@ -1,4 +1,5 @@
-// The ACL APIs also work while the authorizer is off, so that ACLs can be set up before it is enabled.
+// Serves Kafka's DescribeAcls, CreateAcls and DeleteAcls. The broker lists ACLs from its own metadata, and forwards changes to the active
+// controller. These APIs also work while the authorizer is off, so that ACLs can be set up before it is enabled.
 
 import { groupBy } from '../../base/group-by.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'

@@ -1,3 +1,4 @@
+// Registers the handlers of Kafka's admin APIs for topics, configs, replicas, the cluster and security.
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'

@@ -1,3 +1,4 @@
+// Serves Kafka's DescribeCluster, DescribeTopicPartitions and DescribeQuorum.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import type {
@@ -32,7 +33,7 @@ export function handleDescribeCluster(
   }
   const all = kafkaBrokers(broker, connection, { withFenced: request.includeFencedBrokers })
   const controllerId = reportedControllerId(broker, all)
-  // Tools count these brokers, place replicas on them, and query each one's log directories.
+  // Leave standbys out, because tools count the listed brokers, place replicas on them, and query their log directories.
   const brokers = all.filter(({ nodeId }) => nodeId === controllerId || !isStandbyNode(broker.image, nodeId))
   return {
     clusterId: broker.image.clusterId ?? '',

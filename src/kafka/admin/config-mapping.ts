@@ -1,3 +1,4 @@
+// Translates configs between Vltava's own (native) form and that of Kafka's admin APIs: their sources, types and "no limit" values.
 import type { ConfigChange } from '../../core/metadata/decisions/decide-alter-configs.ts'
 import { GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
 import type { GroupConfigSpec } from '../../core/metadata/settings/inert-group-configs.ts'

@@ -1,3 +1,5 @@
+// Serves Kafka's DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The broker describes configs from its own metadata. It turns
+// both kinds of change into the native `alter-configs` request, and forwards that to the active controller.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
@@ -114,7 +116,7 @@ export async function handleIncrementalAlterConfigs(
         configs.map((config) => toConfigChange(broker, entry, config)),
       )
     } catch (thrown) {
-      // The controller logs the refusals of the requests that reach it.
+      // Log the refusal here. The controller logs those that it makes itself, but this request never reaches it.
       const reason = messageWithCauses(thrown).slice(0, 500)
       refusalLog.warn('configs-refused', { resource, name: name.slice(0, 250), validateOnly, reason })
       throw thrown

@@ -1,4 +1,5 @@
-// Kafka's admin requests are lists of entries that succeed or fail independently.
+// Helpers for the handlers of Kafka's admin requests. Such a request is a list of entries, such as topics or partitions, and each entry
+// succeeds or fails independently.
 
 import { groupBy } from '../../base/group-by.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'

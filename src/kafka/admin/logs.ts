@@ -1,3 +1,4 @@
+// Serves the Kafka admin requests about the logs on this broker: DescribeLogDirs, AlterReplicaLogDirs and DescribeProducers.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { ProducerEntry } from '../../core/log/producer-table.ts'
 import type {

@@ -1,4 +1,6 @@
-// Kafka's CreatePartitions can carry neither a confirmation nor a warning, so the broker logs each ordered queue that has a backlog.
+// Adding partitions to a topic moves its keys. In a queue that orders jobs by key, a new job can then overtake an unfinished job of its
+// key. Kafka's CreatePartitions can carry neither a confirmation nor a warning, so the broker logs a warning instead. This file asks every
+// group coordinator for its queues, to find the ordered ones that have a backlog in the growing topics.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
@@ -14,7 +16,10 @@ import {
 import { toVltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 
-/** Returns a warning for each topic that needs one. It takes at most a quarter of the request's time, and never rejects. */
+/**
+ * Returns a warning for each topic that has such a queue, or for every topic if not all coordinators could be checked. It takes at most a
+ * quarter of the request's timeout, and never rejects.
+ */
 export async function findOrderRisks(
   { image, peers, environment: { clock } }: BrokerServices,
   growths: readonly TopicGrowth[],

@@ -1,4 +1,5 @@
-// Kafka encodes the default quota entity as a null name, and omits absent components (KIP-546).
+// Serves Kafka's DescribeClientQuotas and AlterClientQuotas (KIP-546). A quota belongs to an entity, whose components are a user, a client
+// id or an IP address. Kafka encodes the default of a component as a null name, and omits the components that are absent.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { alterClientQuotasApi, describeClientQuotasApi } from '../../formats/kafka-wire/apis/users.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'

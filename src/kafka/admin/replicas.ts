@@ -1,3 +1,4 @@
+// Serves Kafka's ElectLeaders, AlterPartitionReassignments and ListPartitionReassignments, by forwarding them to the active controller.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import {
   type ClusterImage,
@@ -107,8 +108,9 @@ export async function handleAlterReassignments(
 }
 
 /**
- * Java tools find standbys among the replicas in Metadata, and send them back. A target that would be left with too few replicas
- * keeps them, for the controller to refuse: its author counted on a standby in place of a replica.
+ * Removes standbys from the target of a reassignment. Metadata responses show Java clients the standbys among the replicas, so their tools
+ * send them back. If too few replicas would remain, the author of the target counted on a standby in place of a replica. The target then
+ * stays as it is, for the controller to refuse.
  */
 function withoutEchoedStandbys(
   image: ClusterImage,

@@ -15,7 +15,7 @@ import {
 } from '../../core/metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 
-/** The bounds of the native requests. A longer name or list is invalid, and stays so when it is cut. */
+/** The limits of the native requests on a config's name and on the number of changes. Longer input is invalid, even once truncated. */
 export const CONFIG_NAME_MAX_CHARACTERS = 200
 const CHANGES_MAX = 100
 
@@ -41,8 +41,9 @@ export function toTopicConfigChanges<Change extends ConfigChange>(changes: reado
 }
 
 /**
- * Sends the changes, and again without those that ask for nothing if an older controller does not know their names. Kafka Streams
- * and the reassignment tool always send such configs.
+ * Sends the changes. If an older controller refuses a config name that it does not know, sends them again without the newer configs. Kafka
+ * Streams and the reassignment tool always send such configs, with values that ask for nothing. A value that would have an effect is not
+ * dropped, but fails with UNSUPPORTED_VERSION.
  */
 export async function withOlderControllerFallback<Change extends ConfigChange, Result>(
   changes: readonly Change[],

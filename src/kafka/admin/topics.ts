@@ -1,3 +1,4 @@
+// Serves Kafka's CreateTopics, DeleteTopics and CreatePartitions through the active controller, and DeleteRecords on this broker.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type { Assignments } from '../../core/metadata/placement/manual-placement.ts'
@@ -42,7 +43,7 @@ export async function handleCreateTopics(
         assignments?.length ??
         (numPartitions === KAFKA_UNSET_VALUE ? broker.settings.defaultPartitions : numPartitions)
       const replicationFactor = topic.replicationFactor === KAFKA_UNSET_VALUE ? null : topic.replicationFactor
-      // No config allows the value "null", so the controller refuses it like any other.
+      // A null value is sent as the text "null". No config allows that text, so the controller refuses it like any invalid value.
       const configs = toTopicConfigChanges(
         topic.configs.map((one) => ({ name: one.name, value: one.value ?? 'null' })),
       )

@@ -1,3 +1,4 @@
+// Serves Kafka's DescribeUserScramCredentials and AlterUserScramCredentials. Changes are forwarded to the active controller.
 import { groupBy } from '../../base/group-by.ts'
 import type { Hashing } from '../../base/hashing.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'

@@ -1,4 +1,6 @@
-// The per-partition steps of a Kafka fetch, with or without a session: decide what to read, and translate the result.
+// The per-partition steps of Kafka's Fetch, with or without a session. Before the broker reads, `plan` turns a requested partition into a
+// read or an error. That includes the ACL check, and the redirect to a replica or standby in the client's rack (KIP-392). After the read,
+// `toResponse` translates the result for Kafka's response.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
 import type { PartitionData } from '../../broker/fetch/partition-data.ts'
@@ -24,8 +26,9 @@ const ZSTD_FROM_VERSION = 10
 const TOPIC_IDS_FROM_VERSION = 13
 const READ_COMMITTED = 1
 /**
- * A standby replaces these with OFFSET_NOT_AVAILABLE, after which clients go back to the leader. On the first, librdkafka would
- * reset its offset although the leader may have the records. On the second, Java would keep asking a standby with old metadata.
+ * A standby replaces these errors with OFFSET_NOT_AVAILABLE, after which clients go back to the leader. After OFFSET_OUT_OF_RANGE,
+ * librdkafka would reset its offset although the leader may have the records. After UNKNOWN_LEADER_EPOCH, Java's client would keep asking a
+ * standby whose metadata is old.
  */
 const ERRORS_LEFT_TO_LEADER: readonly number[] = [
   KAFKA_ERRORS.OFFSET_OUT_OF_RANGE,
@@ -67,7 +70,7 @@ export function mustNotWait(plan: ReadPlan): boolean {
   return typeof plan === 'number' || plan.preferredReplica !== null
 }
 
-/** Serves one request. */
+/** Plans the reads and translates the results of one Fetch request. */
 export class PartitionTranslator {
   readonly hints: LeaderHints
   readonly #broker: BrokerServices

@@ -1,3 +1,5 @@
+// Opens, finds and closes the fetch session (KIP-227) of a Kafka connection, and reserves its memory. Each session has two halves: a
+// `KafkaFetchSession` with the state that the client sees, and a native session in the broker, which does the reading.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { FETCH_SESSION_PARTITIONS_MAX } from '../../model/limits.ts'
 import type { KafkaClientConnection } from '../serving/call.ts'
@@ -5,13 +7,13 @@ import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type FetchCall, usesTopicIds } from './fetch-partitions.ts'
 import { KafkaFetchSession } from './fetch-session.ts'
 
-/** The id of the broker's session. It only has to be unique on its connection. */
+/** The id of the native session. It only has to be unique on its connection. */
 export const BROKER_SESSION_ID = 1
 export const NO_SESSION_ID = 0
 const INITIAL_EPOCH = 0
 const FINAL_EPOCH = -1
 const SESSION_ID_MAX = 0x7fffffff
-/** Some clients, such as @platformatic/kafka, request a new session in every fetch. After this many they get no more. */
+/** Some clients, such as @platformatic/kafka, request a new session in every fetch. After this many unused sessions they get none. */
 export const ABANDONED_SESSIONS_MAX = 8
 
 /** The fetch session of one connection, if it has one. A new session replaces it, and it ends with the connection. */

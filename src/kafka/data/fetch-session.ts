@@ -51,12 +51,12 @@ export class KafkaFetchSession {
   readonly usesTopicIds: boolean
   readonly #partitions = new Map<string, CachedPartition>()
   readonly #partitionsByRead = new PartitionMap<CachedPartition>()
-  /** The partitions to plan at the next read. They accumulate while the client is throttled. */
+  /** The partitions that the next read must plan: turn into a read or an error. They accumulate while the client is throttled. */
   readonly #unplanned = new Set<CachedPartition>()
   #forgotten: TopicPartition[] = []
   #planInputs: readonly unknown[] = []
   #nextEpoch = 0
-  /** Unlike the client's epoch, it does not wrap and does not count throttled requests. */
+  /** The next epoch of the broker's session. Unlike the client's epoch, it does not wrap and does not count throttled requests. */
   #nextBrokerEpoch = 0
   #memoryBytes = 0
 
@@ -73,7 +73,7 @@ export class KafkaFetchSession {
     return this.#nextEpoch
   }
 
-  /** In addition to the memory of the broker's session. */
+  /** The memory of this object, which comes on top of that of the broker's session. */
   get memoryBytes(): number {
     return this.#memoryBytes
   }
@@ -88,7 +88,10 @@ export class KafkaFetchSession {
     this.#nextEpoch = nextSessionEpoch(this.#nextEpoch)
   }
 
-  /** @param planInputs what all plans depend on, such as the ACLs. If one has changed, every partition is planned again. */
+  /**
+   * Plans the partitions that may have changed, and returns the next request to the broker's session.
+   * @param planInputs what all plans depend on, such as the ACLs. If one has changed, every partition is planned again.
+   */
   takeChanges(translator: PartitionTranslator, planInputs: readonly unknown[]): SessionChanges {
     const plansAll = planInputs.some((input, i) => input !== this.#planInputs[i])
     this.#planInputs = planInputs
@@ -200,7 +203,7 @@ function cacheKey(topic: TopicKey, partition: number): string {
   return `${partition}:${topic}`
 }
 
-/** The name of an unknown topic can have 32,767 characters, so it counts: two copies, at two bytes per character. */
+/** The memory of one partition. An unknown topic's name can have 32,767 characters, so it counts: two copies, two bytes per character. */
 function cachedBytes(key: string): number {
   return MEMORY_BYTES_PER_ITEM.kafkaSessionPartition + 4 * key.length
 }

@@ -1,3 +1,6 @@
+// Serves Kafka's Fetch. The handler plans each requested partition, which yields a read or an error (fetch-partitions.ts). It passes the
+// reads to the broker's fetch handler, which native clients use too, and translates the results. In a fetch session (KIP-227), only the
+// partitions that may have changed are planned again.
 import { groupBy } from '../../base/group-by.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { FetchResult } from '../../broker/fetch/fetch-handler.ts'
@@ -53,7 +56,7 @@ async function fetchWithoutSession(
   const reads = plans.filter((plan) => typeof plan !== 'number')
   const { data } = await broker.fetch.handle(
     { ...fetchLimits(call, plans.some(mustNotWait)), partitions: reads, session: null, forgotten: [] },
-    // The planner authorizes each partition, with Kafka's error codes.
+    // The translator has authorized each partition already, with Kafka's error codes.
     UNRESTRICTED,
     connection,
     connection.currentResponse,
@@ -120,7 +123,10 @@ function fetchLimits(
   return { maxWaitMs: clamp(request.maxWaitMs, 0, KAFKA_WAIT_MAX_MS), minBytes, maxBytes }
 }
 
-/** These are compared by identity. Only a client with a rack depends on the brokers, and on the ISRs in `topics`, which change often. */
+/**
+ * What the plans of all partitions depend on. A session compares these values by identity, and plans everything again if one has changed.
+ * The brokers and the ISRs in `topics` change often, so they are included only for a client with a rack, which alone depends on them.
+ */
 function planInputs(broker: BrokerServices, { request, connection, permissions }: FetchCall): unknown[] {
   return [
     broker.newestImage.topicIds,

@@ -1,3 +1,4 @@
+// Serves Kafka's ListOffsets and OffsetForLeaderEpoch. In ListOffsets, a negative timestamp selects a special offset, such as the latest.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { OffsetSpec } from '../../broker/requests/list-offsets-flow.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'

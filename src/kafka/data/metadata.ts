@@ -1,3 +1,5 @@
+// Serves Kafka's Metadata request from this broker's metadata image. It first auto-creates missing topics, if that is allowed. If a leader
+// that it would name is in the middle of a failover, it delays the response until that is over.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { metadataApi } from '../../formats/kafka-wire/apis/metadata.ts'
@@ -58,7 +60,8 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices):
 }
 
 /**
- * A producer has no other way to get the timer topic, so this ignores auto.create.topics.enable, and the request's flag.
+ * Creates the timer topic if the request names it. A Kafka producer has no other way to get that topic, so this ignores
+ * auto.create.topics.enable, and the request's flag.
  * @returns the error code to return if the topic is still missing afterwards; null if there is nothing to create.
  */
 function createTimerTopic(
@@ -110,8 +113,8 @@ function buildResponse(
   const reachable = new Set(brokers.map(({ nodeId }) => nodeId))
   const noListener =
     KAFKA_ERRORS[version < LISTENER_NOT_FOUND_FROM_VERSION ? 'LEADER_NOT_AVAILABLE' : 'LISTENER_NOT_FOUND']
-  // Java's consumer ignores a preferred read replica that is not among the replicas. Other clients need no such entry, and their
-  // tools would take it for a higher replication factor and an under-replicated partition.
+  // Only Java clients see standbys among the replicas. Java's consumer ignores a preferred read replica that is not listed there. Other
+  // clients need no such entry, and their tools would take it for a higher replication factor and an under-replicated partition.
   const standbyIds = connection.isJavaClient
     ? readableStandbys(broker, connection).map(({ nodeId }) => nodeId)
     : []
@@ -121,7 +124,8 @@ function buildResponse(
     isInternal: isCoordinatorTopic(name),
     partitions: partitions.map((partition) => {
       const metadata = partitionMetadata(image, partition, standbyIds)
-      // Kafka's clients cannot be told to request metadata elsewhere. They do so once they are connected to another leader.
+      // If this broker's lease has expired, its metadata may be stale. Kafka's clients cannot be told to request metadata elsewhere, but
+      // they do so once they are connected to another leader. So the response names another broker as the leader.
       const leaderId = broker.lease.redirectFor({ topicId, partition: partition.partition })
       if (leaderId !== null && reachable.has(leaderId))
         return { ...metadata, errorCode: KAFKA_ERRORS.NONE, leaderId }

@@ -1,3 +1,5 @@
+// Serves Kafka's Produce. The handler makes the checks that are specific to Kafka's protocol, passes the batches to the broker's produce
+// handler, which native clients use too, and translates the results into Kafka's error codes.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { PartitionAppend } from '../../broker/requests/produce-flow.ts'
 import { PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../formats/kafka-wire/apis/produce.ts'

@@ -1,4 +1,6 @@
-// Moves a consumer between the leader and a standby in its rack (KIP-392). Unlike an ISR member, a standby may lag without limit.
+// Decides when a Kafka consumer reads from a standby in its own rack instead of from the leader (KIP-392). Unlike an ISR member, a standby
+// may lag without limit. So the leader redirects a consumer only to a standby that is nearly caught up (`choose`), and a standby that has
+// fallen behind sends its consumers back to the leader (`isLagging`).
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { FollowerRole } from '../../broker/partition/follower-role.ts'
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
@@ -7,12 +9,15 @@ import type { NodeId, Offset, TopicPartition } from '../../model/ids.ts'
 import type { KafkaClientConnection } from '../serving/call.ts'
 
 /**
- * A consumer that comes back from a standby reads from the leader for this long. The leader cannot see whether the consumer
- * reaches the standby, and a redirect carries no records. It exceeds the clients' default request timeout of 30 s.
+ * After redirecting a consumer, the leader does not redirect it again for this long. The leader cannot see whether the consumer reaches the
+ * standby, and a redirect carries no records, so a consumer that comes back must be served here. The time exceeds the clients' default
+ * request timeout of 30 s.
  */
 export const REDIRECT_PAUSE_MS = 60_000
 
-/** A high watermark of the leader that the standby had not reached. */
+/**
+ * A high watermark of the leader that the standby had not reached at `setAtMs`. The standby's lag is the time that it needs to reach it.
+ */
 interface CatchUpTarget {
   readonly offset: Offset
   readonly setAtMs: number

@@ -1,4 +1,6 @@
-// ConsumerGroupHeartbeat (KIP-848). Its request and response omit unchanged fields; the coordinator uses complete ones.
+// Serves Kafka's ConsumerGroupHeartbeat (KIP-848). Its request and response omit the fields that have not changed, whereas the group
+// coordinator works with complete ones. So the handler fills in the request from the member's stored state, and leaves an unchanged
+// assignment out of the response.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { type MemberMetadata, STATIC_LEAVE_EPOCH } from '../../core/groups/group-records.ts'
 import type { HeartbeatResult, MemberState } from '../../core/groups/membership.ts'
@@ -124,7 +126,7 @@ export class ConsumerHeartbeats {
   }
 }
 
-/** After a lost response a client resends all fields, so a heartbeat with a rebalance timeout is not an incremental one. */
+/** Whether the heartbeat is incremental. After a lost response a client resends all fields, which shows in the rebalance timeout. */
 function hasOnlyChangedFields(request: RequestOf<Api>, result: HeartbeatResult): boolean {
   return request.rebalanceTimeoutMs < 0 && request.memberEpoch === result.memberEpoch
 }

@@ -1,3 +1,4 @@
+// Serves Kafka's FindCoordinator, for groups and for transactional ids. It creates the coordinators' internal topic on first use.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { FoundCoordinator } from '../../broker/cluster/coordinator-topic.ts'
 import type { findCoordinatorApi } from '../../formats/kafka-wire/apis/classic-groups.ts'

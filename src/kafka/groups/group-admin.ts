@@ -1,4 +1,5 @@
-// Kafka clients see native groups as consumer-protocol groups (KIP-848).
+// Serves Kafka's ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups. The groups of Vltava's own clients appear to Kafka's
+// clients as groups of the consumer protocol (KIP-848).
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { ClassicGroup } from '../../core/groups/classic-group.ts'
 import { CONSUMER_PROTOCOL_TYPE } from '../../core/groups/classic-members.ts'
@@ -70,7 +71,7 @@ export async function describeGroups(
       return await groups.readGroup(groupId, describe)
     } catch (error) {
       if (!(error instanceof VltavaError) || !NO_SUCH_GROUP_ERRORS.includes(error.code)) throw error
-      // Only version 6 adds an error code to the state (KIP-1043).
+      // A missing group has the state Dead. It also gets an error code, but only from version 6 on (KIP-1043).
       const rest =
         version < 6
           ? { authorizedOperations }

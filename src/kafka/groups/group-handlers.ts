@@ -1,3 +1,4 @@
+// Registers the handlers of Kafka's APIs for consumer groups and their offsets.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import {
   findCoordinatorApi,

@@ -1,3 +1,4 @@
+// Serves Kafka's requests about committed offsets at the group coordinator: OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { CommittedOffsets } from '../../core/groups/committed-offsets.ts'
 import type { TopicCatalog } from '../../core/groups/context.ts'
@@ -35,7 +36,7 @@ type RequestedOffsets = readonly {
 
 interface StoredOffsets {
   readonly byTopic: CommittedOffsets['byTopic']
-  /** null unless the request requires stable offsets. */
+  /** The partitions that have offsets in an open transaction; null unless the request requires stable offsets. */
   readonly pending: Pick<CommittedOffsets, 'isUnstable' | 'unstablePartitions'> | null
 }
 
@@ -137,7 +138,8 @@ async function storeOffsets(
         result.errorCode = KAFKA_ERRORS.INVALID_COMMIT_OFFSET_SIZE
       else {
         const leaderEpoch = Math.max(-1, rest.committedLeaderEpoch)
-        // A client that leaves the field at 0 must not look as if it had read a lost tail.
+        // Some clients always send leader epoch 0, which would look as if they had read records that the log has since lost. So an offset
+        // with an old epoch is stored together with the partition's current one.
         const currentEpoch = topic.partitions[partition].leaderEpoch
         const storedInEpoch = leaderEpoch >= 0 && leaderEpoch < currentEpoch ? currentEpoch : undefined
         const position = { topicId: topic.topicId, partition, offset, leaderEpoch, storedInEpoch }
@@ -213,7 +215,7 @@ function toPartitionSet(image: ClusterImage, requested: RequestedOffsets, isById
   }))
 }
 
-/** Takes the topic id from the metadata, because the placeholders of a recreated topic hold its former id. */
+/** All offsets of a group. Topic ids come from the metadata, because the entries that remain of a recreated topic hold its former id. */
 function allOffsets(stored: StoredOffsets, catalog: TopicCatalog): TopicOffsets[] {
   const all = Array.from(stored.byTopic, ([name, offsets]) => ({
     name,

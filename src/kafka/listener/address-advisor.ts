@@ -1,5 +1,9 @@
-// Warns when a Kafka client is given an address that evidently does not work for it. The client's own error cannot name the
+// Warns when a Kafka client is given an advertised address that evidently does not work for it. The client's own error cannot name the
 // broker's setting, and the broker never sees the failed connection, so it infers the failure from what the client does next.
+//
+// A client has arrived once it sends a request that it would not send over its bootstrap connection, since it must then have used the
+// advertised address. Two things cause a warning: a client on another machine is given a loopback address, or a client keeps requesting
+// metadata without ever arriving (a bootstrap loop).
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'

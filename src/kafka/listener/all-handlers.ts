@@ -1,3 +1,4 @@
+// Builds the dispatcher of a broker's Kafka listener, with the handlers of all Kafka APIs behind ACL checks and quotas.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
 import { addAdminHandlers } from '../admin/admin-handlers.ts'

@@ -1,3 +1,5 @@
+// Serves Kafka's ApiVersions. It also notes whether the client is Java's, and sends a client that expected another broker back to
+// bootstrap.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'

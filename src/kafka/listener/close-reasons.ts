@@ -1,4 +1,4 @@
-// A client only sees its connection close, so the log must give the cause and the fix.
+// The reasons for which the broker closes a Kafka connection. The client only sees the close, so the log must give the cause and the fix.
 import { AssertionError } from '../../base/assert.ts'
 import { guessProtocol } from '../../io/net/protocol-guess.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,3 +1,4 @@
+// Routes a Kafka request by its API key: decodes it, passes it through the quotas and the ACLs to its handler, and encodes the response.
 import { assert } from '../../base/assert.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'

@@ -1,5 +1,8 @@
-// Request ordering on one connection: responses are sent in request order, and a request starts once all earlier ones are
-// complete. Only produces overlap, since appends keep their order; a producer's in-flight requests thus share an fsync.
+// One connection of a Kafka client. It queues the client's requests, and stops reading from the socket while too many are pending.
+//
+// As Kafka's protocol requires, responses are sent in request order, and a request starts once all earlier ones are complete. Only produces
+// overlap, since appends keep their order; a producer's in-flight requests thus share an fsync. While a client is over its quota, the
+// connection is muted: it neither reads nor starts requests.
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { FrameStream } from '../../io/net/frame-stream.ts'
@@ -44,7 +47,7 @@ interface FrameSummary {
 }
 
 interface InFlightRequest {
-  /** Not the frame itself, whose buffer may be reused while the response waits for earlier ones. */
+  /** Only a summary is kept, because the frame's buffer may be reused while the response waits for earlier ones. */
   readonly frame: FrameSummary
   readonly response: PendingResponse
   /** The response, or why to close the connection; null while the handler runs. */

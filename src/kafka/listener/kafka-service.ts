@@ -1,3 +1,5 @@
+// The entry point of a broker's Kafka listener. It accepts each new connection once the broker is ready and the connection limits allow it,
+// and wires it up: requests go from the `KafkaConnection` through SASL authentication to the dispatcher.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'

@@ -1,3 +1,5 @@
+// The ACL checks of Kafka's admin APIs. Each API has a policy, which runs before its handler: it checks the permission of the API's action,
+// passes what is allowed to the handler (`serve`), and adds an error for everything else.
 import {
   alterConfigsApi,
   describeConfigsApi,

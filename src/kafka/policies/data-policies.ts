@@ -1,3 +1,5 @@
+// The ACL checks of Kafka's APIs for producing, fetching and metadata. Each API has a policy, which runs before its handler: it checks the
+// permission of the API's action, passes the allowed topics to the handler (`serve`), and adds an error for each other topic.
 import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
 import { describeTopicPartitionsApi, metadataApi } from '../../formats/kafka-wire/apis/metadata.ts'
@@ -67,7 +69,7 @@ async function authorizeProduce({
   const transactionDenial = transactionalId
     ? ACTIONS.writeTransaction.check(permissions, transactionalId)
     : null
-  // An unknown id goes to the handler, which refuses it by the same image and keeps later batches from overtaking this one.
+  // An unknown topic id goes to the handler. That refuses it from the same metadata, and keeps later batches from overtaking this one.
   const checkById = (topicId: TopicId): WireError | null => {
     const name = broker.newestImage.topics.get(topicId)?.name
     return name === undefined || permissions.may('write', 'topic', name) ? null : check({ topicId })

@@ -1,3 +1,5 @@
+// The ACL checks of Kafka's APIs for consumer groups. Each API has a policy, which runs before its handler: it checks the permission of the
+// API's action, passes what is allowed to the handler (`serve`), and hides the topics that the client may not describe.
 import {
   findCoordinatorApi,
   heartbeatApi,

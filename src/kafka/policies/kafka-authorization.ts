@@ -1,4 +1,5 @@
-// A Kafka API without an authorization policy is denied (SEC-29).
+// Puts the ACL check in front of every handler of the Kafka listener. Each API has a policy, which says what permission it needs and how to
+// report a denial. Where ACLs apply, an API without a policy is denied, so that a forgotten one cannot bypass them (SEC-29).
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import { saslAuthenticateApi, saslHandshakeApi } from '../../formats/kafka-wire/apis/sasl.ts'

@@ -52,7 +52,7 @@ export function authorizeRequest<A extends KafkaApi>(
   })
 }
 
-/** Only this many denials per request carry an error message, or a request of many tiny names could cause a huge response. */
+/** The most denials in a request that carry an error message. Otherwise a request of many tiny names could cause a huge response. */
 export const DENIAL_MESSAGES_MAX = 100
 
 export function splitAuthorized<Entry, Denied>(

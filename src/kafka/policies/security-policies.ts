@@ -1,4 +1,5 @@
-// The responses to Kafka's ACL, SCRAM user and quota changes have no top-level error code, so each entry reports the denial.
+// The ACL checks of Kafka's APIs for ACLs, SCRAM users and quotas. Each request is allowed or denied as a whole. The responses to changes
+// have no top-level error code, so each of their entries reports the denial.
 
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import {

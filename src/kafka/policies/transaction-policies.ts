@@ -1,3 +1,5 @@
+// The ACL checks of Kafka's APIs for transactions. Each API has a policy, which runs before its handler: it checks the permission of the
+// API's action, and either calls the handler (`serve`) or builds the response with the errors.
 import {
   describeTransactionsApi,
   listTransactionsApi,

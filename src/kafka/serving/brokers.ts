@@ -1,3 +1,4 @@
+// The brokers as a Kafka client sees them: each with its address on the listener through which that client has connected.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type KafkaAddress, parseKafkaAddress } from '../../model/kafka-address.ts'

@@ -1,4 +1,5 @@
-// Kafka request handlers translate to and from the broker's protocol-neutral handlers.
+// The types of a handler of the Kafka listener. A call is one decoded request together with its connection. A handler translates it for the
+// broker's protocol-neutral handlers, and translates their result back.
 
 import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'

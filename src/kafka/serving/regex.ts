@@ -1,4 +1,5 @@
-// Patterns from clients. Kafka specifies RE2, which runs in linear time; a RegExp could stall the broker for hours.
+// Compiles the regular expressions that Kafka clients send. Kafka specifies RE2, which runs in linear time, whereas a JavaScript RegExp
+// could stall the broker for hours.
 import type { RE2JS } from 're2js'
 import { VltavaError } from '../../model/errors.ts'
 import { TOPIC_PATTERN_SIZE_MAX } from '../../model/limits.ts'

@@ -1,3 +1,4 @@
+// Finds topics and describes their partitions for Kafka's responses.
 import type { ClusterImage, PartitionImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { LeaderEpoch, NodeId, PartitionIndex } from '../../model/ids.ts'
 import { KAFKA_ERRORS } from './kafka-errors.ts'

@@ -1,9 +1,10 @@
+// Validates the acknowledgements in Kafka's ShareFetch and ShareAcknowledge, and converts them to the broker's ranges of offsets.
 import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { SHARE_LOCKS_MAX } from '../../model/limits.ts'
 import { ACKNOWLEDGE_TYPES, type AcknowledgeType } from '../../model/queues/share-state.ts'
 
-/** The last of Kafka's types. */
+/** The highest id of an acknowledge type in Kafka's protocol. */
 const RENEW_ID = ACKNOWLEDGE_TYPES.indexOf('renew')
 
 /** A range of offsets with one type for all of them, or one for each. */

@@ -1,3 +1,4 @@
+// Serves Kafka's ShareAcknowledge (KIP-932): applies a member's acknowledgements in its share session, without fetching.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { shareAcknowledgeApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'

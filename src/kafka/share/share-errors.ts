@@ -1,3 +1,4 @@
+// Maps the broker's errors to the codes that Kafka's share consumers expect in ShareFetch and ShareAcknowledge.
 import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
 
@@ -25,7 +26,7 @@ export function isFailedWrite(error: WireError): boolean {
   return errorCode === KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER || errorCode === KAFKA_ERRORS.REQUEST_TIMED_OUT
 }
 
-/** The message still names the cause. Clients fetch again after UNKNOWN_SERVER_ERROR. */
+/** The error of a fetched partition. An unexpected code is replaced by one after which clients fetch again; the message names the cause. */
 export function toFetchError(error: WireError): KafkaError {
   const mapped = toKafkaError(error, 'sharePartition')
   if (EXPECTED_FETCH_CODES.has(mapped.errorCode)) return mapped

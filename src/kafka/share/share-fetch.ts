@@ -1,5 +1,6 @@
-// ShareFetch applies its acknowledgements first, which frees their locks, and acquires records while they are being stored. As in
-// Kafka, the response waits for both.
+// Serves Kafka's ShareFetch (KIP-932), which both acknowledges earlier records and acquires new ones. The handler applies the
+// acknowledgements first, which frees their locks, and acquires records while they are being stored. As in Kafka, the response waits for
+// both.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type {
@@ -41,7 +42,10 @@ type PartitionResponse = NonNullable<NonNullable<ResponseOf<Api>['responses']>[n
 const ACQUIRE_MODES = ['batch', 'exact'] as const
 /** Clients fetch again at once after an error. So a response with nothing but errors waits this long for other records. */
 export const ERROR_RESPONSE_DELAY_MS = 250
-/** Below the default `request.timeout.ms`. A client with a shorter one disconnects, which ends the fetch before it acquires. */
+/**
+ * The longest that a fetch waits for a slow read or write. It is below the clients' default `request.timeout.ms`. A client with a shorter
+ * timeout disconnects, which ends the fetch before it acquires records.
+ */
 const SLOW_FETCH_MAX_MS = 25_000
 
 interface Fetched {
@@ -131,7 +135,7 @@ class ShareFetch {
     }
   }
 
-  /** A client that can go to another leader learns of it at once. */
+  /** How long a response with only errors is held back. It is sent at once if it can point the client to another leader. */
   #errorDelayMs(failed: Fetched['failed']): number {
     const hasRedirect = failed.some(
       (failure) => this.#partitions.redirect(toFetchError(failure.error).errorCode, failure) !== undefined,
@@ -167,7 +171,10 @@ class ShareFetch {
     return { ...target, authorize: () => checkShareFetch(permissions, this.#member.groupId, target.topicId) }
   }
 
-  /** Records that waited for a write which then failed may belong to a new leader's members by now. They are returned uncounted. */
+  /**
+   * Gives the acquired records back if storing the acknowledgements has failed, without counting their delivery. The records waited for
+   * that write, and a new leader may have handed them to other members by now.
+   */
   #returnOutdated(
     acquired: Fetched['acquired'],
     acknowledged: readonly PartitionOutcome[],

@@ -1,3 +1,4 @@
+// Registers the handlers of Kafka's APIs for share groups (KIP-932), which Vltava calls queues.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { shareAcknowledgeApi, shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
 import {

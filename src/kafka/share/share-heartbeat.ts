@@ -1,3 +1,4 @@
+// Serves Kafka's ShareGroupHeartbeat (KIP-932), with which a member joins a share group, stays in it, or leaves it.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { shareGroupHeartbeatApi } from '../../formats/kafka-wire/apis/share-groups.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'

@@ -48,7 +48,7 @@ export function namedPartitions({ topics }: ShareCall['request']): readonly Name
   return [...named.values()]
 }
 
-/** Serves one request. */
+/** The per-partition steps of one request. */
 export class SharePartitions {
   readonly hints: LeaderHints
   readonly #broker: BrokerServices

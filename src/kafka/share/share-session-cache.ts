@@ -1,5 +1,6 @@
-// Kafka's share sessions (KIP-932). The broker's session holds a member's locks. Kafka's adds an epoch, and the list of partitions
-// that its requests change incrementally.
+// The share sessions of Kafka's clients (KIP-932). A member has a native session in the broker (`locks`), which holds the locks of its
+// records. A `KafkaShareSession` wraps that session, and adds what Kafka's protocol needs: an epoch that counts the requests, and the list
+// of partitions, which requests change incrementally.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { ShareMember, ShareSession } from '../../broker/queues/share-sessions-api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -36,7 +37,7 @@ export class KafkaShareSession {
     return this.#partitions.values()
   }
 
-  /** Counts a request of either API. As in Kafka, the final one may come at any epoch. */
+  /** Checks and advances the epoch for a ShareFetch or ShareAcknowledge. As in Kafka, the final request may come at any epoch. */
   advance(epoch: number): void {
     if (epoch === FINAL_EPOCH) return
     if (epoch !== this.#nextEpoch)
@@ -77,7 +78,7 @@ export class KafkaShareSession {
     this.dispose()
   }
 
-  /** Leaves the locks alone, for a session that replaces this one. */
+  /** Frees this session but keeps the member's locks, for a session that replaces this one. */
   dispose(): void {
     this.#stopWatchingConnection()
     this.#freeMemory()
@@ -92,7 +93,7 @@ export class KafkaShareSession {
 
 export class ShareSessionCache {
   readonly #broker: Broker
-  /** The broker decides how many sessions there are, and when one ends. */
+  /** Keyed weakly by the native session, because the broker decides how many sessions there are, and when one ends. */
   readonly #sessions = new WeakMap<ShareSession, KafkaShareSession>()
 
   constructor(broker: Broker) {

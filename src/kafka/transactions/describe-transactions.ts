@@ -1,3 +1,4 @@
+// Serves Kafka's DescribeTransactions and ListTransactions, for the transactional ids that this broker coordinates.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type {
   describeTransactionsApi,
@@ -23,7 +24,7 @@ const STATE_NAMES: Readonly<Record<TransactionState, string>> = {
   'complete-commit': 'CompleteCommit',
   'complete-abort': 'CompleteAbort',
 }
-/** The last two exist only in the memory of Kafka's coordinator. They are valid filters that match nothing. */
+/** Dead and PrepareEpochFence exist only in the memory of Kafka's coordinator. Here they are valid filters that match nothing. */
 const STATE_FILTERS: ReadonlySet<string> = new Set([
   ...Object.values(STATE_NAMES),
   'Dead',

@@ -10,7 +10,7 @@ type Connection = Pick<KafkaClientConnection, 'openedAtMs'>
 
 interface EpochActivity {
   readonly newestConnectionOpenedAtMs: number
-  /** No earlier EndTxn exists then. Flink runs one transaction per epoch, and may commit it over any connection. */
+  /** True until the epoch's first EndTxn, so none can be late. Flink runs one transaction per epoch, and may commit over any connection. */
   readonly isFirstTransaction: boolean
 }
 
@@ -24,7 +24,9 @@ export class LateEndDetector {
     this.#clock = clock
   }
 
-  /** Only requests that the coordinator accepted count, so that no client can make another's connection look old. */
+  /**
+   * Notes a producer's request. Only those that the coordinator accepted count, so that no client can make another's connection look old.
+   */
   onAccepted(request: 'init' | 'add' | 'end', producer: ProducerIdAndEpoch, connection: Connection): void {
     const key = epochKey(producer)
     const known = this.#epochs.get(key)
@@ -41,7 +43,10 @@ export class LateEndDetector {
       this.#epochs.delete(this.#epochs.keys().next().value!)
   }
 
-  /** A connection that was used after the newer one opened is not abandoned: its client has several. */
+  /**
+   * Whether an EndTxn on this connection must be ignored, because its producer has moved to a newer one. A connection that was used after
+   * the newer one opened is not abandoned: its client has several.
+   */
   isLate(producer: ProducerIdAndEpoch, connection: Connection): boolean {
     const known = this.#epochs.get(epochKey(producer))
     if (known === undefined || known.isFirstTransaction) return false

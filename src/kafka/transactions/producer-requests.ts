@@ -1,4 +1,5 @@
-// The requests that a producer sends to its transaction coordinator.
+// Serves the requests that a Kafka producer sends to its transaction coordinator: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and
+// EndTxn. An idempotent producer without transactions sends InitProducerId too.
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { initProducerIdApi } from '../../formats/kafka-wire/apis/produce.ts'
@@ -29,8 +30,8 @@ const codesOf = (...names: ErrorName[]): ReadonlySet<number> =>
   new Set(names.map((name) => KAFKA_ERRORS[name]))
 
 /**
- * The errors of EndTxn that either make a client ask again, or precede any write. After any other the decision may be stored, and
- * librdkafka would report an abort (TX-13).
+ * The errors that EndTxn may return as they are: each either makes a client ask again, or occurs before any write. After any other error
+ * the commit may be stored already, yet librdkafka would report an abort (TX-13). So those become COORDINATOR_NOT_AVAILABLE.
  */
 const END_TXN_ERRORS = codesOf(
   'COORDINATOR_LOAD_IN_PROGRESS',

@@ -1,5 +1,6 @@
-// `kafka-transactions abort`; brokers send their markers over the native protocol. A marker ends a transaction in one partition
-// only. So it is refused while a coordinator has the transaction, and could still commit it in the other partitions.
+// Serves Kafka's WriteTxnMarkers, but only so that `kafka-transactions abort` can end a hanging transaction. Vltava's coordinators send
+// their markers over the native protocol. A marker ends a transaction in one partition only. So the request is refused while a coordinator
+// still knows the transaction, because that coordinator could commit it in the other partitions.
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { writeTxnMarkersApi } from '../../formats/kafka-wire/apis/transaction-admin.ts'
@@ -34,7 +35,7 @@ export async function writeTxnMarkers(
   const markers = []
   for (const marker of request.markers) {
     const results = []
-    // One at a time, because each asks all coordinators.
+    // Abort one partition at a time, because each abort asks all coordinators whether they know the transaction.
     for (const { name: topic, partitionIndexes } of marker.topics)
       for (const partitionIndex of partitionIndexes)
         results.push({ topic, partitionIndex, errorCode: await abort(marker, { topic, partitionIndex }) })
