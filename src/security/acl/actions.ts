@@ -1,5 +1,5 @@
-// Each client operation's required permission (the same as in Apache Kafka) and quota class. A native API and its Kafka
-// counterpart share one entry, so they cannot drift apart.
+// The table of actions. An action is a kind of client operation, with the permission that it requires (the same as in Apache Kafka) and its
+// quota class. A native API and its Kafka counterpart share one action, so they cannot drift apart.
 import type { Operation } from '../../core/security/operations.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
 import type { TopicId } from '../../model/ids.ts'

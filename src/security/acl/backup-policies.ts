@@ -1,5 +1,6 @@
-// A backup has every topic and every credential, and a URL makes a broker use its own access to a store. So all but the list of
-// the cluster's backups needs `alter` on the cluster, with which a user could grant itself any other permission.
+// The ACL checks of the native APIs for backups and the object store. A backup contains every topic and every credential, and a URL in a
+// request makes a broker use its own access to that store. So these APIs need `alter` on the cluster, with which a user could grant itself
+// any other permission anyway. Only listing the cluster's own backups needs less.
 
 import {
   createBackup,
@@ -34,7 +35,7 @@ export const BACKUP_POLICIES: readonly Policy[] = [
   }),
 ]
 
-/** Problems, omissions and damage may name a topic. */
+/** Hides the parts of a backup's state that may name a topic: its problem, its omissions and its damage. */
 function withoutNames({ progress, manifest, damage, ...backup }: BackupState): BackupState {
   const hidden = { partitions: [], hasMore: true }
   return {

@@ -1,11 +1,18 @@
-// Whether following a choice of unknown authorship, with the permissions of a replay or a broker, could widen anybody's.
+// Keeps dead letters from being used to get around ACLs. A replay copies a dead letter to where its headers say, with the
+// permissions of the replaying client. A broker writes dead letters to the topic that a group's config names, with unlimited permissions.
+// Nobody knows who wrote those headers or that config. So the functions here ask whether the ACLs give any principal the means to make such
+// a choice, but not the access that it would gain by it.
 
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { checkReplay } from '../../formats/protocol/security/check-replay.ts'
 import { deadLetterTopicName, retryTopicName, sourcesInName } from '../../model/queues/dead-letter-format.ts'
 import type { Authorizer } from './authorizer.ts'
 
-/** The topic's name must denote the letter's source alone, or each of its writers must consume that source or be able to feed it. */
+/**
+ * Whether a replay may follow a letter's headers. It may if the dead-letter topic is named after the letter's source, and after no other
+ * topic. Otherwise, everyone who may write to the dead-letter topic must be a consumer of that source, or be allowed to write to the source
+ * or to the replay's destination. If the replay reads the record from the source, they must also be allowed to read it.
+ */
 export function isTrustedLetter(authorizer: Authorizer, letter: RequestOf<typeof checkReplay>): boolean {
   const { deadLetterTopic, topic, group, toSource, readsSource } = letter
   const isNamedAfterIt = group !== null && deadLetterTopicName(topic, group) === deadLetterTopic

@@ -1,4 +1,6 @@
-// The APIs that name keys. They are the only way to records for a token with `topic-key` scopes (KEY-17).
+// The ACL checks of the native APIs that can name keys: `fetch`, `read`, `append` and `get-keys`. A login token can have a `topic-key`
+// scope, which grants only certain keys of a topic. These APIs are the only way for such a token to reach records, so their checks cover
+// each requested key (KEY-17).
 import { concatBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
@@ -95,7 +97,7 @@ export const KEY_SCOPE_POLICIES: readonly Policy[] = [
   }),
 ]
 
-/** An ACL may be removed, or the token replaced, while the request waits. */
+/** Checks before and after the handler, because an ACL may be removed, or the login token replaced, while the request waits. */
 async function checkBeforeAndAfter<Result>(
   serve: () => Result | Promise<Result>,
   check: () => void,

@@ -1,3 +1,5 @@
+// Puts the ACL check in front of every handler of the native protocol. Each API has a policy (native-policies.ts), which says what
+// permission it needs and calls the handler with what is allowed. This file also serves `describe-permissions`.
 import type { AnyApi } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { describePermissions, LISTED_RESOURCES } from '../../formats/protocol/security/permissions.ts'
@@ -7,7 +9,7 @@ import { NATIVE_POLICIES } from './native-policies.ts'
 import type { HandlerResult } from './native-policy.ts'
 import { type Permissions, UNRESTRICTED } from './permissions.ts'
 
-/** Its handlers get the caller's permissions, for what only they can check, such as the topics that a request reaches indirectly. */
+/** A router whose handlers get the caller's permissions, for checks that only they can make, such as of topics reached indirectly. */
 export type AuthorizingRouter = Pick<Router<Permissions>, 'handle'>
 
 export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer<Permissions> {

@@ -1,4 +1,6 @@
-// The authorization policy of each API of the native (non-Kafka) protocol. An API without a policy is denied (SEC-29).
+// The ACL checks of the native (non-Kafka) protocol. Each API has a policy, which runs before its handler: it checks the permission of the
+// API's action, passes what is allowed to the handler (`serve`), and removes from the response what the caller may not see. Where ACLs
+// apply, an API without a policy is denied (SEC-29).
 
 import { concatBytes } from '../../base/bytes.ts'
 import type { AnyApi } from '../../formats/protocol/api.ts'

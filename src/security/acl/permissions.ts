@@ -1,3 +1,6 @@
+// Decides what the caller of one request may do. An operation must be allowed by the ACLs and, if the caller logged in with a token of the
+// cluster, also by that token's scopes. A scope grants a topic or a group; a `topic-key` scope grants only some keys of a topic. The file
+// also has the special rules for the timer topic, and for the transactional ids of timers and of dead-letter replays.
 import { type ClusterImage, EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
 import { AclIndex } from '../../core/security/acl-index.ts'
 import { grantedKeys, keyScopesOf } from '../../core/security/key-scopes.ts'
@@ -25,7 +28,10 @@ const ERROR_BY_RESOURCE = {
   'transactional-id': 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
 } as const
 
-/** The ids of replays share their start with those that clients generate by default. Only a longer prefix singles them out. */
+/**
+ * The transactional ids of dead-letter replays start with "vltava-", like those that clients generate by default. So a prefixed ACL opens
+ * the replay of a topic that the caller may not read only if its prefix is longer than that.
+ */
 const REPLAY_PREFIX_MIN_LENGTH = 'vltava-'.length + 1
 const GENERATED_ID_SUFFIX = /-[\w-]{16}$/
 
@@ -64,12 +70,12 @@ export class Permissions {
 
   may(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): boolean {
     if (resource === 'topic' && name === TIMERS_TOPIC) {
-      // It has the timers of all topics. The leader checks `write` on the target of each new one.
+      // The timer topic has the timers of all topics, so no ACL allows reading it. Its leader checks `write` on each new timer's target.
       if (operation === 'read') return this.#isUnrestricted
       if (operation === 'write' || operation === 'describe')
         return this.mayOnAnyResource(operation, 'topic') && !this.#isDenied(operation, name)
     }
-    // With the id, a client could commit or abort the broker's transactions.
+    // Brokers publish timers under these transactional ids. With one of them, a client could commit or abort a broker's transactions.
     if (
       resource === 'transactional-id' &&
       operation === 'write' &&
@@ -216,7 +222,7 @@ export class Permissions {
     return this.#source.aclsFor(principal)?.allowsAnyResource(client, operation, resource) ?? true
   }
 
-  /** Whether this is the id of a replay whose letters or progress are closed to the caller. */
+  /** Whether this is the transactional id of a dead-letter replay whose topic or progress group the caller may not access. */
   #isForeignReplay(operation: Operation, id: string): boolean {
     if (!isProgressGroup(id) || this.#isUnrestricted) return false
     const topic = topicOfProgressGroup(id, this.#source.image.topicIds)

@@ -1,3 +1,5 @@
+// The ACL checks of the native APIs for the membership, the administration and the jobs of queues. Each policy runs before its handler
+// (`serve`), and removes from the response the topics that the caller may not describe.
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import {
   deleteQueue,
@@ -64,7 +66,7 @@ export const QUEUE_POLICIES: readonly Policy[] = [
     return serve()
   }),
   policy(findJobs, ACTIONS.describeGroup, ({ body, check, permissions, serve }) => {
-    // A page has only a scope for its key, and the handler reports no job with another one.
+    // A web page's token may have only a scope for its own key. That suffices, since the handler reports no job with another key.
     if (body.key !== null && permissions.isLimitedToKeys(body.topicId))
       throwIfDenied(permissions.keyAccess('read', body.topicId).check(body.key))
     else throwIfDenied(check(body.groupId) ?? ACTIONS.describeTopic.check(permissions, body))
@@ -89,7 +91,10 @@ export const QUEUE_POLICIES: readonly Policy[] = [
   }),
 ]
 
-/** A monitor often has no ACL for the queue's own retry topics. They add nothing to the totals while they are drained. */
+/**
+ * Whether a topic that the caller may not see affects the queue's totals. A monitoring user often has no ACL for the queue's own retry
+ * topics, so those count only while they have unfinished records.
+ */
 function hidesRecords(
   queue: string,
   topics: ResponseOf<typeof describeQueue>['topics'],

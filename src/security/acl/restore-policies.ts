@@ -1,5 +1,6 @@
-// A restore reads any topic of a backup with the brokers' access to the store, and can add users and ACLs. So it needs `alter` on
-// the cluster, with which a user could grant itself any other permission. So does the list, which names topics and stores.
+// The ACL checks of the native APIs for restores. A restore reads any topic of a backup with the brokers' access to the store, and can add
+// users and ACLs. So it needs `alter` on the cluster, with which a user could grant itself any other permission anyway. Listing restores
+// needs the same, because the list names topics and stores.
 import {
   cancelRestore,
   downloadHistory,

@@ -1,4 +1,5 @@
-// A timer belongs to its target topic: `write` schedules, replaces and cancels it, `read` lists it, and `describe` counts it.
+// The ACL checks of the native APIs for timers. The permissions on a timer are those on its target, the topic that it will be published to:
+// `write` schedules, replaces and cancels it, `read` lists it, and `describe` counts it.
 
 import { countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers/timers.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'

@@ -1,3 +1,4 @@
+// The ACL checks of the native APIs with which operators list, describe and abort transactions.
 import {
   abortTransaction,
   describeTransaction,

@@ -1,3 +1,5 @@
+// A node's entry point to authentication, for all protocols. It decides which SASL mechanisms a connection may use, and passes the first
+// message of a login to the right verifier: SCRAM and PLAIN to that of passwords, and OAUTHBEARER to that of tokens.
 import type { Clock } from '../../base/clock.ts'
 import { type Random, randomId } from '../../base/random.ts'
 import {

@@ -1,3 +1,4 @@
+// A grant is the result of a successful login: who the client is, and until when. This file also makes the grant of a client certificate.
 import { equalBytes } from '../../base/bytes.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { TlsInfo } from '../../io/net/tls.ts'

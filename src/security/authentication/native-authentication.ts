@@ -1,3 +1,5 @@
+// Authenticates the clients of the native protocol. It creates a connection's login session at its `hello`, and serves `log-in` and
+// `create-token`.
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { alterUser } from '../../formats/protocol/security/access-admin.ts'
 import { createToken } from '../../formats/protocol/security/create-token.ts'

@@ -1,4 +1,5 @@
-// An unknown user is checked against a fake credential, so that the failure looks like a wrong password (SEC-26).
+// Verifies a user's password against the credentials in the metadata, in a SCRAM exchange or as plain text. An unknown user is checked
+// against a fake credential, so that the failure looks like a wrong password and does not reveal which users exist (SEC-26).
 
 import { ExecutorFullError, SerialExecutor } from '../../base/async/serial-executor.ts'
 import { toBase64 } from '../../base/bytes.ts'

@@ -1,3 +1,4 @@
+// Counts and logs failed logins and denied operations.
 import type { Clock } from '../../base/clock.ts'
 import type { Log, LogFields } from '../../base/log.ts'
 

@@ -1,3 +1,5 @@
+// Applies quotas and connection limits to the clients of the native protocol. The router calls `admit` before each request's handler, and
+// `recordResponse` with its response. Each connection gets a `NativeThrottler`, which delays its requests while it is over a quota.
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { hello } from '../../formats/protocol/hello.ts'
 import { FRAME_KIND } from '../../formats/protocol/wire/frame.ts'
