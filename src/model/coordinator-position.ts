@@ -1,5 +1,6 @@
-// A recovery can undo the creation of a group or a queue, and an operator can delete one. A running member finds it gone in both
-// cases, but must skip no record in the first. It tells them apart by the place in `__consumer_offsets` at which it saw the group.
+// A running member can find that its group or queue is gone for two reasons. An operator may have deleted it. Or a forced recovery, which
+// rebuilds a cluster from an older copy of its data (ADR 68), may have undone its creation; the member must then skip no record. To tell
+// the two apart, a member remembers the coordinator's position: where `__consumer_offsets` ended when it saw the group.
 import { type Infer, integer, struct } from '../base/schema.ts'
 import { INT32_MAX, offsetSchema } from './id-schemas.ts'
 
@@ -20,6 +21,6 @@ export function mayBeUndone(
   now: CoordinatorPosition,
 ): boolean {
   const recoveries = now.recoveryCount - seen.recoveryCount
-  // Only the last recovery has left its offset.
+  // Only the offset of the last recovery is known, so after several recoveries anything may be undone.
   return recoveries > 1 || (recoveries === 1 && seen.endOffset > now.endOffsetAtRecovery)
 }

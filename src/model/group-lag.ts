@@ -5,7 +5,7 @@ import type { LeaderEpoch, Offset, TopicId, TopicName, TopicPartition } from './
 /** Health states of a consumer group, from best to worst. */
 export const GROUP_HEALTH_STATUSES = ['ok', 'catching up', 'falling behind', 'stalled', 'stopped'] as const
 
-/** The status to show. Hidden topics can only make it worse, so `ok` is then not known. */
+/** The health status to show. Topics that ACLs hide from the caller can only make it worse, so `ok` then becomes `unknown`. */
 export function shownVerdict<Verdict extends string>(group: {
   readonly verdict: Verdict
   readonly hidesTopics?: boolean | undefined

@@ -1,4 +1,5 @@
-// The name of the machine on which a broker runs: its `broker.host`.
+// The name of the machine on which a broker runs: its `broker.host`. Brokers on one host fail together, so the controller spreads the
+// replicas of a partition over hosts, as it does over racks.
 import { optional, text } from '../base/schema.ts'
 import { VltavaError } from './errors.ts'
 import type { NodeId } from './ids.ts'
@@ -13,7 +14,7 @@ export const HOST_PATTERN = {
 /** Absent if the host is unknown, as for a broker of a release before 0.6.0. */
 export const hostSchema = optional(text(HOST_MAX_CHARACTERS))
 
-/** The setting, or else the name of the machine. That name is escaped if need be, so that it cannot keep a node from starting. */
+/** The configured host, or else the name of the machine. That name is escaped, so that an unusual one cannot keep a node from starting. */
 export function brokerHostOf(setting: string | null, machineName: string | undefined): string | undefined {
   if (setting !== null) return setting
   const escaped = machineName?.replaceAll(

@@ -1,4 +1,6 @@
-// The check that an existing topic must pass before it gets the key index: every key is in its murmur2 partition (ADR 102).
+// The state of the check that an existing topic must pass before it gets the key index (ADR 102). A read by key looks only in the partition
+// that the key's murmur2 hash selects, so no key may be in any other partition. The leaders read their logs to verify that, in two phases,
+// and the controller keeps their progress in the metadata. A single misplaced key ends the check as `refused`.
 import { type Infer, list, nullable, oneOf, struct } from '../base/schema.ts'
 import { metadataOffsetSchema, offsetSchema, partitionIndexSchema } from './id-schemas.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'

@@ -1,11 +1,12 @@
-// Names and limits of conditional appends, ids and reads by key (ADR 88).
+// The names and limits of the features that use a topic by key: conditional appends, ids against duplicates, and reads by key (ADR 88). An
+// item is what one append writes: a batch of records with one key and an id.
 
 export const KEY_INDEX = 'key.index'
 
 /** The header of an item's first record that holds the item's id. */
 export const ID_HEADER = 'vltava-id'
 
-/** Ids are UUIDs or the event ids of other services. */
+/** The longest id of an item. Ids are typically UUIDs, or the event ids of other services. */
 export const ID_MAX_BYTES = 1024
 
 /** The longest key that a request can name. Requests carry these keys in their header, which is decoded in one step. */
@@ -33,7 +34,7 @@ export function hasKeyIndex(configs: ReadonlyMap<string, string>): boolean {
 /** Marks the records that a queue worker appends for a job. Its value is `result` or `progress`. */
 export const JOB_HEADER = 'vltava-job'
 
-/** With `resultsByKey`, it names the job of a result or of progress: by its id, or else as `topic/partition@offset`. */
+/** With the worker option `resultsByKey`, names the job of a result or progress record: by id, or else as `topic/partition@offset`. */
 export const JOB_ID_HEADER = 'vltava-job-id'
 
 /** Tells readers that a tombstone is an erasure marker. Brokers ignore it, because any producer can set a header (ADR 100). */

@@ -102,8 +102,8 @@ export const HOST_MAX_CHARACTERS = 253
 /** Partitions per topic. */
 export const PARTITIONS_PER_TOPIC_MAX = 10_000
 /**
- * Fencing a broker changes all its replicas in one metadata batch, which must fit in a Raft entry of 2 MiB. Each change takes
- * about 100 bytes at replication factor 3.
+ * Replicas per broker. Fencing a broker changes all its replicas in one metadata batch, which must fit in a Raft entry of 2 MiB. Each
+ * change takes about 100 bytes at replication factor 3.
  */
 export const REPLICAS_PER_BROKER_MAX = 10_000
 /** Partitions whose replication state one change of a topic default may change. Their records, too, share one Raft entry. */
@@ -155,7 +155,7 @@ export const SCRAM_ITERATIONS_MAX = 16_384
 export const SCRAM_SALT_MAX_BYTES = 128
 /** Replicas per partition. */
 export const REPLICAS_MAX = 64
-/** Each standby gets its own copy of every record from the leaders. */
+/** Standbys per cluster. Each gets its own copy of every record from the leaders. */
 export const STANDBYS_MAX = 8
 /** Voters of the controller quorum. */
 export const VOTERS_MAX = 9
@@ -287,7 +287,10 @@ export const MAX_MESSAGE_BYTES_DEFAULT = 1_048_588
 export const COMPACTION_KEY_MAX_BYTES = 64 * 1024
 /** The CLI's profiles file: enough for thousands of profiles, and most commands read all of it. */
 export const PROFILES_FILE_MAX_BYTES = 1024 * 1024
-/** A response to `vltava migrate`, and a batch in it after decompression. It must stay below a TLS alert read as a size. */
+/**
+ * Size of a response to `vltava migrate`, and of a decompressed batch in it. It must stay below the number that results if a TLS alert is
+ * mistaken for a frame size.
+ */
 export const MIGRATE_RESPONSE_MAX_BYTES = 256 * 1024 * 1024
 /** Array elements in such a response: the metadata of half a million partitions. */
 export const MIGRATE_RESPONSE_ELEMENTS_MAX = 2 ** 22
@@ -300,21 +303,24 @@ export const MIGRATE_KEYS_PER_PASS_MAX = 2 ** 18
 /** Topics, partitions or groups that are printed for one finding. */
 export const MIGRATE_NAMES_SHOWN_MAX = 10
 
-/** Fits the ids that Streams, Connect and Flink build from an application's name. */
+/** Length of a transactional id. It fits the ids that Streams, Connect and Flink build from an application's name. */
 export const TRANSACTIONAL_ID_MAX_CHARACTERS = 512
 /** Transactional ids in one partition of __transaction_state. Flink uses a new id for each checkpoint and task. */
 export const TRANSACTIONAL_IDS_PER_PARTITION_MAX = 200_000
-/** Each state change stores all partitions of its transaction in one record. */
+/** Partitions per transaction. Each state change stores all of them in one record. */
 export const PARTITIONS_PER_TRANSACTION_MAX = 10_000
-/** With the longest topic names, a transaction's state still fits into one batch. */
+/** Topics per transaction. With the longest topic names, a transaction's state still fits into one batch. */
 export const TOPICS_PER_TRANSACTION_MAX = 2_000
-/** A producer with an open transaction cannot be evicted, so a partition refuses to open more. */
+/** Open transactions per partition. A producer with an open transaction cannot be evicted, so a partition refuses to open more. */
 export const OPEN_TRANSACTIONS_PER_PARTITION_MAX = 10_000
-/** An id that a client generated ends with its process, so it is kept only for the retries of its last commit. */
+/**
+ * How long a coordinator keeps an idle transactional id that a client generated (an automatic id). Such an id ends with its process, so it
+ * is kept only for the retries of its last commit.
+ */
 export const AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS = 15 * 60_000
 /** Concurrent transactions of one client with automatic ids. Each has a producer's buffer. */
 export const AUTOMATIC_TRANSACTIONAL_IDS_MAX = 64
-/** A client must remember the epoch of every explicit id that it has used, to stay fenced. */
+/** Transactional ids that an application may choose for one client. The client must remember the epoch of each, to stay fenced. */
 export const EXPLICIT_TRANSACTIONAL_IDS_MAX = 10_000
 /** Producer epochs for which a broker remembers the newest connection, to refuse a late EndTxn. The least recently used is dropped. */
 export const KAFKA_TRACKED_PRODUCER_EPOCHS_MAX = 20_000
@@ -322,14 +328,14 @@ export const KAFKA_TRACKED_PRODUCER_EPOCHS_MAX = 20_000
 export const TRANSACTIONS_PER_RESPONSE_MAX = 1_000
 /** Markers, or partitions to verify, in one request between brokers. With the longest ids and errors it still fits into a header. */
 export const PEER_REQUEST_ITEMS_MAX = 256
-/** Such requests in flight to one broker, of each kind. The rest of the connection's limit is left to replication. */
+/** Those batched requests between brokers that are in flight to one broker, per kind. The rest of the connection is left to replication. */
 export const PEER_REQUESTS_IN_FLIGHT_MAX = 64
 
 /** Deliveries of one record of a share group. Kafka's protocol has 16 bits for the count. */
 export const SHARE_DELIVERY_COUNT_MAX = 1_000
-/** A shorter lock would expire during an ordinary garbage collection or failover. */
+/** The shortest lock of a queue's record. A shorter one would expire during an ordinary garbage collection or failover. */
 export const SHARE_LOCK_MIN_MS = 1_000
-/** A member that hangs keeps its records for this long at most, unless it renews their locks. */
+/** The longest lock of a queue's record. A member that hangs keeps its records for this long at most, unless it renews their locks. */
 export const SHARE_LOCK_MAX_MS = 3_600_000
 /** The wait between two deliveries of a record. Retention does not wait for it, so longer waits belong to timers. */
 export const SHARE_BACKOFF_MAX_MS = 24 * 3_600_000
@@ -345,15 +351,15 @@ export const SHARE_SNAPSHOT_MAX_BYTES = 900 * 1024
 export const SHARE_REASON_MAX_CHARACTERS = 1_000
 /** The ranges that wait for a dead letter, at which a share partition pauses. Each holds its worker's reason in memory. */
 export const SHARE_DEAD_LETTER_RANGES_MAX = 1_000
-/** The parked fetches of one member at one broker. Another one completes the oldest. */
+/** The waiting fetches of one queue member at one broker. A further fetch makes the oldest one return. */
 export const SHARE_FETCHES_PER_SESSION_MAX = 8
-/** The topics of one worker. It parks a fetch for each at every leader. */
+/** The topics that one worker reads in order of priority. It keeps a fetch for each of them waiting at every leader. */
 export const SHARE_PRIORITIES_MAX: number = SHARE_FETCHES_PER_SESSION_MAX
-/** The records of the most urgent topic for each one of the others, so that those never starve. */
+/** A worker takes this many records of its most urgent topic for each record of the others, so that those never starve. */
 export const SHARE_PRIORITY_RATIO = 9
 /** How long a share fetch may be parked. */
 export const SHARE_FETCH_WAIT_MAX_MS = 30_000
-/** How much longer it may wait for a slow lease, which can take several commits of the coordinator. */
+/** How much longer a share fetch may wait for the leader's lease of the share partition, which can take several coordinator commits. */
 export const SHARE_FETCH_EXTRA_WAIT_MAX_MS = 60_000
 
 /** The shortest delay of a release that costs no attempt. A shorter one would let a record circle at full speed. */
@@ -389,11 +395,14 @@ export const TIMER_UNCOMMITTED_MAX = 100_000
 export const TIMER_BATCH_BYTES = 16 * 1024
 /** The timers that one transaction publishes. Selecting, reading and encoding them each take a few milliseconds. */
 export const TIMER_ROUND_MAX = 2_500
-/** The transactional ids of one partition of the timer topic. Each unavailable target can keep one from being used. */
+/** The transactional ids with which one partition of the timer topic publishes. Each unavailable target topic can tie up one of them. */
 export const TIMER_PUBLISHERS_MAX = 32
 
 /** With fewer voters or replicas than this, the loss of one stops the quorum or the writes, whatever is configured. */
 export const FAULT_TOLERANT_COUNT = 3
 
-/** A client spaces its writes to a broker that never responds faster than this. Below it, the time may be a local fsync. */
+/**
+ * A broker that never responds faster than this counts as distant, and a client spaces out its writes to it. A shorter response time may be
+ * that of a local fsync.
+ */
 export const DISTANT_BROKER_MIN_MS = 8

@@ -1,4 +1,5 @@
-// A broker's report that the leader of a partition lacks records of another replica (ADR 92).
+// A log conflict: the leader of a partition lacks records that another replica has, and that are or may be committed. The replica must not
+// simply truncate them. A broker reports the conflict in its heartbeat, and the controller decides which log wins (ADR 92).
 import { type Infer, struct } from '../base/schema.ts'
 import { leaderEpochSchema, nodeIdSchema, partitionIndexSchema, topicIdSchema } from './id-schemas.ts'
 

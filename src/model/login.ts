@@ -11,7 +11,7 @@ export const ANONYMOUS_PRINCIPAL = 'User:ANONYMOUS'
  */
 export const OPERATOR_PRINCIPAL = 'Cluster:operator'
 
-/** All scopes travel in the token, and four bytes for each character still fit into a request's key. */
+/** The longest key in a scope. All scopes travel in the token. Even at four bytes per character, the key fits into a request. */
 export const SCOPE_KEY_MAX_CHARACTERS = 1024
 
 /** A topic or group, by name or prefix, to which a cluster-issued token grants access. */

@@ -1,20 +1,24 @@
-// Tells two histories of one cluster's metadata log apart. Raft takes an index and a term to identify an entry, but a voter on a
-// rolled-back disk can help to elect a second leader for a term. The first records of each term differ, though, so their checksum
-// identifies the leadership (docs/adr/0093-nodes-remember-the-metadata-they-applied.md).
+// Tells two histories of one cluster's metadata log apart. Raft assumes that an index and a term identify an entry. But a voter whose disk
+// was rolled back can help to elect a second leader for a term, and two logs then have different entries at the same index and term. The
+// first records of those two leaders differ, so their checksum identifies the leadership
+// (docs/adr/0093-nodes-remember-the-metadata-they-applied.md).
+//
+// A position is an entry's index and term, together with that checksum. A log's lineage is the last position of each of its recent terms.
+// Nodes exchange both, so that a node can prove that another log lacks an entry which it has applied.
 import { type Infer, integer, list, nullable, struct } from '../base/schema.ts'
 
-/** Keeps a lineage below 4 KB. A node that has missed more terms than this is compared by its index alone. */
+/** The terms in a lineage, which keeps it below 4 KB. A node that has missed more terms than this is compared by its index alone. */
 export const LINEAGE_TERMS_MAX = 256
 
 const counter = integer(0, Number.MAX_SAFE_INTEGER)
 
-/** An entry that has records. The empty one that starts a term is alike in all histories. */
+/** Names an entry that has records. The empty entry that starts a term is the same in all histories, so it has no position. */
 export const metadataPositionSchema = struct({
   /** The metadata offset of the entry. */
   index: counter,
   /** The Raft term of the entry. */
   term: counter,
-  /** Of the first records in that term, and of their offset. */
+  /** The checksum of the first records in that term, and of their offset. */
   checksum: integer(0, 2 ** 32 - 1),
 })
 
@@ -28,7 +32,7 @@ export const lineageSchema = struct({
 export const logSummarySchema = struct({
   /** The current term of the node. */
   term: counter,
-  /** Of its whole metadata log, committed or not. */
+  /** The lineage of the node's whole metadata log, committed or not. */
   lineage: lineageSchema,
   /** The last position that it has applied. */
   committed: nullable(metadataPositionSchema),
@@ -40,7 +44,7 @@ export type LogSummary = Infer<typeof logSummarySchema>
 
 export const EMPTY_LINEAGE: Lineage = { base: { index: 0, term: 0 }, termEnds: [] }
 
-/** A standby follows and never leads, so the metadata that it has and the cluster lacks was once the cluster's own. */
+/** The remedy for a node that has metadata which the cluster lacks. A standby never leads, so its metadata was once the cluster's own. */
 export function metadataConflictAdvice(isStandby: boolean): string {
   return isStandby ? STANDBY_CONFLICT_ADVICE : METADATA_CONFLICT_ADVICE
 }
@@ -75,7 +79,7 @@ export function lastPositionOf({ termEnds }: Lineage): MetadataPosition | null {
   return termEnds.at(-1) ?? null
 }
 
-/** True only if the lineage proves it. */
+/** Whether the log with this lineage certainly lacks the entry at `position`. Returns false if the lineage cannot tell. */
 export function lacksPosition({ base, termEnds }: Lineage, position: MetadataPosition | null): boolean {
   if (position === null || position.term === base.term) return false
   if (position.term < base.term) return position.index > base.index
@@ -84,8 +88,9 @@ export function lacksPosition({ base, termEnds }: Lineage, position: MetadataPos
 }
 
 /**
- * The own position that a leader of the current or a later term contradicts, which no election among intact disks allows; else null.
- * Uncommitted entries count if their term had two leaders, because Raft would mistake them for the leader's.
+ * Returns a position of this node's log that a leader of the current or a later term contradicts, or null if there is none. That cannot
+ * happen in an election among intact disks. Uncommitted entries count too if their term had two leaders, because Raft would mistake them
+ * for this leader's entries.
  */
 export function findConflictWithLeader(own: LogSummary, leader: LogSummary): MetadataPosition | null {
   if (lacksPosition(leader.lineage, own.committed)) return own.committed
@@ -97,7 +102,10 @@ export function findConflictWithLeader(own: LogSummary, leader: LogSummary): Met
   return own.lineage.termEnds.findLast(hadOtherLeader) ?? null
 }
 
-/** Whether a log that ends in `last` lacks what a peer has committed. A peer of another history than `ownCommitted` has no say. */
+/**
+ * Whether a log that ends in `last` lacks entries that a peer has committed. A peer whose log lacks `ownCommitted`, the position that this
+ * node has committed, belongs to another history and is ignored.
+ */
 export function isBehindPeer(
   last: Lineage['base'],
   { committed, lineage }: LogSummary,

@@ -1,4 +1,5 @@
-// Apart from recovery.ts, because the handshake is part of the browser reader, which has a size budget.
+// The id of a forced recovery, which nodes exchange in the handshake. It is not in recovery.ts, because the handshake is part of the small
+// browser bundle `vltava/client/reader`, which has a size budget.
 import { text } from '../base/schema.ts'
 
 /** The generation, which counts the recoveries of the cluster, and then a random part with a checksum. */

@@ -1,5 +1,7 @@
-// A forced recovery (`vltava cluster recover`) keeps the cluster id, but starts a new history. Nodes of two histories must never
-// exchange a message (docs/adr/0068-a-recovery-starts-a-new-history.md).
+// A forced recovery (`vltava cluster recover`) rebuilds a cluster that has lost its controller quorum from one surviving node. It keeps the
+// cluster id, but starts a new history, which a recovery id names. Nodes of two histories must never exchange a message
+// (docs/adr/0068-a-recovery-starts-a-new-history.md). This file has the recovery as the metadata stores it, and the comparison of
+// histories.
 import { type Infer, integer, list, optional, struct } from '../base/schema.ts'
 import { leaderEpochSchema, metadataOffsetSchema, nodeIdSchema } from './id-schemas.ts'
 import type { ClusterId, NodeId } from './ids.ts'
@@ -43,12 +45,12 @@ export interface Refusal {
 export const RECOVERY_LAST_RESORT =
   'If the majority is lost for good, the last resort is `vltava cluster recover --data-dir DIR` on a stopped survivor.'
 
-/** 0 for a cluster that was never recovered. */
+/** The number of recoveries up to and including this one; 0 for a cluster that was never recovered. */
 export function generationOf(recoveryId: string | null): number {
   return recoveryId === null ? 0 : Number.parseInt(recoveryId, 10)
 }
 
-/** Both are null on an empty data directory. Such a node takes the recovery id first, and the cluster id when it joins. */
+/** The history of a node. Both ids are null on an empty directory, which takes the recovery id first, and the cluster id when it joins. */
 export interface NodeHistory {
   readonly clusterId: ClusterId | null
   readonly recoveryId: string | null

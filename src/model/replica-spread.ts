@@ -1,5 +1,9 @@
-// The one rule for where the replicas of a partition lie: in as many racks as possible, and then on as many hosts (ADR 114).
-// The controller, the drain, the balance and the health check all use it, so none of them undoes or faults the choice of another.
+// The rule for where the replicas of a partition should lie: in as many racks as possible, and then on as many hosts (ADR 114).
+// `topologyOf` gives each broker a rack number and a host number, and `crowding` scores a place for a replica by what it would share with
+// the others.
+//
+// The controller's placement, the draining of a broker, the balancer and the health check all use this one rule. So none of them undoes a
+// choice of another, or reports it as a problem.
 import type { NodeId } from './ids.ts'
 import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from './limits.ts'
 
@@ -25,8 +29,9 @@ export type Topology = ReadonlyMap<NodeId, FailureDomains>
 const RACK_WEIGHT = 2 * REPLICAS_MAX
 
 /**
- * Racks count only if every live broker that may take replicas has one. Hosts count only if those that are down have one too. A broker
- * whose place is unknown could be anywhere, so a replica must neither be drawn to it nor be reported as better off there.
+ * Assigns the failure domains. Racks are used only if every live broker that may take replicas has one. Hosts are used only if every broker
+ * that is not cordoned has one, even if it is down. A broker whose place is unknown could be anywhere, so it must not look like a better
+ * place for a replica.
  */
 export function topologyOf(all: readonly LocatedBroker[]): Topology {
   const brokers = all.filter(({ isStandby }) => !isStandby)
@@ -100,12 +105,12 @@ function mostInOneRack(topology: Topology, brokerIds: readonly NodeId[]): number
   return Math.max(0, ...racks.map((rack) => racks.filter((other) => other === rack).length))
 }
 
-/** Whether a gain of `bestSpreadGain` is one in racks, and not only in hosts. */
+/** Whether a result of `bestSpreadGain` means a better spread over racks, and not only over hosts. */
 export function isRackGain(gain: number): boolean {
   return gain > REPLICAS_MAX
 }
 
-/** The greatest gain of moving one of the `movable` replicas to one of the `targets`; 0 if no move spreads them better. */
+/** By how much the best move of one of the `movable` replicas to one of the `targets` would lower its crowding; 0 if none would. */
 export function bestSpreadGain(
   topology: Topology,
   replicas: readonly NodeId[],

@@ -1,4 +1,6 @@
-// What replicas report for an unclean election, and what the controller makes of it (KIP-966, unclean recovery).
+// The data of an unclean election, which gives a leaderless partition a leader that may lack committed records (KIP-966). Each replica
+// sends the controller a report of its log. The controller compares the reports, and makes a plan: which replica to elect, and what each
+// other replica would lose.
 
 import { boolean, type Infer, list, nullable, oneOf, optional, struct, text } from '../base/schema.ts'
 import { epochEntrySchema } from './epoch-entry.ts'
@@ -16,7 +18,7 @@ import { REPLICAS_MAX, STANDBYS_MAX, TOPIC_NAME_MAX_CHARACTERS } from './limits.
 export const ELECTION_PAGE_PARTITIONS_MAX = 1_000
 const ELECTION_PAGE_REPLICAS_MAX = 10_000
 
-/** Logs that parted before their last epochs are compared as if they had nothing in common. */
+/** The leader epochs in one report. Logs that diverged before these epochs are compared as if they had nothing in common. */
 export const REPORTED_EPOCHS_MAX = 50
 
 export const logReportSchema = struct({

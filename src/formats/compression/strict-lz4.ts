@@ -1,4 +1,5 @@
-// Kafka's Java client reads one LZ4 frame of independent blocks, up to its first empty block, and ignores whatever follows.
+// Decompresses a producer's LZ4 batch, and refuses it if Kafka's Java consumers could not read it. That client reads one frame of
+// independent blocks, up to its first empty block, and ignores whatever follows.
 import { unreadableByJavaError } from '../../base/codec.ts'
 import { CodecInput } from './codec-input.ts'
 import type { CodecOutput } from './codec-output.ts'
@@ -24,7 +25,7 @@ export function decompressLz4Strictly(input: CodecInput, output: CodecOutput): v
     throw unreadableByJavaError('records follow the first frame or an empty block')
 }
 
-/** The input has been decompressed, so its structure is valid. */
+/** The decompressed bytes that Java's decoder would get. The input has been decompressed before, so its structure is valid. */
 function bytesReadByJava(input: CodecInput): number {
   if (input.uint(4) !== MAGIC) throw unreadableByJavaError('it begins with a skippable frame')
   const flags = input.byte()

@@ -1,4 +1,5 @@
-// Where xerial streams are concatenated, snappy-java checks the version of each header but the first, and recurses for each.
+// Decompresses a producer's Snappy batch, and refuses it if Kafka's Java consumers could not read it. They use xerial/snappy-java. Where
+// streams in its framing are concatenated, that library checks the version of each header but the first, and recurses for each header.
 import { EMPTY_STREAMS_MAX, unreadableByJavaError } from '../../base/codec.ts'
 import { CodecInput } from './codec-input.ts'
 import type { CodecOutput } from './codec-output.ts'

@@ -1,5 +1,6 @@
-// Kafka's Java client streams through libzstd, which keeps only a frame's window in memory and verifies its checksum. Our decoder
-// needs neither, so this file follows it block by block and checks what it left out.
+// Decompresses a producer's Zstandard batch, and refuses it if Kafka's Java consumers could not read it. They stream through libzstd, which
+// keeps only a frame's window in memory and verifies its checksum. The decoder in zstd.ts does neither, so this file follows that decoder
+// block by block, and makes the checks that it leaves out.
 import { unreadableByJavaError } from '../../base/codec.ts'
 import { CodecInput } from './codec-input.ts'
 import type { CodecOutput } from './codec-output.ts'

@@ -1,5 +1,9 @@
-// The fast path of decompression in Node (ADR 108). It reads frames as Kafka's clients write them, and declines the rest, on which
-// zlib or the portable decoders then rule. Whatever it accepts, the strict decoder accepts with the same result.
+// The fast path of decompression in Node: a WebAssembly module that is compiled from assembly/ (ADR 108). It handles only frames as Kafka's
+// clients usually write them, and declines all other input without saying whether that is valid. The caller then falls back to zlib or to
+// the decoders in TypeScript, which decompress the input or report its error.
+//
+// Whatever this decoder accepts, the strict decoder (strict-codecs.ts) must accept with the same result. A leader relies on that when it
+// validates the batches of producers.
 import { viewOf } from '../../base/bytes.ts'
 import { type CodecName, isCodecError } from '../../base/codec.ts'
 import { CodecInput } from './codec-input.ts'

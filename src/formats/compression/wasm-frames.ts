@@ -1,4 +1,6 @@
-// Walks one frame in the memory of the WebAssembly module, and hands its compressed blocks to the decoders of assembly/.
+// Parses the framing of gzip, LZ4, Snappy and Zstandard for the WebAssembly fast path (wasm-decoder.ts). Each function walks one frame that
+// lies in the module's memory, and hands its compressed blocks to the module's decoders, whose source is in assembly/. All positions are
+// addresses in that memory. A function declines a frame that is unusual or invalid, and the caller then falls back to a slower decoder.
 import type { CodecName } from '../../base/codec.ts'
 import type { CodecInput } from './codec-input.ts'
 import {
@@ -34,6 +36,7 @@ export interface WasmExports {
   xxhash64Low(start: number, end: number): number
 }
 
+/** Returned in place of the end of the output, if the input is left to the slower decoder. */
 export const DECLINED = 0
 
 /** `input` is a cursor over the module's memory. Returns the end of the output; DECLINED and a CodecError both decline. */
@@ -51,10 +54,13 @@ export function createFrameDecoders(crc32: Crc32): Readonly<Record<CodecName, Fr
   }
 }
 
-/** The portable decoder repeats the work on a declined frame, so a flood of tiny blocks is declined early. 8 MiB in blocks of 2 KiB fit. */
+/**
+ * The most blocks in a frame, which allows 8 MiB in blocks of 2 KiB. The slower decoder repeats all work on a declined frame, so a flood of
+ * tiny blocks is declined early.
+ */
 const BLOCKS_MAX = 4096
 
-/** The magic number, the method deflate, and no flags for optional fields. */
+/** The first four bytes of a plain gzip stream: the magic number, the method deflate, and no flags for optional fields. */
 const GZIP_PLAIN_START = 0x00088b1f
 /** The modification time, the compression level and the operating system. */
 const GZIP_IGNORED_BYTES = 6

@@ -1,3 +1,4 @@
+// A partition's leader sends this request to the active controller to shrink or expand the ISR, as with Kafka's AlterPartition.
 import { boolean, integer, list, nullable, struct, text, withFallback } from '../../base/schema.ts'
 import {
   brokerEpochSchema,

@@ -1,3 +1,5 @@
+// Describes one API of the native protocol, which Vltava's own clients and nodes speak. The other files of this folder define the APIs with
+// `defineApi`. A peer is a node of the same cluster at the other end of a connection.
 import type { Schema } from '../../base/schema.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 
@@ -11,8 +13,9 @@ export interface Api<Request, Response> {
   readonly key: number
   readonly name: string
   /**
-   * `change` if a request whose response is lost may have left an effect. Clients derive `definite` from it; it is not sent. State
-   * that ends with the connection is no effect, and neither is an internal topic that is created on first use.
+   * `change` if a request whose response is lost may still have had an effect. A client derives from this whether an error is `definite`,
+   * which means that nothing has changed. The field is not sent. State that ends with the connection does not count as an effect, and
+   * neither does an internal topic that is created on first use.
    */
   readonly effect: 'read' | 'change'
   /** The highest supported version, from 0. Each request carries the version that it uses. */

@@ -1,3 +1,9 @@
+// The requests that every broker sends to the active controller. A broker registers once for each incarnation (one run of its process), and
+// then sends heartbeats to keep its session. It follows the metadata log with `fetch-metadata`, and fetches a snapshot first if the entries
+// that it needs are gone.
+//
+// With `applied`, the broker shows the latest metadata that it has seen. A controller that lacks this metadata, for example because its
+// disk was rolled back, refuses the broker (ADR 93).
 import {
   boolean,
   bytes,
@@ -146,7 +152,7 @@ export const brokerHeartbeat = defineApi({
     uncleanStart: optional(boolean()),
     /** The partitions whose leader lacks records of another replica; absent if there are none. */
     logConflicts: optional(list(logConflictSchema, PARTITIONS_PER_REQUEST_MAX)),
-    /** Sent by a standby. */
+    /** Sent by a standby: its report on its consistent point. */
     standby: optional(standbyReportSchema),
     /** Sent by a standby: the last `controllerTime` that it got, plus the time since then. */
     sentAfter: optional(controllerTimeSchema),
@@ -160,7 +166,10 @@ export const brokerHeartbeat = defineApi({
     mayShutDown: boolean(),
     /** Sent in response to `logConflicts`: whether the controller also acts on those that a leader reports. */
     comparesLogs: optional(boolean()),
-    /** Sent in response to `standby`, so that the next report does not look newer by its time on the link. */
+    /**
+     * The controller's clock, sent in response to `standby`. The standby echoes it in `sentAfter`, so that a report which was delayed on
+     * the link does not look newer than it is.
+     */
     controllerTime: optional(controllerTimeSchema),
   }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],

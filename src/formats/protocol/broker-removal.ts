@@ -1,3 +1,5 @@
+// The requests with which an admin client decommissions a broker. It cordons the broker, so that no new replicas are placed there, and
+// unregisters it once it is stopped and has no replicas. Any broker forwards both requests to the active controller.
 import { boolean, integer, struct } from '../../base/schema.ts'
 import { metadataOffsetSchema, nodeIdSchema } from '../../model/id-schemas.ts'
 import { defineApi } from './api.ts'

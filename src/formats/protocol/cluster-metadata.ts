@@ -1,3 +1,5 @@
+// How a client learns the brokers, topics and partition leaders. It requests them from any broker, as with Kafka's Metadata request.
+// Brokers also push changes to their clients. A broker without contact to the controller polls the other brokers with the same request.
 import {
   boolean,
   list,

@@ -1,3 +1,5 @@
+// The requests with which clients read and change the configs of topics, groups and brokers. A broker serves reads from its own metadata,
+// and forwards changes to the active controller.
 import {
   boolean,
   integer,
@@ -101,7 +103,7 @@ export const describeConfigs = defineApi({
   errors: ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_GROUP_ID', 'INVALID_REQUEST', 'BROKER_FENCED'],
 })
 
-/** About 2 MB at most. */
+/** The groups in one page of `list-group-configs`. A full page has about 2 MB at most. */
 export const GROUP_CONFIGS_PAGE_MAX = 1_000
 
 export const listGroupConfigs = defineApi({

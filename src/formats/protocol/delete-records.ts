@@ -1,3 +1,4 @@
+// An admin client sends this request to partition leaders to advance their log start offsets, as with Kafka's DeleteRecords.
 import { integer, list, nullable, struct } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,

@@ -1,3 +1,4 @@
+// An admin client sends this request to move the leadership of partitions. Any broker forwards it to the active controller.
 import { boolean, integer, list, nullable, oneOf, struct, text } from '../../base/schema.ts'
 import {
   leaderEpochSchema,

@@ -1,5 +1,9 @@
-// Incremental fetch sessions (KIP-227). The fetcher lists a partition again only when its position changes, and the broker
-// responds only for partitions with changes. A session is bound to one ordered connection, so both ends agree on its state.
+// The fields that `fetch` and `replica-fetch` share for incremental fetch sessions (KIP-227). The fetcher, a consumer or a follower, lists
+// a partition again only when its position changes, and the broker responds only for partitions with changes. A session is bound to one
+// ordered connection, so both ends agree on its state.
+//
+// A fetch can also grant a window: a number of bytes that the broker may push, as further responses to the same request, until the next
+// fetch arrives. A record that arrives just after a response then need not wait a round trip for the next fetch (ADR 105).
 
 import { integer, list, nullable, optional, struct, withFallback } from '../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'

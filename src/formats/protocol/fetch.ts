@@ -1,3 +1,6 @@
+// The two requests with which a client reads records from a broker. `fetch` is the long poll of a consumer, for many partitions. `read` is
+// a single read of one partition, without a consumer. It can wait until the replica has reached the log positions of a consistency token,
+// which lets a client read its own writes from any replica.
 import {
   boolean,
   bytes,
@@ -39,7 +42,9 @@ import {
 /** Absent means read_committed, so that clients from before transactions never see an aborted record. */
 export const isolationSchema = optional(oneOf(ISOLATION_LEVELS))
 
-/** It has no transactional id: partitions do not know it, and permission on a topic must not reveal it. */
+/**
+ * An open transaction in a partition. It has no transactional id: partitions do not know it, and permission on a topic must not reveal it.
+ */
 export const openTransactionSchema = struct({
   /** The producer of the transaction. */
   producerId: integer(0, Number.MAX_SAFE_INTEGER),
@@ -53,7 +58,7 @@ export type OpenTransactionReport = Infer<typeof openTransactionSchema>
 
 const filterKeysSchema = optional(list(bytes(0, LOOKUP_KEY_MAX_BYTES), FILTER_KEYS_MAX))
 
-/** An older broker would ignore the keys, and return every record (KEY-16). */
+/** A request with `keys` needs version 1, because an older broker would ignore the keys and return every record (KEY-16). */
 const minVersion = (request: { readonly keys?: unknown }): number => (request.keys === undefined ? 0 : 1)
 
 export const fetch = defineApi({

@@ -1,3 +1,9 @@
+// The handshake that opens every connection. A client or a node sends `hello`, and learns the server's identity and API versions. A node
+// that connects as a peer (a member of the same cluster) also sends a nonce. The server proves in its response that it knows the cluster
+// secret, and the caller then proves the same with `authenticate`.
+//
+// A forced recovery starts a new history under the same cluster id (ADR 68). Peers exchange `recoveryId`, so that a node from before the
+// recovery cannot join the recovered cluster.
 import {
   boolean,
   bytes,

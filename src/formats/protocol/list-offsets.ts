@@ -1,3 +1,4 @@
+// Clients and brokers send this request to partition leaders to find an offset to start from, as with Kafka's ListOffsets.
 import { boolean, integer, list, nullable, optional, struct, union } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,

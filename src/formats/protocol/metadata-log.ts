@@ -1,3 +1,4 @@
+// A client sends this request to read the history of the cluster's metadata. Any broker forwards it to the active controller.
 import { bytes, integer, list, nullable, struct } from '../../base/schema.ts'
 import { metadataOffsetSchema } from '../../model/id-schemas.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'

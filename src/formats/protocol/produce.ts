@@ -1,3 +1,5 @@
+// The requests that write records. A producer sends `produce` to partition leaders. An idempotent producer first gets its id from any
+// broker with `init-producer-id`. A broker hands out ids from a block, and requests the next block from the active controller.
 import {
   boolean,
   integer,

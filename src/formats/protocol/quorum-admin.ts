@@ -1,3 +1,5 @@
+// The requests with which an admin client inspects and changes the controller quorum, and finalizes an upgrade. Any broker forwards them to
+// the active controller. A voter counts for Raft's elections and commits; a learner only follows the metadata log.
 import {
   boolean,
   integer,

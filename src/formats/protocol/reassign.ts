@@ -1,3 +1,4 @@
+// The requests with which an admin client moves replicas between brokers. Any broker forwards them to the active controller.
 import { integer, list, nullable, struct, text } from '../../base/schema.ts'
 import { metadataOffsetSchema, nodeIdSchema, partitionIndexSchema } from '../../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX, REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'

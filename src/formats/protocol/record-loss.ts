@@ -1,9 +1,12 @@
+// The requests with which an operator's admin client gives up corrupt records that no repair can bring back. It first asks brokers which
+// offsets of a partition are corrupt. It then has the leader replace those offsets with empty batches, so that consumers can read past
+// them.
 import { boolean, list, oneOf, optional, struct } from '../../base/schema.ts'
 import { nodeIdSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import { NODES_MAX } from '../../model/limits.ts'
 import { defineApi } from './api.ts'
 
-/** A log with more corrupt ranges takes several rounds. */
+/** The most corrupt ranges in one message. A log with more of them takes several requests. */
 export const LOST_RANGES_MAX = 1_000
 
 const target = { topicId: topicIdSchema, partition: partitionIndexSchema } as const

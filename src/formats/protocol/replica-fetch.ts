@@ -1,3 +1,6 @@
+// The messages that replicate a partition between brokers. As in Kafka, a follower long-polls its leader, here with `replica-fetch`. Two
+// one-way notifications carry news while that fetch waits: the follower reports its fsyncs, and the leader reports a new high watermark.
+// Replicas also exchange `compaction-progress`, so that none removes a tombstone which another replica still needs.
 import {
   boolean,
   integer,

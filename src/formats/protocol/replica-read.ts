@@ -1,3 +1,4 @@
+// A broker sends this request to another replica of a partition to get an intact copy of corrupt records, or to compare their batches.
 import { integer, struct, withFallback } from '../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'

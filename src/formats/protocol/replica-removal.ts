@@ -1,4 +1,7 @@
-// What the controller asks before a reassignment removes replicas. Both checks can outlast a request, which is then repeated.
+// The checks that keep a reassignment from deleting the last intact copy of a record (ADR 94). A replica in the ISR may be corrupt without
+// knowing it. So before replicas are removed, the active controller sends `verify-replica` to a replica that stays, which reports the
+// offsets that it cannot read. The controller passes that report to the leaving replicas with `find-last-copies`. Both checks can take
+// longer than a request, so the controller repeats the request until it has a result.
 
 import { boolean, type Infer, integer, nullable, struct } from '../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'

@@ -1,3 +1,5 @@
+// An admin client sends this request to turn a replica into an observer, or back into a replica that may join the ISR. The wire calls the
+// latter a voter, which has nothing to do with the voters of the controller quorum.
 import { integer, oneOf, struct, text } from '../../base/schema.ts'
 import { metadataOffsetSchema, nodeIdSchema, partitionIndexSchema } from '../../model/id-schemas.ts'
 import { defineApi } from './api.ts'

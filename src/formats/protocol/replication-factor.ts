@@ -1,3 +1,5 @@
+// The requests with which an admin client changes a topic's replication factor, and then follows the progress. Any broker forwards them to
+// the active controller, which adds or removes the replicas by itself (ADR 66).
 import { boolean, integer, nullable, struct, text } from '../../base/schema.ts'
 import { INT32_MAX, metadataOffsetSchema } from '../../model/id-schemas.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'

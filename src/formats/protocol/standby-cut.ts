@@ -1,3 +1,5 @@
+// A standby sends this request to an ordinary broker to get the cut that is to become its next consistent point (ADR 111). The standby does
+// not take the cut itself: transaction markers are held back during a cut, and must not wait for a slow link to another region.
 import { integer, nullable, struct, text } from '../../base/schema.ts'
 import { metadataOffsetSchema } from '../../model/id-schemas.ts'
 import { partitionPointsSchema } from '../../model/standby/standby-point.ts'

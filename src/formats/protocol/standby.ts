@@ -1,4 +1,5 @@
-// The requests that manage standbys (ADR 111).
+// The requests with which an admin client adds, removes, promotes and lists standbys (ADR 111), and moves the whole cluster to other nodes
+// (ADR 116). Any broker forwards them to the active controller.
 import { integer, list, nullable, oneOf, optional, struct } from '../../base/schema.ts'
 import { metadataOffsetSchema, nodeIdSchema } from '../../model/id-schemas.ts'
 import { STANDBYS_MAX, VOTERS_MAX } from '../../model/limits.ts'

@@ -1,3 +1,4 @@
+// The requests with which clients create, grow and delete topics. Any broker forwards them to the active controller.
 import {
   boolean,
   integer,
@@ -110,7 +111,8 @@ export const deleteTopic = defineApi({
 
 const replicaLists = nullable(list(list(int32, REPLICAS_MAX), PARTITIONS_PER_TOPIC_MAX))
 
-// Not part of the create and delete APIs, because an older controller would ignore `validateOnly` there and apply the change.
+// A broker sends this request to the active controller for a Kafka client. Its options are not part of the create and delete APIs, because
+// an older controller would ignore `validateOnly` there and apply the change.
 export const changeTopic = defineApi({
   key: 48,
   name: 'change-topic',

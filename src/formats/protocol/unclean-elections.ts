@@ -1,3 +1,6 @@
+// The requests of an unclean election, which gives a leaderless partition a leader that may lack committed records (ADR 67). An admin
+// client first requests plans, which say who would be elected and what would be lost, and then sends back the plans that the operator
+// accepts. To choose the best log, the active controller asks the brokers with `describe-log-ends`.
 import { boolean, integer, list, nullable, struct, text } from '../../base/schema.ts'
 import {
   leaderEpochSchema,

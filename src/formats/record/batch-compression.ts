@@ -16,7 +16,7 @@ import { recordBytes, withRecords } from './batch-rewrite.ts'
 /** Keeps a decompressed batch within the size limit of an uncompressed one, so compaction can always store the result. */
 export const DECOMPRESSED_MAX_BYTES = BATCH_ABSOLUTE_MAX_BYTES - HEADER_BYTES
 
-/** Whether one of the consecutive batches has another codec than this. The bytes need not be valid. */
+/** Whether any of the consecutive batches uses a codec other than `compression`. The bytes need not be valid. */
 export function hasBatchNotIn(bytes: Uint8Array, compression: CompressionType): boolean {
   for (let at = 0; at + HEADER_BYTES <= bytes.length; at += Math.max(HEADER_BYTES, batchSizeOf(bytes, at))) {
     const attributes = attributesOf(bytes, at)

@@ -1,4 +1,5 @@
-// Cuts the records of some keys out of a batch. A cut is an uncompressed batch that keeps its offsets, like a compacted one. It
+// Extracts some of the records of a batch, for readers that want only certain keys. In this file, a cut is the result: an uncompressed
+// batch with only those records, which keep their offsets as in a compacted batch. (It has nothing to do with the cut of a backup.) A cut
 // shares no memory with its source, names no producer, and has no valid checksum until it is sent.
 
 import { toByteString } from '../../base/byte-string.ts'
@@ -27,8 +28,8 @@ export interface BatchCuts<Group> {
 }
 
 /**
- * Opens the batch once, and makes one cut for each group that has records in it.
- * @param groupOf gets the `toByteString` of a record; undefined leaves the record out
+ * Sorts the records of a batch into groups by their keys, and makes one cut for each group. The batch is decompressed only once.
+ * @param groupOf gets a record's key as a `toByteString`, and returns its group; undefined leaves the record out
  * @throws VltavaError INVALID_RECORD, MESSAGE_TOO_LARGE
  */
 export function cutByKey<Group>(

@@ -293,7 +293,7 @@ export function hasNoTimestamps(bytes: Uint8Array, position: number): boolean {
   return baseTimestampOf(bytes, position) === -1 && maxTimestampOf(bytes, position) <= 0
 }
 
-/** Gives exactly one batch without timestamps this one, in place. A damaged batch stays as it is, so that validation refuses it. */
+/** Sets the timestamp of one batch that has none, in place. A damaged batch stays as it is, so that validation refuses it. */
 export function fillTimestamps(batch: Uint8Array, timestampMs: number, cpu: ChecksumsAndCodecs): void {
   if (cpu.crc32c(batch.subarray(ATTRIBUTES_POSITION)) !== crcOf(batch, 0)) return
   writeInt64(batch, BASE_TIMESTAMP_POSITION, timestampMs)

@@ -74,7 +74,7 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
   return sizeBytes
 }
 
-/** `validateBatch` for a batch from a log. A page that only reads then needs no code for the checks of producers. */
+/** `validateBatch` for a batch from a log. It is separate so that a browser bundle that only reads can omit the checks for producers. */
 export function validateFetchedBatch(bytes: Uint8Array, position: number, cpu: ChecksumsAndCodecs): number {
   const sizeBytes = checkFraming(bytes, position)
   if (sizeBytes > BATCH_ABSOLUTE_MAX_BYTES)
@@ -181,7 +181,7 @@ export function validateBatches(
     if (needsKeys || timestampBounds !== null || options.keyPartition)
       checkRecordRules(new RecordCursor(batch, decompressed), options)
     if (options.origin === 'producer') correctMaxTimestamp(batch, maxTimestampMs, cpu)
-    // The listener may keep the records, which a strict decoder only lends.
+    // Copy the records: the listener may keep them, but a strict decoder overwrites its result at the next call.
     options.onValidBatch?.(batch, decompressed && new Uint8Array(decompressed))
   }
 }

@@ -1,5 +1,6 @@
-// An erasure marker is a batch with one tombstone and the attribute "delete horizon" (ADR 100). No release has accepted that
-// attribute from a producer or set it otherwise, so neither a stored nor a copied record can pass for a marker.
+// An erasure marker is the batch that a leader appends to erase a key. It makes every replica remove the key's earlier records (ADR 100).
+// The batch has one tombstone, and Kafka's attribute "delete horizon". No release has accepted that attribute from a producer or set it for
+// another purpose, so neither an old record nor a copied one can be mistaken for a marker.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { ERASED_HEADER, ID_HEADER } from '../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'

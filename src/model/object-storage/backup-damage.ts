@@ -1,4 +1,5 @@
-// What a backup lacks: records that were already unreadable when it was made, and objects that were damaged later.
+// Describes what a backup lacks. Omissions are records that could not be read when the backup was made, which makes it a partial backup.
+// Damage is objects of the backup that went missing or corrupt later. Both are lists of affected partitions with a range of offsets.
 import { boolean, type Infer, list, struct, text } from '../../base/schema.ts'
 import { OFFSETS_TOPIC } from '../group-names.ts'
 import { metadataOffsetSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
@@ -37,7 +38,7 @@ const affectedPartitionSchema = struct({
 export type AffectedPartition = Infer<typeof affectedPartitionSchema>
 
 const affected = {
-  /** The first few. */
+  /** The first few of the affected partitions. */
   partitions: list(affectedPartitionSchema, AFFECTED_PARTITIONS_MAX),
   /** Whether any other partition may be affected too. */
   hasMore: boolean(),
@@ -101,7 +102,10 @@ export function describeOmissions(omissions: AffectedPartitions): string {
   return `It lacks ${describeAffected(omissions)}, because of ${causes.join(' or ')} at the time of the backup.`
 }
 
-/** Without a coordinator's hold, a commit may have had only some of its markers at the cut. */
+/**
+ * The partitions of `__transaction_state` that a backup left out. Their coordinators did not hold back their markers during the cut, so the
+ * backup may have only some of the markers of a committed transaction.
+ */
 export function omittedCoordinators(omissions: AffectedPartitions | undefined): AffectedPartition[] {
   return omissions?.partitions.filter(({ topic }) => topic === TRANSACTIONS_TOPIC) ?? []
 }

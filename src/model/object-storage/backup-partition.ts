@@ -1,4 +1,6 @@
-// One partition on its way into a backup (docs/adr/0063-a-backup-is-one-cut.md).
+// The state of one partition while it is being backed up (docs/adr/0063-a-backup-is-one-cut.md). Its leader first notes where the log ends
+// at the backup's cut, and then uploads the log up to there. The objects below the last stable offset form the stable prefix: the outcome
+// of all their transactions is known, so a later backup can reuse them instead of uploading the records again.
 
 import { type Infer, nullable, optional, struct, text } from '../../base/schema.ts'
 import { leaderEpochOrNoneSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
@@ -29,15 +31,15 @@ export type PartitionCut = Infer<typeof partitionCutSchema>
 export const stablePrefixSchema = struct({
   /** The objects. */
   range: remoteRangeSchema,
-  /** That of the cut. The outcomes of the range's transactions come from markers below it. */
+  /** The high watermark of the cut. The outcomes of the range's transactions come from markers below it. */
   highWatermark: offsetSchema,
-  /** That of the cut. */
+  /** The leader epoch of the last record below that high watermark. */
   lastEpoch: leaderEpochOrNoneSchema,
   /** The objects below this offset were uploaded by tiering. */
   tieredBelow: offsetSchema,
   /** How far the log was compacted when the first object was read from it. */
   compactedBelow: offsetSchema,
-  /** Below which offset that log could lack tombstones and markers. */
+  /** The offset below which that log could lack tombstones and markers. */
   removedBelow: offsetSchema,
   /** The root of the tiered objects that it was built on. */
   tieredManifest: optional(text(200)),

@@ -1,4 +1,6 @@
-// What the cluster metadata holds about one backup. Its topics and their objects are listed in the store.
+// What the cluster metadata holds about one backup, and the changes to it that brokers send to the controller. The backup's topics and
+// their objects are listed in the object store, not here. Its manifest is a summary, and the last object that is written for it. The
+// collector, which deletes unused objects from the store, spares those of every backup in the metadata.
 
 import type { Random } from '../../base/random.ts'
 import {
@@ -38,9 +40,9 @@ export const backupManifestSchema = struct({
   cutAtMs: count,
   /** The metadata offset at the cut. It orders the backups of one cluster. */
   metadataOffset: metadataOffsetSchema,
-  /** Without internal topics. */
+  /** The number of topics, without the internal ones. */
   topicCount: count,
-  /** With those of internal topics. */
+  /** The number of partitions, including those of internal topics. */
   partitionCount: count,
   /** The size of all record batches, including those shared with other backups and with tiered topics. */
   sizeBytes: count,
@@ -53,7 +55,7 @@ export const backupManifestSchema = struct({
 export type BackupManifest = Infer<typeof backupManifestSchema>
 
 export const backupProgressSchema = struct({
-  /** 0 before the cut. */
+  /** The number of partitions to back up; 0 before the cut. */
   partitionCount: count,
   /** The partitions that are in the store up to the cut. */
   finishedPartitionCount: count,
@@ -78,7 +80,7 @@ export const backupStateSchema = struct({
   isScheduled: boolean(),
   /** Whether it reuses nothing of earlier backups. */
   isFull: boolean(),
-  /** By the clock of the broker that requested it. */
+  /** The start time, by the clock of the broker that requested the backup. */
   startedAtMs: count,
   /** The last report of the broker that runs it. */
   progress: backupProgressSchema,
@@ -97,7 +99,7 @@ export const backupChangeSchema = union({
     isScheduled: boolean(),
     /** Whether it reuses nothing of earlier backups. */
     isFull: boolean(),
-    /** By the clock of the broker that requests it. */
+    /** The start time, by the clock of the broker that requests the backup. */
     startedAtMs: count,
   }),
   /** A report of the broker that runs it. */

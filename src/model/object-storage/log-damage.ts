@@ -15,7 +15,7 @@ export const DAMAGE_PROBLEM_MAX_CHARACTERS = 500
 export const offsetRangesSchema = list(offsetRangeSchema, OFFSET_RANGES_MAX)
 export const damageProblemSchema = text(DAMAGE_PROBLEM_MAX_CHARACTERS)
 
-/** At least one of its lists has a range. */
+/** The known damage of one partition. At least one of `damaged` and `lost` has a range. */
 export const logDamageSchema = struct({
   /** The offsets that the leader has yet to examine and upload again. */
   damaged: offsetRangesSchema,
@@ -31,7 +31,7 @@ export const logDamageSchema = struct({
 
 export type LogDamage = Infer<typeof logDamageSchema>
 
-/** The offsets that the store cannot be trusted with. */
+/** The offsets whose objects are damaged or lost, so that the store does not count as a copy of them. */
 export function untrustedRanges(damage: LogDamage | undefined): OffsetRange[] {
   return damage === undefined ? [] : unionOf([...damage.damaged, ...damage.lost], 2 * OFFSET_RANGES_MAX)
 }

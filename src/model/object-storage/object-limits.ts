@@ -1,4 +1,5 @@
-// The limits of writing, reading and collecting objects. None of them is part of a stored format.
+// The limits of writing, reading and collecting objects in the object store. None of them is part of a stored format. A data object holds
+// record batches in indexed blocks. Manifests list the data objects as a tree, and the collector deletes objects that nothing refers to.
 const KIB = 1024
 const MIB = 1024 * KIB
 
@@ -11,9 +12,9 @@ export const MANIFEST_FAN_OUT = 128
 
 /** The size of a range GET: large enough that the bytes cost more than the request, small enough for many in parallel. */
 export const REMOTE_CHUNK_BYTES = 4 * MIB
-/** For one sequential reader. It covers 50 ms of latency at more than 1 GB/s. */
+/** The read-ahead of one sequential reader. It covers 50 ms of latency at more than 1 GB/s. */
 export const REMOTE_READ_AHEAD_MAX_BYTES = 64 * MIB
-/** For one sequential reader of small objects, each of which costs two requests. */
+/** The objects that are read ahead for one sequential reader. It limits small objects, each of which costs two requests. */
 export const REMOTE_READ_AHEAD_MAX_OBJECTS = 24
 /** The readers that a broker tracks for read-ahead. With more, their shares of the cache would be too small to help. */
 export const REMOTE_READERS_MAX = 512

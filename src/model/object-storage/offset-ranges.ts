@@ -18,7 +18,7 @@ export function overlaps(a: OffsetRange, b: OffsetRange): boolean {
   return Math.max(a.startOffset, b.startOffset) < Math.min(a.endOffset, b.endOffset)
 }
 
-/** May be empty. */
+/** The offsets that both ranges have. The result may be an empty range. */
 export function intersection(a: OffsetRange, b: OffsetRange): OffsetRange {
   const startOffset = Math.max(a.startOffset, b.startOffset)
   return { startOffset, endOffset: Math.max(startOffset, Math.min(a.endOffset, b.endOffset)) }
@@ -41,7 +41,7 @@ export function unionOf(ranges: readonly OffsetRange[], rangesMax = OFFSET_RANGE
   return merged
 }
 
-/** Exact, so the result can have more ranges than a set. */
+/** Removes offsets from a set. It never merges neighbours, so the result can have more than OFFSET_RANGES_MAX ranges. */
 export function subtract(ranges: readonly OffsetRange[], removed: readonly OffsetRange[]): OffsetRange[] {
   let left = [...ranges]
   for (const hole of removed)
@@ -59,7 +59,7 @@ export function describeRanges(ranges: readonly OffsetRange[]): string {
   return ranges.map(({ startOffset, endOffset }) => `${startOffset} to ${endOffset - 1}`).join(', ')
 }
 
-/** For a partition's description. */
+/** Describes the damage of a tiered partition, as phrases for the description of that partition. */
 export function describeDamagedTier({
   damaged = [],
   lost = [],

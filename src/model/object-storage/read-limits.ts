@@ -10,5 +10,8 @@ export const REMOTE_FAILURES_MAX = 10_000
 export const REMOTE_WAITS_MAX = 10_000
 /** What point reads and scans hold together while they wait for the store: two reads of the largest size. */
 export const REMOTE_WAITING_MAX_BYTES = 16 * 1024 * 1024
-/** Below the clients' default request timeouts, so that they get the cause. The read goes on, and a retry finds it in the cache. */
+/**
+ * How long a request waits for the store. It is below the clients' default request timeouts, so that they learn the cause. The read goes
+ * on, and a retry finds its result in the cache.
+ */
 export const REMOTE_WAIT_MAX_MS = 10_000

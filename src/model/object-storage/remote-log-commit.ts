@@ -1,3 +1,4 @@
+// A remote log is the part of a partition that is in the object store. Its leader changes it by sending such a commit to the controller.
 import { type Infer, integer, nullable, optional, struct } from '../../base/schema.ts'
 import { leaderEpochSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
 import { remoteRangeSchema, writerIdSchema } from './remote-log.ts'
@@ -15,7 +16,7 @@ export const remoteLogCommitSchema = struct({
   range: remoteRangeSchema,
   /** The base offset of the first added object; null if none is added. */
   appendedFrom: nullable(offsetSchema),
-  /** As in the names of the objects that this leader writes. */
+  /** The random id of this leadership, which is also in the names of the objects that the leader writes. */
   writerId: optional(writerIdSchema),
 })
 

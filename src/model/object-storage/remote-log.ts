@@ -1,5 +1,6 @@
-// What the cluster metadata holds about the part of a partition that is in an object store. It is a pointer to a manifest, so its
-// size does not depend on the number of objects.
+// What the cluster metadata holds about a remote log: the part of a partition that is in an object store. The records are in data objects,
+// and immutable manifests list those objects. The metadata only points to the root manifest, so its size does not depend on the number of
+// objects. A restored partition also has a source, which says where in the backup's store its history still lies.
 
 import {
   boolean,
@@ -67,7 +68,7 @@ export type RemoteSource = Infer<typeof remoteSourceSchema>
 export const REMEMBERED_WRITERS_MAX = 8
 export const WRITER_ID_DIGITS = 6
 
-/** Random for each leadership. Its hexadecimal digits begin the random part of the names that the leader writes. */
+/** A random id for each leadership. Its hexadecimal digits begin the random part of the object names that the leader writes. */
 export const writerIdSchema = integer(0, 16 ** WRITER_ID_DIGITS - 1)
 
 export const remoteLogSchema = struct({
@@ -99,7 +100,7 @@ export const remoteLogSchema = struct({
 
 export type RemoteLog = Infer<typeof remoteLogSchema>
 
-/** Release 0.3.0 knows the epoch only while the partition has its source. */
+/** The first leader epoch after a restore. Release 0.3.0 stored it only in `source`, and so only while the partition has one. */
 export function restoredEpochOf(remoteLog: RemoteLog | undefined): LeaderEpoch | undefined {
   return remoteLog?.restoredEpoch ?? remoteLog?.source?.leaderEpoch
 }

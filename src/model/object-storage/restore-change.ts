@@ -1,4 +1,7 @@
-// The changes with which brokers take a restore through the metadata. A backup can exceed one metadata batch, so it arrives in steps.
+// The changes that brokers send to the controller to carry out a restore. `begin` adds the restore to the metadata. Each `step` then
+// creates a part of the backup's metadata, such as topics or ACLs, because all of it can exceed one metadata batch. A restored partition
+// first reads its history (the records from the backup) from the backup's store, its source. `finish` reports the partitions that no longer
+// need that source, and `end` completes the restore.
 import { boolean, type Infer, integer, list, optional, struct, text, union } from '../../base/schema.ts'
 import { aclSchema } from '../acls.ts'
 import { leaderEpochSchema, nodeIdSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
@@ -26,7 +29,7 @@ const topicPartSchema = struct({
   overrides: restoreConfigsSchema,
   /** The defaults of the original cluster that applied to it. */
   inherited: restoreConfigsSchema,
-  /** In the original cluster, without observers. */
+  /** The replication factor in the original cluster, without observers. */
   replicationFactor: integer(1, REPLICAS_MAX),
   /** The observers of each partition in the original cluster. */
   observerCount: integer(0, REPLICAS_MAX),
@@ -35,7 +38,7 @@ const topicPartSchema = struct({
   /** Consecutive partitions. */
   partitions: list(
     struct({
-      /** Above all epochs of the history. */
+      /** The partition's first leader epoch, which is above all epochs of its history. */
       leaderEpoch: leaderEpochSchema,
       /** The key prefix of the original partition. */
       directory: text(200),
@@ -53,7 +56,7 @@ export type RestoredTopicPart = Infer<typeof topicPartSchema>
 const stepSchema = union({
   /** The dynamic configs of all brokers, with the topic defaults. */
   'broker-configs': struct({
-    /** Those of the backup. */
+    /** The configs in the backup. */
     configs: restoreConfigsSchema,
   }),
   /** ACLs. */
@@ -105,7 +108,7 @@ const stepSchema = union({
 export type RestoreStep = Infer<typeof stepSchema>
 
 const diskBudgetSchema = struct({
-  /** Those that know their free space. */
+  /** The brokers that know their free space. */
   brokers: list(
     struct({
       brokerId: nodeIdSchema,
@@ -147,7 +150,7 @@ export const restoreChangeSchema = union({
   }),
   /** Removes the source of partitions. */
   finish: struct({
-    /** Those that are copied or downloaded, each with the epoch of the leader that says so. */
+    /** The partitions that are copied or downloaded, each with the epoch of the leader that says so. */
     partitions: list(
       struct({ topicId: topicIdSchema, partition: partitionIndexSchema, leaderEpoch: leaderEpochSchema }),
       RESTORE_STEP_ENTRIES_MAX,
@@ -161,7 +164,7 @@ export const restoreChangeSchema = union({
 
 export type RestoreChange = Infer<typeof restoreChangeSchema>
 
-/** The changes of restored records that are read in place. They can come long after the restore. */
+/** The changes of restored records that are read in place, from the object store. They can come long after the restore. */
 export const inPlaceChangeSchema = union({
   /** Records what the operator wants. */
   choose: struct({
@@ -172,7 +175,7 @@ export const inPlaceChangeSchema = union({
   }),
   /** Drops the objects of partitions. */
   finish: struct({
-    /** Those whose replicas all have the records, each with the epoch of the leader that says so. */
+    /** The partitions whose replicas all have the records, each with the epoch of the leader that says so. */
     partitions: list(
       struct({ topicId: topicIdSchema, partition: partitionIndexSchema, leaderEpoch: leaderEpochSchema }),
       RESTORE_STEP_ENTRIES_MAX,

@@ -1,4 +1,6 @@
-// What the cluster metadata holds about one restore, so that any broker can resume it.
+// What the cluster metadata holds about one restore, so that any broker can resume it. A restore first creates the backup's metadata in
+// steps, and then copies or downloads the history, which is the records from the backup. Records that stay in the object store, and are
+// read from there, are in place.
 import {
   boolean,
   type Infer,
@@ -18,17 +20,17 @@ import { storeUrlSchema } from './remote-log.ts'
 
 /** Restores in the metadata. A new one replaces the oldest that has ended. */
 export const RESTORES_MAX = 50
-/** Of a problem or a warning. */
+/** The length of a problem or a warning. */
 export const RESTORE_MESSAGE_MAX_CHARACTERS = 1_000
 export const RESTORE_WARNINGS_MAX = 10
-/** Of the groups that a restore names. It only counts the others. */
+/** The restored groups that the state lists by name. It only counts the others. */
 export const RESTORE_GROUP_NAMES_MAX = 10
 /** The bound of the `producer-id-base-raised` record, which keeps producer ids below 2^53. */
 export const PRODUCER_ID_BASE_MAX = 2 ** 32
 
 const count = integer(0, Number.MAX_SAFE_INTEGER)
 
-/** It becomes part of a key. */
+/** A restore id becomes part of an object's key. */
 export const restoreIdSchema = text(32, BACKUP_NAME_FORMAT)
 export const restoreMessageSchema = text(RESTORE_MESSAGE_MAX_CHARACTERS)
 export const restoreConfigsSchema = list(struct({ name: text(200), value: text(1_000) }), 100)
@@ -55,7 +57,7 @@ export const restoreStateSchema = struct({
   backupId: backupIdSchema,
   /** The wall time of the backup's cut. */
   cutAtMs: count,
-  /** By the clock of the broker that started the restore. */
+  /** The start time, by the clock of the broker that started the restore. */
   startedAtMs: count,
   /** null if the whole cluster is restored. */
   topic: nullable(
@@ -68,7 +70,7 @@ export const restoreStateSchema = struct({
       topicId: topicIdSchema,
     }),
   ),
-  /** Replace those of the backup, in all but the internal topics. */
+  /** Topic configs that replace those of the backup, in all but the internal topics. */
   configs: restoreConfigsSchema,
   /** Whether this cluster has an object store. Without one, no restored topic is tiered. */
   hasStore: boolean(),
@@ -82,7 +84,7 @@ export const restoreStateSchema = struct({
   status: oneOf(['creating', 'copying', 'complete', 'incomplete']),
   /** The number of metadata batches of `creating` that are committed. */
   stepCount: count,
-  /** With those of internal topics. */
+  /** The number of partitions, including those of internal topics. */
   partitionCount: count,
   /** The partitions that no longer need the backup. */
   finishedPartitionCount: count,
@@ -100,7 +102,7 @@ export function isRestoreRunning({ status }: Pick<RestoreState, 'status'>): bool
   return status === 'creating' || status === 'copying'
 }
 
-/** Adds those that there is space for. */
+/** Adds as many of the warnings as fit. */
 export function withWarnings(restore: RestoreState, added: readonly string[]): RestoreState {
   const warnings = [
     ...restore.warnings,

@@ -1,4 +1,5 @@
-// The background check of the object store in the cluster metadata, and the reports of damage that brokers send to the controller.
+// The state of the background check of the object store, as the cluster metadata holds it, and the reports of damage that brokers send to
+// the controller. One broker checks the objects of all tiered partitions and backups, over and over. One run through them is a pass.
 import { boolean, type Infer, integer, nullable, struct, union } from '../../base/schema.ts'
 import { metadataOffsetSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
 import { backupFindingsSchema } from './backup-damage.ts'

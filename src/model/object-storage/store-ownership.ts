@@ -1,8 +1,13 @@
-// What the metadata holds about the cluster's claims on its prefix in the object store (ADR 70).
+// What the metadata holds about the cluster's claims on its prefix in the object store (ADR 70). A copy of a cluster's data directories has
+// the same prefix, and would delete the original's objects as garbage. So only the cluster with the latest claim may change the store. A
+// claim is an object with a rising generation number.
+//
+// A claim is firm if the cluster is sure that it is the original. Otherwise it is tentative, which allows no deletions until a waiting time
+// has passed without a rival. The metadata records each broker's site, to tell a restart from a copy.
 import { type Infer, integer, list, nullable, oneOf, struct, text } from '../../base/schema.ts'
 import { nodeIdSchema } from '../id-schemas.ts'
 
-/** Each broker has one claim in flight, and leaves it behind if it crashes. */
+/** The most unconfirmed claims. Each broker has one claim in flight, and leaves it behind if it crashes. */
 export const PENDING_CLAIMS_MAX = 1_000
 const SITES_MAX = 10_000
 

@@ -1,5 +1,10 @@
-// The names of dead-letter and retry topics, and the headers that say where a dead letter came from and why it failed. Members of
-// consumer groups write such letters themselves; for share groups the broker does.
+// The names of dead-letter and retry topics, and the headers that say where a dead letter came from and why it failed. A dead letter, or
+// letter, is a copy of a record whose handling failed for good, and its source is that record. Members of consumer groups write letters
+// themselves; for queues the broker does. A replay copies a letter back to the source topic, or to the retry topic of the group that
+// failed.
+//
+// A letter can fail in turn, if a worker reads the dead-letter topic. Such a letter of a letter also names its origin, the first record of
+// the chain.
 
 import { crc32c } from '../../base/crc32c.ts'
 import { toWellFormed } from '../../base/unicode.ts'
@@ -12,7 +17,7 @@ const CHECKSUM_CHARACTERS = 9
 const HEADER_PREFIX = 'vltava-dead-letter-'
 /** In a letter of a letter: the first record of the chain, as `topic/partition/offset/timestamp`. */
 const ORIGIN_HEADER = `${HEADER_PREFIX}origin`
-/** The topic to which the letter was written. An application that passes the headers on to its own records makes no letters. */
+/** The topic to which the letter was written. It tells a letter from a record to which an application has merely passed the headers on. */
 const DESTINATION_HEADER = `${HEADER_PREFIX}destination`
 /** The broker's letters have Kafka's headers too. */
 export const KAFKA_HEADER_PREFIX = '__dlq.errors.'

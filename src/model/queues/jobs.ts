@@ -27,17 +27,20 @@ export function isUnfinished(state: JobStatusState): boolean {
   return state === 'delayed' || state === 'waiting' || state === 'active' || state === 'backoff'
 }
 
-/** Tells apart the sends of one id, so that a retry finds its own record. */
+/** A job id can be used again. This header has a random id for each send, by which a retry of the send finds its own record. */
 export const SEND_ID_HEADER = 'vltava-send-id'
 export const SEND_ID_MAX_BYTES = 64
 
 /** A job's own retry options, as JSON. */
 export const RETRY_HEADER = 'vltava-retry'
 
-/** The entries of each list of a partition's job history. Every state write repeats them, so topics without ids keep fewer. */
+/**
+ * How many outcomes of jobs each list of a share partition's job history keeps. Every write of the state repeats them, so a topic without a
+ * key index, whose jobs have no ids, keeps fewer.
+ */
 export const JOB_HISTORY_ENTRIES = { indexed: 1_000, plain: 100 } as const
 
-/** A dead letter has the rest of a longer error. */
+/** How much of a job's error its status keeps. The dead letter has the rest of a longer one. */
 export const JOB_ERROR_MAX_CHARACTERS = 200
 
 /** The timer of a delayed job. A `publishing` one may be in the log already. */
@@ -60,7 +63,10 @@ export const QUEUE_ORDER_EVENT = 'queue-order-at-risk'
 
 export const HELD_IDS_EVENT = 'queue-holding-ids'
 
-/** @param queue null if ACLs hide its name */
+/**
+ * The remedy for a queue without workers, whose unfinished jobs keep their ids from being used again.
+ * @param queue null if ACLs hide its name
+ */
 export function heldIdsAdvice(topic: string, queue: string | null): string {
   if (queue === null) return 'An operator finds its name and the remedy with "vltava cluster health".'
   const command = `vltava queue delete --topic ${shellQuote(topic)} ${operand(shellQuote(queue))}`

@@ -1,24 +1,26 @@
-// A queue with a rate limit or a concurrency limit needs a permit for each delivery. The coordinator grants permits in its responses
-// to the state writes of the leaders (docs/adr/0087-the-coordinator-grants-permits.md).
+// A queue's rate limit and concurrency limit cover all its partitions, which have different leaders. So a leader needs a permit from the
+// queue's coordinator for each delivery. Whenever a leader writes the state of a share partition to the coordinator, it adds a report of
+// its permits, and the response has a grant of new ones (docs/adr/0087-the-coordinator-grants-permits.md). A leader asks only for as many
+// permits as its workers have free slots, which is the number of further jobs that they could start.
 import type { QueuePolicy, QueueRateLimit } from './queue-policy.ts'
 
 const REPORT_TIMEOUT_MS = 30_000
 const SLOW_REPORT_TIMEOUT_MS = 120_000
-/** A grant and its renewal take two writes, and both must fit into the timeout. */
+/** A write that takes longer than this is slow. A grant and its renewal take two writes, and both must fit into the report timeout. */
 export const SLOW_WRITE_MS = REPORT_TIMEOUT_MS / 3
-/** A permit must be granted, used and reported within this time, or the queue stays below its rate. */
+/** The default burst is the rate's share of this time. Permits must be granted, used and reported within it, or the rate is not reached. */
 const BURST_MS = 250
 
-/** Until it has the response, the leader holds at most `lockCount + unusedCount` locks. */
+/** What a leader reports. Until it has the response, it holds at most `lockCount + unusedCount` locks. */
 export interface PermitReport {
   readonly lockCount: number
   /** The permits that the leader keeps. */
   readonly unusedCount: number
   /** At least the permits used since the last report that arrived. Those that are neither used nor kept are given back. */
   readonly usedCount: number
-  /** For records that have a free slot. */
+  /** The further permits that the leader wants, for waiting records that a worker has a free slot for. */
   readonly wantedCount: number
-  /** From the partition's latest fetch. 0, the most urgent, if absent. */
+  /** The priority of the partition's latest fetch. If absent it is 0, the most urgent. */
   readonly priority?: number | undefined
   /** Whether the leader's last write was so slow that it needs the longer timeout. */
   readonly isSlow?: boolean | undefined
@@ -52,7 +54,7 @@ export function reportTimeoutMs({ isSlow }: Pick<PermitReport, 'isSlow'>): numbe
   return isSlow ? SLOW_REPORT_TIMEOUT_MS : REPORT_TIMEOUT_MS
 }
 
-/** The coordinator then frees them. The margin is for clocks that run up to a tenth too fast or too slow. */
+/** When the coordinator frees the locks and permits of a silent leader. The margin allows for clocks that are off by up to a tenth. */
 export function permitExpiryMs(report: Pick<PermitReport, 'isSlow'>): number {
   return (reportTimeoutMs(report) * 4) / 3
 }

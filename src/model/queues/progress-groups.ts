@@ -1,8 +1,9 @@
-// Replay keeps its progress as committed offsets in the dead-letter topic, on two levels:
+// Names the consumer groups in which replays of dead letters store their progress. A replay reads a dead-letter topic, and commits offsets
+// in it like a consumer, on two levels:
 // - The topic's group: every record before its offsets is done. Most topics need nothing else.
-// - A source's group, for one source topic and failed group: its letters before the offsets are done. It is used only when a
-//   replay leaves an earlier letter pending, as one that selects a single group of a shared topic does.
-// A letter is pending unless one of the two has passed it, or the metadata of the topic's offset marks it as done.
+// - A source's group, for the letters of one source topic and failed group: those before its offsets are done. It is used only when a
+//   replay leaves an earlier letter pending, for example because it selects a single group of a shared topic.
+// A letter is pending unless one of the two groups has passed it, or the metadata of the topic group's offset marks it as done.
 
 import { crc32c } from '../../base/crc32c.ts'
 import { PROGRESS_GROUP_PREFIX } from '../group-names.ts'

@@ -1,5 +1,6 @@
-// Resolves a share group's policy for a topic: a native worker's option, else the group config, else the default. The group
-// config comes first for order and limits, and in a pinned policy.
+// Resolves a queue's policy, which is the settings in effect for one of its topics. Each setting comes from the options with which a native
+// worker joined, else from the group's configs, else from the default of the members' protocol. The group config comes first for the order
+// by key and for the limits, and for every setting if an operator has pinned the policy.
 import type { TopicName } from '../ids.ts'
 import type { IsolationLevel } from '../transactions/transaction.ts'
 import type { QueueLimits } from './permits.ts'
@@ -59,7 +60,8 @@ export function resolveQueuePolicy(
     locksMax: config.locksMax,
     backoffRecordsMax: config.backoffRecordsMax,
     rangesMax: config.rangesMax,
-    // A config change that races with a subscription can pass both checks against cycles. The record is in that topic already.
+    // A topic must not be its own dead-letter topic. A config change that races with a subscription can get past the checks for that. No
+    // letter is written then, since the record is in that topic already.
     deadLetterTopic: deadLetterTopic === topic ? null : deadLetterTopic,
     copiesRecord: config.copiesRecord,
     isolation: options.isolation ?? config.isolation ?? defaults.isolation,
@@ -82,7 +84,7 @@ export function overrideLimits(base: QueueLimits, override: QueueLimits): QueueL
   }
 }
 
-/** Whether a node of a release without job controls would ignore one of the options. */
+/** Whether the options use jitter, order by key or a limit (the job controls), which a node of an older release would ignore. */
 export function needsJobControls(options: QueueOptions): boolean {
   return Boolean(
     options.backoffJitterPercent || options.ordersByKey || options.concurrencyLimit || options.rateLimit?.max,

@@ -1,9 +1,9 @@
-// The values that a queue's limits allow, for group configs, the CLI and the client alike.
+// Parses and validates a queue's rate limit and concurrency limit, for group configs, the CLI and the client alike.
 import { parseDurationMs } from '../../base/units.ts'
 import { SHARE_LIMIT_MAX, SHARE_RATE_PERIOD_MAX_MS } from '../limits.ts'
 import type { QueueRateLimit } from './queue-policy.ts'
 
-/** For active jobs, or for the deliveries in a period. */
+/** Whether the value is allowed as a concurrency limit, or as the number of deliveries in a period. */
 export function isQueueLimit(value: unknown): boolean {
   return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= SHARE_LIMIT_MAX
 }
@@ -24,7 +24,7 @@ export function burstSuffix({ burst }: QueueRateLimit): string {
   return burst === undefined ? '' : ` burst ${burst}`
 }
 
-/** Whether 0.4.0 reads this valid config. It takes any other for no limit at all. */
+/** Whether release 0.4.0 can parse this valid rate. That release treats any other spelling as no limit at all. */
 export function isRateOfOlderReleases(text: string): boolean {
   return /^(?:none|-1|\d+ ?\/[\d.\ssmhdw]+)$/i.test(text)
 }

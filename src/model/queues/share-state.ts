@@ -1,3 +1,5 @@
+// The types of a share partition's state. The partition's leader keeps that state in memory, and writes it to the queue's coordinator as a
+// summary of counts plus a snapshot: the encoded unfinished records, which only leaders decode.
 import type { LeaderEpoch, Offset } from '../ids.ts'
 
 /**
@@ -97,7 +99,9 @@ function emptySnapshot(leaderEpoch: LeaderEpoch): Uint8Array {
   return Uint8Array.of(...bytes, zigzag, 0, 0, 0)
 }
 
-/** Attempts that have ended. One that was postponed, cancelled, or given back by a worker that stops is neither of the two. */
+/**
+ * Counts ended attempts. One that was postponed, cancelled, or given back by a stopping worker counts neither as success nor as failure.
+ */
 export interface AttemptCounts {
   succeeded: number
   /** The member released or rejected the record, its lock expired, or its session ended. */

@@ -1,4 +1,6 @@
-// What a forced recovery on one node would keep, in a form in which a standby and a voter can be compared.
+// Describes one node's copy of the cluster's data: how far its metadata and each of its logs reach. A forced recovery rebuilds the cluster
+// from a single node (ADR 68), and compares these descriptions to see whether another node has more. A standby describes its point, because
+// a recovery takes its logs back to that point. Any other node describes the ends of its logs.
 import { boolean, type Infer, integer, list, nullable, optional, struct } from '../../base/schema.ts'
 import { epochEntrySchema } from '../epoch-entry.ts'
 import {
@@ -10,7 +12,7 @@ import {
 } from '../id-schemas.ts'
 import { lineageSchema } from '../metadata-lineage.ts'
 
-/** Far more than one node can host. */
+/** Bounds the list of logs. It is far more than one node can host. */
 const LOGS_MAX = 200_000
 export const COPY_EPOCHS_MAX = 10
 
@@ -36,7 +38,7 @@ export const copySchema = struct({
   pointAtMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
   /** null if a standby has no point, or if another broker has not opened its logs since it started. */
   logs: nullable(list(logEndSchema, LOGS_MAX)),
-  /** Of the metadata that the node's controller has applied; absent if the node has none. */
+  /** The lineage of the metadata that the node's controller has applied; absent if the node has none. */
   lineage: optional(lineageSchema),
 })
 

@@ -1,4 +1,5 @@
-// How far a move of the cluster is (ADR 116).
+// The progress of a move, which transfers all replicas, leaders and controller votes of a running cluster to other nodes, the targets (ADR
+// 116). The former nodes end up as standbys.
 import { integer, list, nullable, oneOf, struct, text } from '../../base/schema.ts'
 import { nodeIdSchema } from '../id-schemas.ts'
 import type { NodeId } from '../ids.ts'

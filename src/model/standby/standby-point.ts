@@ -1,4 +1,6 @@
-// A cut through all partitions that a standby has on its disk, and to which a recovery takes it back (ADR 111).
+// A standby lags by a different amount in each partition, so its logs as they are may hold half of a transaction. It therefore keeps a
+// point: a consistent cut through all partitions, up to which it has every log on its disk. A recovery takes its logs back to that point
+// (ADR 111). This file has the types of the cut, as a broker sends it, and of the point, as the standby keeps it.
 
 import { type Infer, list, optional, struct } from '../../base/schema.ts'
 import {
@@ -11,13 +13,13 @@ import {
 import type { MetadataOffset } from '../ids.ts'
 import { remoteLogSchema } from '../object-storage/remote-log.ts'
 
-/** Far more than one node can host. */
+/** Bounds the list of partitions. It is far more than one node can host. */
 const PARTITIONS_PER_CUT_MAX = 200_000
 
 const partitionPointSchema = struct({
   topicId: topicIdSchema,
   partition: partitionIndexSchema,
-  /** That of the leader which noted the offsets. */
+  /** The epoch of the leader that noted the offsets. */
   leaderEpoch: leaderEpochSchema,
   /** The standby needs the records from here on. Earlier ones were deleted, or are in the object store. */
   startOffset: offsetSchema,
@@ -43,6 +45,6 @@ export interface StandbyCut {
 }
 
 export interface StandbyPoint extends StandbyCut {
-  /** By the standby's wall clock, and no later than the cut. */
+  /** The time of the point by the standby's wall clock. It is no later than the cut. */
   readonly atMs: number
 }

@@ -1,4 +1,5 @@
-// What a standby reports about its consistent point, and what the cluster knows of that (ADR 111).
+// What a standby reports about its consistent point in its heartbeats, and the status that the active controller derives from the last
+// report (ADR 111). The age of the point bounds what a recovery on that standby would lose.
 import { type Infer, integer, nullable, oneOf, struct, text } from '../../base/schema.ts'
 import { nodeIdSchema } from '../id-schemas.ts'
 
@@ -19,7 +20,7 @@ export type StandbyReport = Infer<typeof standbyReportSchema>
 /** A reading of the active controller's monotonic clock, which means something only in that Raft term. */
 export const controllerTimeSchema = struct({
   term: integer(0, Number.MAX_SAFE_INTEGER),
-  /** Since the controller became active. */
+  /** The time since the controller became active. */
   elapsedMs: integer(0, Number.MAX_SAFE_INTEGER),
 })
 
@@ -31,9 +32,9 @@ export const standbyStatusSchema = struct({
   state: oneOf(['not-started', 'running', 'silent']),
   /** The time since the standby's last report; null if there has been none since the active controller was elected. */
   reportAgeMs: ageSchema,
-  /** As in that report, plus the time since it was sent. null without a report, or if the standby had no point. */
+  /** The age of the point in that report, plus the time since it was sent. null without a report, or if the standby had no point. */
   pointAgeMs: ageSchema,
-  /** From that report. */
+  /** What held up the next point, according to that report. */
   obstacle: obstacleSchema,
 })
 

@@ -2,10 +2,10 @@
 import { duration } from '../../base/number-text.ts'
 import type { StandbyStatus } from './standby-status.ts'
 
-/** The next point normally takes seconds, so an older one means that something holds it up. */
+/** A point older than this is stale. The next point normally takes seconds, so something must be holding it up. */
 export const STANDBY_STALE_MS = 60_000
 
-/** Never "0 ms": the age is an upper bound of the loss. */
+/** Formats the age of a point. It rounds up and never says "0 ms", because the age is an upper bound of what a recovery would lose. */
 export function pointAgeText(ageMs: number): string {
   return duration(Math.max(1, Math.ceil(ageMs / 100)) * 100)
 }

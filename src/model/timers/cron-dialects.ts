@@ -1,4 +1,5 @@
-// Finds patterns that are valid here, but were written to mean something else. Stored schedules are never checked again.
+// Finds cron patterns that are valid in Vltava, but were probably written for another dialect, such as Quartz or AWS, and mean something
+// else here. A sure mistake is refused, and a possible one gets a warning. Schedules that are stored already are never checked again.
 
 export const AMBIGUOUS_CRON_EVENT = 'cron-pattern-ambiguous'
 
@@ -10,7 +11,7 @@ export function findCronMistake(pattern: string): string | null {
   const fields = splitFields(pattern)
   if (fields.length === 6 && (fields[2] === '?' || fields[4] === '?'))
     return 'its "?" stands for the hour or the month, as in a pattern of AWS that ends with the year. Leave out the year, and write weekdays as names such as MON'
-  // A "*" for the second, minute or hour multiplies the runs.
+  // A step with a space, as in "* /5", leaves a bare "*" as a field. For the second, minute or hour, that would multiply the runs.
   return SPLIT_STEP.test(fields.slice(0, -2).join(' ')) ? SPLIT_STEP_ADVICE : null
 }
 

@@ -19,11 +19,11 @@ export interface TimerSchedule {
 export const DEFAULT_TIME_ZONE = 'UTC'
 /** The shortest interval, which is also the resolution of a pattern. A shorter `skipIfLate` would skip runs of a healthy cluster. */
 export const SCHEDULE_DURATION_MIN_MS = 1_000
-/** Enough to list every minute and every hour. */
+/** The length of a cron pattern: enough to list every minute and every hour. */
 export const CRON_MAX_CHARACTERS = 256
-/** Twice the longest IANA name. */
+/** The length of a time zone's name: twice the longest IANA name. */
 export const TIME_ZONE_MAX_CHARACTERS = 64
-/** Later batches of the partition wait while the first runs are computed, which takes a few seconds for this many patterns. */
+/** The schedules in one produced batch. Later batches wait while their first runs are computed, which takes a few seconds for this many. */
 export const SCHEDULES_PER_BATCH_MAX = 10_000
 /** The runs that one transaction publishes. Each is encoded and indexed twice, in code that is cold if it runs once a night. */
 export const SCHEDULES_PER_ROUND_MAX = 250

@@ -1,3 +1,4 @@
+// The requests with which Kafka's admin clients list, create and delete ACLs.
 import { defineKafkaApi } from '../codec/api.ts'
 import { int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 

@@ -1,3 +1,4 @@
+// The requests with which Kafka's clients find a coordinator, and take part in a group under the classic rebalance protocol.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, bytes, int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 

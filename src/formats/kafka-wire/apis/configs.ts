@@ -1,3 +1,4 @@
+// The requests with which Kafka's admin clients read and change configs.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 

@@ -1,3 +1,4 @@
+// The request with which Kafka's consumers read records. Vltava's own followers use the native `replica-fetch` instead.
 import { defineKafkaApi } from '../codec/api.ts'
 import {
   array,

@@ -1,3 +1,4 @@
+// The requests with which Kafka's admin clients list, describe and delete groups at their coordinators.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, bytes, int16, int32, list, nullable, string } from '../codec/types.ts'
 

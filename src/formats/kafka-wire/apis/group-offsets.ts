@@ -1,3 +1,4 @@
+// The requests with which Kafka's consumers and admin clients commit, read and delete a group's offsets at its coordinator.
 import { defineKafkaApi } from '../codec/api.ts'
 import {
   array,

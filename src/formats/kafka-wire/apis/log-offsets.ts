@@ -1,3 +1,4 @@
+// The requests with which Kafka's clients ask a partition's leader for an offset: by time, at an end of the log, or by leader epoch.
 import { defineKafkaApi } from '../codec/api.ts'
 import { int8, int16, int32, int64, list, string } from '../codec/types.ts'
 
@@ -17,7 +18,7 @@ export const listOffsetsApi = defineKafkaApi({
         timestamp: int64(),
       }),
     }),
-    // It limits only reads from tiered storage.
+    // The timeout limits only reads from tiered storage.
     timeoutMs: int32({ since: 10 }),
   },
   response: {

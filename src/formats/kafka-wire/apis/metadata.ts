@@ -1,3 +1,4 @@
+// The requests with which Kafka's clients ask any broker for its API versions, and for the brokers, topics and leaders of the cluster.
 import { defineKafkaApi } from '../codec/api.ts'
 import {
   array,

@@ -1,3 +1,4 @@
+// The requests with which Kafka's producers get a producer id, and write records to partition leaders.
 import { defineKafkaApi } from '../codec/api.ts'
 import { int16, int32, int64, list, nullable, records, string, struct, uuid } from '../codec/types.ts'
 

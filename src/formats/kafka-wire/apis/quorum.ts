@@ -1,3 +1,4 @@
+// The request with which Kafka's admin clients inspect the controller quorum.
 import { defineKafkaApi } from '../codec/api.ts'
 import { int16, int32, int64, list, nullable, string, uint16, uuid } from '../codec/types.ts'
 

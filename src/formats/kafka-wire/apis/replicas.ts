@@ -1,3 +1,4 @@
+// The requests with which Kafka's admin clients inspect replicas and their producers, elect leaders, and reassign partitions.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, int8, int16, int32, int64, list, nullable, string } from '../codec/types.ts'
 

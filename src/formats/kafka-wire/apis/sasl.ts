@@ -1,3 +1,4 @@
+// The requests with which Kafka's clients authenticate a connection with SASL.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bytes, int16, int64, nullable, string, UNREACHABLE_VERSION } from '../codec/types.ts'
 

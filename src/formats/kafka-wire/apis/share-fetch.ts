@@ -1,3 +1,4 @@
+// The requests with which Kafka's share consumers (KIP-932) acquire and acknowledge records at partition leaders.
 import { defineKafkaApi } from '../codec/api.ts'
 import {
   array,

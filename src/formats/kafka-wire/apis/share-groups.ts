@@ -1,3 +1,4 @@
+// The requests to the coordinator of a share group (KIP-932): the heartbeat of Kafka's share consumers, and those of admin clients.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, int16, int32, int64, list, nullable, string, uuid } from '../codec/types.ts'
 import { assignmentWithTopicNames, heartbeatResponse } from './consumer-groups.ts'

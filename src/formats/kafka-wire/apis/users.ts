@@ -1,3 +1,4 @@
+// The requests with which Kafka's admin clients manage client quotas and SCRAM credentials.
 import { defineKafkaApi } from '../codec/api.ts'
 import { bool, bytes, float64, int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 

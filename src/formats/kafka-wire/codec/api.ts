@@ -1,3 +1,4 @@
+// Describes one API of Kafka's protocol: its key, the versions that Vltava supports, and the schemas of its request and response.
 import { type Decoded, type Encodable, type Field, type Fields, type Struct, struct } from './types.ts'
 
 export interface KafkaApi<Request extends Field = Field, Response extends Field = Field> {

@@ -1,3 +1,6 @@
+// Lets a client wait until a consumer group has processed certain records (ADR 76). The client sends `await-offsets` to the group's
+// coordinator, which responds once the group has committed one of the offsets. Meanwhile the coordinator sends `offsets-awaited` to the
+// members that own those partitions, so that they commit as soon as they get there, and not at their next interval.
 import { integer, list, struct, text } from '../../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,

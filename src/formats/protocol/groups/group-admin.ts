@@ -1,3 +1,5 @@
+// The requests with which admin clients list, describe and delete consumer groups at their coordinators. The last request goes from a
+// broker to the active controller, when a group first needs the topic `__consumer_offsets`.
 import {
   boolean,
   decimal,

@@ -1,3 +1,5 @@
+// Turns a group's committed offsets into its lag. Admin clients and group coordinators send the offsets to a broker, because only a
+// partition's leader knows the high watermark and the age of the first unprocessed record.
 import {
   boolean,
   integer,

@@ -1,3 +1,5 @@
+// The messages between a consumer and its group's coordinator. As in KIP-848, a member joins and gets its assignment through heartbeats.
+// The coordinator also pushes `group-changed`, so that a rebalance does not wait for the heartbeat interval.
 import { boolean, integer, nullable, oneOf, struct, text } from '../../../base/schema.ts'
 import { ASSIGNORS } from '../../../model/group-names.ts'
 import {

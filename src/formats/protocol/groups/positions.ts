@@ -1,3 +1,5 @@
+// The requests with which consumers and admin clients commit and read a group's offsets at its coordinator, like Kafka's OffsetCommit and
+// OffsetFetch. The released names call a committed offset a position.
 import { boolean, list, nullable, optional, struct, text, withOmittedFallback } from '../../../base/schema.ts'
 import { coordinatorPositionSchema } from '../../../model/coordinator-position.ts'
 import {
@@ -129,7 +131,7 @@ export const fetchPositions = defineApi({
     positions: list(
       struct({
         ...committedOffsetFields,
-        /** That of the last commit. Sent only for the progress groups of replays. */
+        /** The metadata of the last commit. Sent only for the groups in which replays of dead letters store their progress. */
         metadata: optional(text(OFFSET_METADATA_MAX_CHARACTERS)),
       }),
       PARTITIONS_PER_GROUP_MAX,

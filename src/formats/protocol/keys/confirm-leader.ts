@@ -1,3 +1,6 @@
+// A deposed leader may not know yet that it has a successor, so the latest record that it has of a key may be stale. Before a leader serves
+// a linearizable `get`, or refuses a conditional append, it sends this request to the replicas that could have succeeded it. If they all
+// still follow it, no other leader existed when the client's request arrived (ADR 96).
 import { boolean, list, struct } from '../../../base/schema.ts'
 import { leaderEpochSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../../model/limits.ts'

@@ -1,3 +1,5 @@
+// A broker sends this request to the active controller before it restores a topic with a key index from a backup. The controller then locks
+// out the releases that do not know the key index: a node of such a release can no longer be part of the cluster.
 import { integer, struct } from '../../../base/schema.ts'
 import { metadataOffsetSchema } from '../../../model/id-schemas.ts'
 import { defineApi } from '../api.ts'

@@ -1,4 +1,6 @@
-// How the leader of a key's partition ends the key's timers before it appends an erasure marker.
+// A pending timer could publish a record of a key after that key was erased (ADR 117). So before the leader of the key's partition appends
+// the erasure marker, it sends this request to the leaders of the timer topic. A first request only looks the key's timers up. Further
+// requests end the timers that existed at that lookup, and are repeated until none of them can still be published.
 import { boolean, list, nullable, struct } from '../../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
 import { KEYS_PER_REQUEST_MAX } from '../../../model/keys.ts'
@@ -23,7 +25,10 @@ export const eraseTimers = defineApi({
         topicId: topicIdSchema,
         /** The key of the records that the timers would publish. */
         key: keySchema,
-        /** Ends the timers below this offset, the `endOffset` of an earlier response. So a late request spares newer ones. null only looks. */
+        /**
+         * Ends the timers below this offset, which is the `endOffset` of an earlier response, so that a late request spares newer timers.
+         * null only looks the timers up.
+         */
         endBelow: nullable(offsetSchema),
       }),
       KEYS_PER_REQUEST_MAX,

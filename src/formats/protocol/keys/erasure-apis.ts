@@ -1,3 +1,10 @@
+// The requests that erase a key, and that check how far the erasure has got (ADR 100, ADR 117).
+// - A client sends `erase-keys` to the partition's leader, which appends an erasure marker: a special tombstone that makes every replica
+//   remove the key's earlier records from its disk.
+// - A client sends `describe-erasure` to the leader to learn whether the records are gone. The leader asks every broker with
+//   `check-erasure` about the partition's own files, and with `check-erased-copies` and `check-internal-topics` about copies. Copies are
+//   the dead letters, replays, job results and timers of the key, and the errors of its jobs in the states of queues.
+// - A client or broker that holds a copy sends `find-erasures` to the leader of the original record, to learn whether that is erased.
 import {
   boolean,
   bytes,
@@ -25,7 +32,7 @@ import { appendResponseSchema, keySchema } from './key-apis.ts'
 export const PENDING_ERASURES_MAX = 10_000
 const PATH_MAX_LENGTH = 8_192
 
-/** Each costs the leader the read of a batch. */
+/** The most `records` in one `find-erasures` request. Each of them costs the leader the read of a batch. */
 export const ERASURE_OFFSETS_PER_REQUEST_MAX = 64
 
 const reasonSchema = oneOf(['scheduled', 'unreachable', 'other-file'])

@@ -1,5 +1,8 @@
-// Turns copies of records, such as dead letters, into `find-erasures` requests, and the responses into the copies that are erased.
-// Clients hide those copies and brokers remove them, so both must use this one rule.
+// Decides which copies of records, such as dead letters, belong to an erased key. A copy names its source: the topic, partition and offset
+// of the original record. An erasure appends a marker to the key's partition, and erases the key's records below that marker.
+//
+// This file turns copies into `find-erasures` requests for the leaders of their sources, and interprets the responses. It sends nothing
+// itself. Clients hide the erased copies and brokers remove them, so both must use this one rule.
 import { groupBy } from '../../../base/group-by.ts'
 import type { PartitionIndex } from '../../../model/ids.ts'
 import { KEYS_PER_REQUEST_MAX, LOOKUP_KEY_MAX_BYTES } from '../../../model/keys.ts'
@@ -8,7 +11,7 @@ import type { CopySource } from '../../../model/queues/dead-letter-format.ts'
 import type { RequestOf, ResponseOf } from '../api.ts'
 import { ERASURE_OFFSETS_PER_REQUEST_MAX, type findErasures } from './erasure-apis.ts'
 
-/** The keys travel in the request's header, which is decoded in one step. */
+/** Limits the keys of one request. They travel in the request's header, which is decoded in one step. */
 const KEYS_MAX_BYTES = 256 * 1024
 
 export interface RecordCopy {
@@ -20,14 +23,17 @@ export type ErasureQuery = Pick<RequestOf<typeof findErasures>, 'keys' | 'record
 
 export interface CopyGroup<Copy> {
   readonly topic: string
-  /** The partition that would have their markers. */
+  /** The partition that would have the erasure markers of these copies. */
   readonly partition: PartitionIndex
   readonly copies: readonly Copy[]
 }
 
-/** A record without a key cannot be erased, but a letter that has omitted its record may have lost the key too. */
+/**
+ * Whether the copy needs a check. A record without a key cannot be erased. But a dead letter that was written without its record
+ * (`omitted`) may lack a key although the original has one.
+ */
 export function mayBeErased({ key, source }: RecordCopy): boolean {
-  // Any producer can write the headers.
+  // The source comes from record headers, which any producer can write, so it may be invalid.
   if (source.partition < 0 || source.offset < 0 || source.topic.length > TOPIC_NAME_MAX_CHARACTERS)
     return false
   return key === null ? source.omitted !== undefined : key.length <= LOOKUP_KEY_MAX_BYTES
@@ -38,9 +44,9 @@ export function sourceName({ topic, partition }: Pick<CopySource, 'topic' | 'par
 }
 
 /**
- * Groups the copies that may be erased. A marker lies in the key's partition of today's topic, which may differ from the partition that a
- * copy names: the topic may have been recreated, or have got its key index later.
- * @param partitionOfKey null for a topic without a key index
+ * Groups the copies that may be erased by the partition to ask. A marker lies in the key's partition of the current topic. That may differ
+ * from the partition that a copy names, because the topic may have been recreated, or have got its key index later.
+ * @param partitionOfKey returns null for a topic without a key index
  */
 export function groupBySource<Copy extends RecordCopy>(
   copies: readonly Copy[],
@@ -54,7 +60,10 @@ export function groupBySource<Copy extends RecordCopy>(
   return Array.from(groups.values(), (group) => ({ ...placeOf(group[0]!), copies: group }))
 }
 
-/** Yields each request, and must be resumed with its response. Returns the erased copies. */
+/**
+ * Yields each request, must be resumed with its response, and returns the erased copies. It first looks up the markers of the keys. For the
+ * copies that a marker does not decide, it then asks about the original records.
+ */
 export function* searchErased<Copy extends RecordCopy>({
   partition,
   copies,
@@ -67,7 +76,7 @@ export function* searchErased<Copy extends RecordCopy>({
     for (const [i, copy] of part.entries()) {
       const marker = response.markers[i] ?? null
       if (marker === null) continue
-      // Since the topic has had its index, no record of the key was written to another partition.
+      // A source in another partition is older than the marker: since the topic got its index, the key has only been written here.
       if (marker > copy.source.offset || copy.source.partition !== partition) erased.push(copy)
       else undecided.push(copy)
     }

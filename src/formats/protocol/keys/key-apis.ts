@@ -1,3 +1,9 @@
+// The requests with which a client uses a topic by key. `append` goes to the partition's leader, and writes items. An item is one batch of
+// records with one key, an id against duplicates, and at most one condition, such as that the key is still at an expected version. A key's
+// version is the offset after its latest record, with that record's leader epoch.
+//
+// `get-keys` reads the latest record of each key, from any replica. It can wait until the replica has reached the log positions of a
+// consistency token, which lets a client read its own writes.
 import { boolean, bytes, integer, list, nullable, oneOf, optional, struct } from '../../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,

@@ -1,3 +1,5 @@
+// An existing topic may get a key index only if every key is in the partition that its hash selects (ADR 102). So each leader reads its
+// partitions of the topic, and sends the result to the active controller with this request.
 import { integer, list, nullable, struct } from '../../../base/schema.ts'
 import {
   leaderEpochSchema,

@@ -1,4 +1,6 @@
-// The requests with which clients create, list, verify and delete backups.
+// The requests with which admin clients create, list, verify and delete backups. Any broker serves them. Reading the object store can take
+// longer than a request may, so the client repeats such a request with the same random `token` until the response has a result. A backup's
+// manifest is the object that summarizes it. A restore pins a backup to keep it from being deleted.
 
 import {
   boolean,
@@ -29,7 +31,7 @@ import {
 import { storeUrlSchema } from '../../../model/object-storage/remote-log.ts'
 import { defineApi } from '../api.ts'
 
-/** A store can hold the backups of several clusters. This many fit in one response. */
+/** The most backups in one listing of a store. A store can hold the backups of several clusters. */
 export const STORED_BACKUPS_MAX = 10 * BACKUPS_MAX
 /** The objects that one verify-backup step reads, and so the most problems that it reports. */
 export const VERIFY_STEP_OBJECTS_MAX = 64

@@ -1,4 +1,11 @@
-// The requests between nodes that make a backup (docs/adr/0063-a-backup-is-one-cut.md).
+// The requests with which one broker runs a backup (docs/adr/0063-a-backup-is-one-cut.md). The first three steps take the cut, and also
+// serve the cuts of standbys.
+// 1. `hold-markers` makes the transaction coordinators hold back new markers, so that the cut has all markers of a transaction or none. A
+// hold has a lease, and so ends by itself if the sender dies.
+// 2. `cut-partitions` makes each leader note where its partitions end.
+// 3. `release-markers` ends the hold.
+// 4. `back-up-partition` makes each leader upload its log up to the cut, in steps.
+// The broker records the state of the backup at the active controller with `change-backup`.
 
 import {
   boolean,
@@ -28,7 +35,7 @@ import { remoteRangeSchema } from '../../../model/object-storage/remote-log.ts'
 import { defineApi } from '../api.ts'
 import { backupTokenSchema } from './backup-apis.ts'
 
-/** The longest lease that every release accepts. */
+/** The longest `leaseMs` of a hold that every release accepts. A longer lease goes in `longLeaseMs`. */
 export const MARKER_LEASE_MAX_MS = 8_000
 /** The longest time for which a backup can delay the end of a transaction. It covers a decision and its markers on slow disks. */
 export const MARKER_LONG_LEASE_MAX_MS = 64_000

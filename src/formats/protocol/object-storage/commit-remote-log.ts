@@ -1,3 +1,5 @@
+// A partition's remote log is the part of it that is in the object store, and the cluster's metadata says which objects belong to it. A
+// leader sends this request to the active controller after it has uploaded objects, or to drop old ones from the remote log.
 import { list, struct } from '../../../base/schema.ts'
 import { metadataOffsetSchema } from '../../../model/id-schemas.ts'
 import {

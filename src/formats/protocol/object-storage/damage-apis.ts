@@ -1,4 +1,6 @@
-// The requests about missing and corrupt objects (docs/adr/0069-damage-is-recorded-and-repaired.md).
+// The requests about missing and corrupt objects in the object store (docs/adr/0069-damage-is-recorded-and-repaired.md). A broker sends
+// `report-damage` to the active controller, which records the damage in the metadata. One broker checks all objects in the background, in
+// repeated passes. An admin client sends `check-store` to any broker to see the state of that check, or to start a pass.
 
 import { boolean, struct } from '../../../base/schema.ts'
 import { metadataOffsetSchema } from '../../../model/id-schemas.ts'

@@ -1,3 +1,6 @@
+// The requests with which a broker makes sure that the whole cluster uses one object store. Equal URLs do not prove that. So the broker
+// writes a test object, and asks the other brokers with `probe-object-store` whether they see it. With `bind-object-store`, it has the
+// active controller record the id of a marker object, by which brokers recognize the store later.
 import { nullable, struct, text } from '../../../base/schema.ts'
 import { metadataOffsetSchema } from '../../../model/id-schemas.ts'
 import { defineApi } from '../api.ts'

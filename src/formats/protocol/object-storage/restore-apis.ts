@@ -1,4 +1,8 @@
-// The requests with which clients start, follow and cancel restores, and with which brokers carry them out.
+// The requests with which admin clients start, follow and cancel the restore of a backup, and with which brokers carry it out. Brokers
+// commit each step at the active controller, and ask each other whether they can read the backup and how far they are.
+//
+// Restored records are either downloaded to the replicas, or read in place: they stay in the object store, and brokers read them from
+// there. A pin is an object that keeps the backup from being deleted while a restore needs it.
 
 import {
   boolean,
@@ -27,7 +31,7 @@ import {
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
 
-/** Of the topics that are read in place, in one response. */
+/** The most topics that one response lists as read in place. */
 export const IN_PLACE_TOPICS_MAX = 1_000
 export const PROGRESS_RECORDS_PER_REQUEST_MAX = 1_000
 

@@ -1,4 +1,10 @@
-// The requests about who owns a cluster's prefix in the object store.
+// The requests about who owns a cluster's prefix in the object store (ADR 70). A copy of a cluster's data directories has the same cluster
+// id, and so the same prefix, and each of the two clusters would delete the other's objects as garbage. So only the owner may write there.
+// The owner is the cluster that made the latest claim, which is an object in the store with a generation number.
+//
+// A broker proposes a claim to the active controller, writes the object, and confirms the claim if it then sees no rival
+// (`claim-object-store`). It asks other brokers for their site, which is their directory and machine, to tell a restart from a copy. An
+// admin client can preview and force a change of the owner (`plan-store-takeover`, `take-over-store`).
 
 import {
   boolean,
@@ -55,12 +61,15 @@ export const claimObjectStore = defineApi({
         kind: claimKindSchema,
         /** The highest generation in the store. */
         above: claimGenerationSchema,
-        /** The wait that a firm claim ends; null for none. */
+        /**
+         * The generation since which the ownership has been tentative, as the broker saw it; null if it is firm. A firm claim ends that
+         * wait.
+         */
         waitingSince: nullable(claimGenerationSchema),
       }),
       /** Says that the object is written, and that no rival was listed afterwards. */
       confirm: struct({
-        /** That of the proposal. */
+        /** The token of the proposal. */
         token: claimTokenSchema,
         /** The generation that the proposal got. */
         generation: claimGenerationSchema,

@@ -1,3 +1,5 @@
+// The state of a queue can hold the error messages of jobs, and an erasure of a job's key must remove those too (ADR 117). A partition's
+// leader does not know which queues read its topic, so it sends this request to every group coordinator.
 import { list, struct } from '../../../base/schema.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'

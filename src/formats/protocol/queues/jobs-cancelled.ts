@@ -1,3 +1,5 @@
+// A partition's leader pushes this notification to a member of a queue when jobs that are locked for that member have been cancelled, so
+// that the member can stop working on them.
 import { integer, struct } from '../../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
 import { defineApi, type RequestOf } from '../api.ts'

@@ -1,3 +1,5 @@
+// The requests with which admin clients list, describe, reset and delete queues (share groups) at their coordinators. A queue's policy is
+// the settings in effect for one of its topics, such as the lock duration. Joining members set it, unless it is pinned.
 import { boolean, integer, list, nullable, optional, struct, text } from '../../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
 import {

@@ -1,3 +1,5 @@
+// The requests with which a worker joins and leaves a queue (a share group) at the group's coordinator. The options that it sends when it
+// joins become the queue's policy: the settings in effect for its topics. The worker gets its records from the partition leaders.
 import { boolean, integer, list, nullable, optional, struct, text } from '../../../base/schema.ts'
 import { coordinatorPositionSchema } from '../../../model/coordinator-position.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../../model/limits.ts'
@@ -59,7 +61,7 @@ export const queueHeartbeat = defineApi({
     conflicts: optional(policyConflictsSchema),
     /** Absent from a coordinator that ignores the `burst` of a rate limit. */
     supportsBurst: optional(boolean()),
-    /** For `joinedAt`. */
+    /** The member sends the value from its join back as `joinedAt`. */
     coordinatorPosition: optional(coordinatorPositionSchema),
   }),
   errors: [

@@ -1,4 +1,6 @@
-// Added partitions move keys, and a queue orders jobs only within a partition.
+// Warns before partitions are added to a topic whose queues order jobs by key. A queue keeps that order only within a partition, and added
+// partitions move keys, so a new job could overtake an unfinished job of its key. The admin client and the Kafka listener both describe the
+// topic's queues first, and share the rule and the texts in this file.
 
 import { unfinishedCount } from '../../../model/queues/share-state.ts'
 import type { ResponseOf } from '../api.ts'
@@ -9,13 +11,13 @@ export const ORDER_CHECK_CONCURRENCY = 8
 
 export interface TopicGrowth {
   readonly topic: string
-  /** The new total. */
+  /** The new total number of partitions. */
   readonly partitions: number
 }
 
 type Description = ResponseOf<typeof describeQueue>
 
-/** The partitions in which the growth can reorder jobs of the queue, if those have keys. An unknown backlog counts as one. */
+/** The partitions whose unfinished jobs could be overtaken, if those jobs have keys. A partition with an unknown backlog is included. */
 export function orderedBacklogs(
   { topics }: Description,
   { topic, partitions }: TopicGrowth,

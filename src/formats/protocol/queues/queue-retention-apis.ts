@@ -1,4 +1,9 @@
-// The requests between brokers for topics whose retention waits for their queues.
+// The requests between brokers for topics whose retention keeps a record until every queue has finished it (ADR 84). Before a partition's
+// leader deletes records, it sends `find-slowest-queues` to every group coordinator, since any of them may have a queue of the topic. It
+// uses the same request to learn whether a job is finished, so that the job's id may be used again.
+//
+// Such a backlog can fill the disks, and a failed job is finished only once its dead letter is written. So the writer of dead letters sends
+// `expect-dead-letters` to the replicas of their partition, which then accept them even on a full disk, from its reserve.
 
 import { boolean, list, nullable, optional, struct } from '../../../base/schema.ts'
 import { epochEntrySchema } from '../../../model/epoch-entry.ts'
@@ -14,9 +19,9 @@ import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
 import { queueTopicSchema } from './queue-schemas.ts'
 
-/** A coordinator decodes a snapshot for each log and queue of a request, without yielding. */
+/** The most logs in one request. A coordinator decodes a stored state for each log and queue, without yielding to the event loop. */
 export const SLOWEST_QUEUE_LOGS_MAX = 200
-/** The leader epochs of all logs of a request, which keeps it well within the size of a message. */
+/** The most leader epochs in all logs of a request together. This keeps the request well within the size limit of a message. */
 export const SLOWEST_QUEUE_EPOCHS_MAX = 50_000
 
 export const searchedShardsSchema = list(
@@ -50,7 +55,7 @@ export const findSlowestQueues = defineApi({
         logStartOffset: offsetSchema,
         /** The end of the last of `epochs`. */
         logEndOffset: offsetSchema,
-        /** They show which part of a stored state is about other records than this log has. */
+        /** The log's leader epochs. They show which part of a queue's stored state is about other records than this log has. */
         epochs: list(epochEntrySchema, SLOWEST_QUEUE_EPOCHS_MAX),
         /** Single jobs to check, because their ids are wanted again. */
         offsets: optional(list(offsetSchema, KEYS_PER_REQUEST_MAX)),

@@ -1,3 +1,5 @@
+// The schemas that the requests about queues share. Options are what a worker requests when it joins a queue. The policy is what is then in
+// effect for one topic of the queue. A status describes one share partition.
 import {
   boolean,
   integer,

@@ -1,4 +1,9 @@
-// The requests of a share group's member to the leaders. A member's locks at a broker belong to the connection of its fetches.
+// The requests that a member of a queue (a share group) sends to the partition leaders. `share-fetch` acquires records, which locks them
+// for the member, and `share-acknowledge` reports what became of them. A member's locks at a broker belong to the connection of its
+// fetches.
+//
+// A record is abandoned if its lock expired or its member's connection closed. If the queue has a rate limit or a concurrency limit, each
+// delivery needs a permit, which the leader requests from the group's coordinator for the member's free slots (ADR 87).
 
 import {
   boolean,

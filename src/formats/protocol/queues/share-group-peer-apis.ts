@@ -1,4 +1,6 @@
-// The requests between nodes that concern a share group as a whole.
+// The requests between nodes that concern a queue (a share group) as a whole. An older release would skip or misread the records that a
+// newer feature stores. So before a broker stores the first one, it sends an `enable-` request to the active controller, which locks those
+// releases out of the cluster. `list-share-topics` goes from any broker to the group's coordinator.
 
 import { integer, struct } from '../../../base/schema.ts'
 import { metadataOffsetSchema } from '../../../model/id-schemas.ts'

@@ -1,4 +1,10 @@
-// The requests between the leader of a partition and the coordinator of a share group that reads it.
+// The requests between the leader of a partition and the coordinator of a queue (a share group) that reads it. The leader keeps the share
+// partition in memory and hands out its records, and the coordinator stores its state (ADR 60). The leader loads the state, which begins a
+// new state epoch and so fences earlier leaders, and then writes the state back as it changes. The last three requests go the other way,
+// from the coordinator to a leader.
+//
+// If the queue has a rate limit or a concurrency limit, each delivery needs a permit. A leader reports in its writes how many permits it
+// has used and wants, and the coordinator grants new ones in the responses (ADR 87).
 
 import { boolean, bytes, integer, list, nullable, optional, struct } from '../../../base/schema.ts'
 import { leaderEpochSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'

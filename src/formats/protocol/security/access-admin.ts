@@ -1,3 +1,4 @@
+// The requests with which admin clients manage users, ACLs and quotas. Any broker forwards them to the active controller.
 import { boolean, integer, list, nullable, oneOf, struct, text } from '../../../base/schema.ts'
 import {
   ACL_OPERATIONS,

@@ -1,3 +1,6 @@
+// A client that replays a dead letter copies it to where the letter's headers say, with the client's own permissions. Whoever may write to
+// the dead-letter topic chooses those headers, and could so reach topics that are closed to them. The client therefore first asks a broker
+// with this request whether the ACLs rule that out.
 import { boolean, nullable, struct, text } from '../../../base/schema.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'

@@ -1,3 +1,5 @@
+// An authenticated client sends this request to a node to get a short-lived login token, which it can pass on, for example to a web page.
+// The token's scopes name the topics, groups or keys that its holder may use.
 import { boolean, integer, list, oneOf, optional, struct, text } from '../../../base/schema.ts'
 import {
   GROUP_NAME_MAX_CHARACTERS,

@@ -1,3 +1,4 @@
+// A client authenticates its connection with this request, which carries one SASL message in each direction.
 import { integer, nullable, struct, text } from '../../../base/schema.ts'
 import { LOGIN_TOKEN_MAX_CHARACTERS } from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'

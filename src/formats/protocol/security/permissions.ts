@@ -1,3 +1,4 @@
+// A client sends this request to any broker to learn what the ACLs allow it to do, without trying the operations.
 import { boolean, list, oneOf, optional, struct, text, withFallback } from '../../../base/schema.ts'
 import { ACL_OPERATIONS } from '../../../model/acls.ts'
 import {

@@ -1,3 +1,5 @@
+// A client, such as the console, sends this request to a group's coordinator to chart the group's last hour. The history is a list of
+// steps, each a short interval with the lag at its end. For a queue (a share group), a step also counts the jobs and their attempts.
 import { integer, list, nullable, oneOf, optional, struct } from '../../../base/schema.ts'
 import { TRAFFIC_HISTORY_STEPS } from '../../../model/limits.ts'
 import { defineApi, type ResponseOf } from '../api.ts'

@@ -1,3 +1,5 @@
+// A client's health check sends this request to the brokers, to collect the problems that each node sees from the inside (ADR 72). A broker
+// also relays it to controllers on behalf of the client.
 import { boolean, integer, list, nullable, oneOf, optional, struct, text } from '../../../base/schema.ts'
 import { nodeIdSchema, partitionIndexSchema } from '../../../model/id-schemas.ts'
 import { type Finding, PROBLEM_SEVERITIES, type ProblemCode } from '../../../model/problems.ts'

@@ -1,4 +1,5 @@
-// Summary APIs for the console. Each replaces a request per partition or group, so that an open page puts little load on brokers.
+// The requests with which the console and admin clients get a summary (a survey) from one broker. Each replaces a request per partition or
+// group, so that an open console page puts little load on the brokers.
 
 import {
   boolean,

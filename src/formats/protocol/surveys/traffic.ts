@@ -1,3 +1,4 @@
+// A client, such as the console, sends this request to each broker to chart the traffic of the last hour (ADR 46).
 import { integer, list, nullable, struct, text } from '../../../base/schema.ts'
 import { TOPIC_NAME_MAX_CHARACTERS, TRAFFIC_HISTORY_STEPS } from '../../../model/limits.ts'
 import { defineApi, type ResponseOf } from '../api.ts'

@@ -1,4 +1,8 @@
-// How the leader of a job's partition reads and writes the timers of delayed jobs (ADR 107).
+// A delayed job is stored as a timer until it is due, and is only then appended to its topic (ADR 107). The leader of the job's partition
+// decides whether the job's id is free, so it must know about that timer too. It sends this request to the leader of the timer's partition,
+// to look the timer up, add it or cancel it.
+//
+// A job's id can be used again once the job has ended. The random send id tells one use from the next.
 import { boolean, bytes, integer, list, nullable, oneOf, struct, text } from '../../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
 import { KEYS_PER_REQUEST_MAX } from '../../../model/keys.ts'
@@ -8,7 +12,7 @@ import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 
 export const jobDelaySchema = struct({
-  /** From when the timer is stored. It applies if `dueMs` is null. */
+  /** The delay, counted from when the timer is stored. It applies if `dueMs` is null. */
   delayMs: integer(0, TIMER_DELAY_MAX_MS),
   /** Milliseconds since 1970. */
   dueMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
@@ -37,7 +41,7 @@ export const updateJobTimers = defineApi({
           struct({
             /** When the job is due. */
             delay: jobDelaySchema,
-            /** The records with the id below this offset have ended. */
+            /** The earlier jobs with this id, whose records lie below this offset, have ended. */
             freeBelow: offsetSchema,
             /** Bytes in the payload. */
             batchBytes: integer(0, BATCH_ABSOLUTE_MAX_BYTES),

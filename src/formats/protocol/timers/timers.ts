@@ -1,4 +1,6 @@
-// The APIs of delayed delivery. Timers are scheduled, replaced and cancelled by `produce` to the timer topic.
+// The requests about timers. A client schedules, replaces and cancels timers with an ordinary `produce` to the timer topic, after
+// `prepare-timers` has made a broker create that topic through the active controller. Admin clients list and count timers at the leaders of
+// the timer topic. A timer's target is the topic that it will be published to, and a schedule is a timer that repeats.
 
 import { boolean, bytes, integer, list, nullable, optional, struct, text } from '../../../base/schema.ts'
 import {

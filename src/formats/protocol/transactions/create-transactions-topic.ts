@@ -1,3 +1,4 @@
+// A broker sends this request to the active controller when a transaction first needs the topic `__transaction_state`.
 import { struct } from '../../../base/schema.ts'
 import { metadataOffsetSchema } from '../../../model/id-schemas.ts'
 import { defineApi } from '../api.ts'

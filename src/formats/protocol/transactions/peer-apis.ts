@@ -1,4 +1,5 @@
-// The requests between a transaction coordinator and the leaders of a transaction's partitions.
+// The requests between a transaction coordinator and the leaders of a transaction's partitions. A leader sends `verify-transactions` before
+// it appends a transaction's first batch (KIP-890). The coordinator sends `write-markers` to end the transaction in each partition.
 
 import { boolean, integer, list, struct } from '../../../base/schema.ts'
 import {

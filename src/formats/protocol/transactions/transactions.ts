@@ -1,4 +1,5 @@
-// The requests of a transactional producer. They always have the semantics of transaction version 2.
+// The requests with which a transactional producer finds its coordinator, gets an epoch, and ends transactions. They always have the
+// semantics of transaction version 2 (KIP-890): leaders add their partitions to a transaction, and each transaction has its own epoch.
 
 import { boolean, integer, list, nullable, optional, struct } from '../../../base/schema.ts'
 import {
@@ -83,7 +84,10 @@ export const initTransactions = defineApi({
   ],
 })
 
-/** After an end that took this long, markers may be missing: a coordinator waits 2 s for them, and its response does not say. */
+/**
+ * If `end-transaction` took this long, the transaction's markers may not be written yet. A coordinator waits up to 2 s for them, and its
+ * response does not say whether they arrived.
+ */
 export const SLOW_END_MS = 1_500
 
 export const endTransaction = defineApi({

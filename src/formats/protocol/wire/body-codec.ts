@@ -1,3 +1,4 @@
+// Frequent messages have generated code (in generated/) that writes and reads their MessagePack directly, which is faster than a schema.
 import type { Schema } from '../../../base/schema.ts'
 import type { MsgpackReader } from './msgpack-reader.ts'
 import type { MsgpackWriter } from './msgpack-writer.ts'

@@ -1,5 +1,6 @@
-// Runs the codecs that `npm run codecs` generates for the most frequent messages (ADR 78). Channels supply them to their
-// connection, so that browsers never download them.
+// The fast path for the most frequent messages of the native protocol (ADR 78). `npm run codecs` generates code from their schemas that
+// writes and reads the bytes directly, and this file runs it. A connection does not import this file, but gets an instance from its channel
+// (the socket beneath it), so that browsers never download the generated code.
 import { type Schema, SchemaError } from '../../../base/schema.ts'
 import type { BodyCodec } from './body-codec.ts'
 import { completeFrame, LENGTH_PREFIX_BYTES, type OutgoingFrame } from './frame.ts'
