@@ -1,4 +1,10 @@
 // Sends requests that any broker can handle: metadata requests, and those that brokers forward to the controller.
+//
+// An address is silent if it neither responds nor refuses, as in a lost region. Three mechanisms deal with that, each with its own case:
+// - A silent address is tried last. Dialing others in parallel would not help, because an open connection can be silent too, and a
+//   request that changes something must not go to two brokers at once.
+// - A silent address is probed while the client uses a last resort, such as a standby. Otherwise the client would never return to it.
+// - A new client dials the other bootstrap addresses while the first is silent, because it knows nothing yet by which to rank them.
 
 import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import type { Connection, RequestChannel } from '../../io/net/connection.ts'
