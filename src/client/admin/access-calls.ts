@@ -1,3 +1,4 @@
+// Option checks and paging, shared mostly by the admin calls that manage access to the cluster: ACLs, users, quotas and tokens.
 import { VltavaError } from '../../model/errors.ts'
 import { customOption, type Option } from '../common/options.ts'
 

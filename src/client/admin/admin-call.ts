@@ -1,3 +1,6 @@
+// Building blocks of the admin methods. Each method starts a `Call`, which owns its deadline, its abort signal and its retries. The other
+// functions cover what a plain request with retries cannot: a broker that may be frozen, a question to all group coordinators, and a step
+// whose failure must not fail the method.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Api } from '../../formats/protocol/api.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -24,8 +27,8 @@ export function startCall(context: ClientContext, options: TimeoutOptions, metho
 }
 
 /**
- * For calls that must not wait for a frozen broker: the deadline also limits the time for connecting.
- * Sends one request without retries, and returns the response or the error. An API that the broker lacks is UNSUPPORTED_VERSION.
+ * Sends one request to one broker, without retries, and returns the response or the error. The call's deadline also limits the time for
+ * connecting, so a frozen broker cannot hold up the caller. If the broker lacks the API, the error is UNSUPPORTED_VERSION.
  * @throws VltavaError ABORTED, CLOSED
  */
 export async function queryBroker<Request, Response>(
@@ -52,7 +55,7 @@ export async function queryBroker<Request, Response>(
   return outcome instanceof VltavaError ? unlessCallEnded(outcome) : outcome
 }
 
-/** Returns an error that is about the cluster, and throws one that means that the caller has given up. */
+/** Returns the error, so that the caller can report it. Throws it instead if the call was aborted or the client was closed. */
 export function unlessCallEnded(thrown: unknown): VltavaError {
   const error = toVltavaError(thrown)
   if (error.code === 'ABORTED' || error.code === 'CLOSED') throw error

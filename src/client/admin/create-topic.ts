@@ -23,6 +23,7 @@ export interface CreatedTopic {
 
 type NewTopic = Omit<ReturnType<typeof resolveCreateTopic>, keyof TimeoutOptions>
 
+/** Creates a topic, and waits until the brokers know it. With `ifNotExists`, it returns an existing topic after calling `onExisting`. */
 export async function requestTopicCreation(
   call: Call,
   { queue, keyIndex, ...topic }: NewTopic,

@@ -1,3 +1,4 @@
+// Plans a drain: the reassignments that move all replicas off one broker, so that it can be decommissioned. No I/O.
 import type { NodeId } from '../../model/ids.ts'
 import { leastCrowded, replicaLimit, topologyOf } from '../../model/replica-spread.ts'
 import { hasWorkerTopicPrefix, isCoordinatorTopic } from '../../model/topic-name.ts'
@@ -77,7 +78,10 @@ export function drainPlan(input: DrainInput): DrainPlan {
   return { moves, underWay, stuck }
 }
 
-/** The controller may have started this move, to give one of the product's topics more replicas. It is no obstacle for long. */
+/**
+ * Whether a reassignment only adds replicas to one of Vltava's own topics, and waits for no fenced broker. The controller may have started
+ * it by itself. It will not block the drain for long, so the partition is not reported as stuck.
+ */
 function isGrowthAboutToEnd(move: OngoingReassignment, { drainedBrokerId, brokers }: DrainInput): boolean {
   const { topic, leader, original, target } = move
   const isAwaited = (id: NodeId): boolean => target.includes(id) && id !== drainedBrokerId
@@ -103,7 +107,7 @@ function withoutReplacement(
   )
   if (full !== undefined)
     return `every broker that could take it, such as broker ${full.brokerId}, is at its limit of replicas; add a broker, give them more memory or delete topics`
-  // A broker that is only down could take the replica, and its restart must not cost one.
+  // A broker that is merely down could take the replica later, so do not drop a replica just because that broker is restarting.
   if (brokers.some(({ brokerId, cordoned }) => !cordoned && !replicas.includes(brokerId)))
     return `${cause}; start one`
   if (synchronous.length === 0) return `${cause}; add or uncordon one`
@@ -127,8 +131,8 @@ function countReplicas({ drainedBrokerId, brokers, topics }: DrainInput): Map<No
 }
 
 /**
- * The replacement is a synchronous replica, and only synchronous replicas keep a partition writable, so the observers do not count for
- * the spread.
+ * Returns a function that picks the broker to take over a partition's drained replica, or null if no broker can. The replacement is a
+ * synchronous replica, and only synchronous replicas keep a partition writable, so the observers do not count for the spread.
  */
 function replacementPicker(
   { drainedBrokerId, brokers, replicasMax }: DrainInput,

@@ -1,5 +1,8 @@
-// The active controller finalizes its own release. One of an earlier release cannot know of a later one, and so reports success
-// in the middle of an upgrade. The client therefore compares the result with the releases that the brokers run.
+// `cluster.finalize` ends a rolling upgrade: the cluster starts to use the formats of the new release, and can no longer be rolled back.
+//
+// The active controller finalizes the release that it runs itself. A controller that is not upgraded yet cannot know of a later release, so
+// it reports success in the middle of an upgrade. If the resulting metadata version is below the client's own, the client therefore asks
+// the brokers for their releases, and throws if the upgrade is still in progress.
 import { VERSION } from '../../base/version.ts'
 import { finalizeUpgrade } from '../../formats/protocol/quorum-admin.ts'
 import { surveyBroker } from '../../formats/protocol/surveys/surveys.ts'
@@ -34,8 +37,9 @@ export async function finalizeCluster(call: Call): Promise<{ readonly metadataVe
 }
 
 /**
- * For a cluster whose active controller is known to run a release before `clientRelease`.
- * @returns null if no broker is known to run a later release than the others or than the controller
+ * Tells the operator which nodes to upgrade before finalizing again. The active controller must be known to run a release before
+ * `clientRelease`.
+ * @returns null if no broker is known to run a later release than the other brokers or than the controller
  */
 export function unfinishedUpgradeRemedy(
   releases: Releases,

@@ -1,3 +1,4 @@
+// The options of `groups.reset`, and the planning of a reset: which offset each partition gets. `GroupAdmin` commits the plan.
 import { measureLag } from '../../formats/protocol/groups/measure-lag.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { GroupOffset } from '../../model/group-lag.ts'
@@ -119,8 +120,9 @@ export async function planReset(call: Call, reset: ResetRequest): Promise<readon
 }
 
 /**
- * A difference of offsets counts markers and aborted records, and misses what an open transaction holds back. It stands in only
- * where the leaders do not measure in time, so that a reset never fails for its report.
+ * Replaces the estimated lags of a plan with those that the leaders measure. The estimate is a difference of offsets, so it counts
+ * transaction markers and aborted records, and misses what an open transaction holds back. It is kept if the leaders do not respond in
+ * time, because a reset must not fail over a number that it only reports.
  */
 async function withMeasuredLags(
   call: Call,
@@ -151,8 +153,8 @@ async function planTopicOffsetResets(
     ? [...partitions.keys()]
     : [...new Set(namedPartitions)].toSorted((a, b) => a - b)
   const spec = (isShiftByTarget(to) ? null : toOffsetSpec(to)) ?? ({ type: 'latest' } as const)
-  // The end is before the oldest open transaction, whose records would otherwise be skipped. But a group that reads uncommitted
-  // records has valid offsets after that.
+  // A reset to the end stops before the oldest open transaction, whose records would otherwise be skipped. An explicit offset may lie after
+  // that, because it is valid for a group that reads uncommitted records.
   const namesOffset =
     typeof to === 'number' || isShiftByTarget(to) || (typeof to === 'object' && 'offset' in to)
   const logBounds = await fetchOffsets(call, topic, {

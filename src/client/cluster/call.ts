@@ -1,4 +1,9 @@
-// One call to the cluster: its deadline, its signal, its retries, and whether any of its requests may have changed something.
+// A `Call` is one invocation of a client method, which may send several requests. It owns the method's deadline, its abort signal and its
+// retries. A `Route` finds the broker for each attempt.
+//
+// The call also tracks the requests that change something (*changes*). A change whose response was lost may have been applied, so the
+// method's error is `definite` only if every change that it sent was refused. A method can split off *parts* (`within`, `renewed`), which
+// have their own deadlines but share that knowledge.
 
 import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { ProcessFreezeDetector } from '../../base/async/process-freeze-detector.ts'
@@ -36,7 +41,7 @@ export interface Route<Target = unknown> {
 export type RequestBody<Request> = Omit<NoInfer<Request>, 'timeoutMs'>
 
 export interface Attempt<Target = unknown> {
-  /** Changes must go through `send`, or the call does not learn of them. */
+  /** Do not send a change directly on this connection. It must go through `send`, or the call does not learn of it. */
   readonly connection: Connection
   readonly timeoutMs: number
   readonly target: Target
@@ -50,10 +55,10 @@ export interface Attempt<Target = unknown> {
 
 /** What all parts of one call share. */
 interface CallState {
-  /** Runs only during retry loops, so that a call needs no closing. */
+  /** Measures how long the process was paused, which extends the deadline. It runs only during retry loops, so a call needs no closing. */
   readonly freezeDetector: ProcessFreezeDetector
   retryLoops: number
-  /** Attempts that sent a change, and are in flight or failed with an unknown outcome. */
+  /** The number of attempts that sent a change, and are in flight or failed with an unknown outcome. */
   unconfirmedChanges: number
   hasConfirmedChange: boolean
   hasEnded: boolean
@@ -61,7 +66,7 @@ interface CallState {
 
 export class Call {
   readonly context: ClientContext
-  /** Every wait must be a step of it, or it would outlive the signal. */
+  /** Every wait of the call must go through `abort.step`, or it would continue after the signal has aborted. */
   readonly abort: CallAbort
   readonly #timeoutMs: number
   readonly #state: CallState

@@ -81,7 +81,7 @@ export interface TopicView {
   /** With the cluster-wide defaults of PRODUCER_CONFIGS. */
   readonly allConfigs: ReadonlyMap<string, string>
   readonly replication?: MetadataResponse['topics'][number]['replication']
-  /** Undefined if the broker is too old to say. */
+  /** Whether retention deletes records of the topic; undefined if the broker is too old to say. */
   readonly expiresRecords?: boolean | undefined
   readonly keyCheck?: KeyCheck | undefined
   readonly maxMessageBytes: number

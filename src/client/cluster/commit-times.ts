@@ -1,5 +1,5 @@
-// How long the controller and the coordinators have recently taken to respond. All calls of a client share it, so that a new one
-// need not time out first.
+// Tracks how long the controller and the coordinators have recently taken to commit a change and respond. On a slow cluster, the timeouts
+// of such requests grow with that time. All calls of a client share it, so that a new call need not time out first to learn it.
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import type { Clock } from '../../base/clock.ts'
 

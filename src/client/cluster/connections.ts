@@ -37,7 +37,7 @@ interface PoolEntry {
   readonly url: string
   connection: Connection | null
   nodeId: NodeId | null
-  /** Of the node that was last reached at this address. */
+  /** The cluster id and the number of forced recoveries that the last node at this address reported. */
   history: Pick<HelloResponse, 'clusterId' | 'recoveryCount'> | null
   dialInProgress: Promise<Connection> | null
   /** Consecutive failures: failed connection attempts, and connections that closed early without serving a request. */
@@ -54,7 +54,9 @@ export class Connections {
   readonly #abort = new AbortController()
   readonly #stuckConnectionReplacer: StuckConnectionReplacer
   readonly #login: ClientLogin | null
-  /** The most recoveries that a node of each cluster has reported. Bootstrap addresses can lead to several clusters. */
+  /**
+   * For each cluster, the highest number of forced recoveries that a node has reported. Bootstrap addresses can lead to several clusters.
+   */
   readonly #recoveryCounts = new Map<ClusterId | null, number>()
 
   constructor(options: ConnectionsOptions) {
@@ -223,7 +225,10 @@ export class Connections {
     return this.#recoveryCounts.get(clusterId) ?? 0
   }
 
-  /** Nodes from before a recovery may still run as a cluster of their own, and would accept changes that are then lost. */
+  /**
+   * Whether the node has missed a forced recovery of its cluster. Such nodes may still run as a cluster of their own, and would accept
+   * changes that are then lost.
+   */
   #isSuperseded(node: PoolEntry['history']): boolean {
     return (
       node?.recoveryCount !== undefined &&

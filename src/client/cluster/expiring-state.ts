@@ -1,4 +1,5 @@
-// Retention makes a quiet key read as absent, and no response can show that. So those who read state get a warning.
+// Warns an application that reads a topic as state (by key, or as a table) if the topic's retention deletes records. A key that has not
+// been written for a while then reads as absent, and no response can show that it once existed.
 import { hasKeyIndex } from '../../model/keys.ts'
 import type { TopicWarnings } from '../common/topic-warnings.ts'
 import type { TopicView } from './cluster-view.ts'

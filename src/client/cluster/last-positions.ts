@@ -1,7 +1,10 @@
 import type { EpochPosition } from '../../model/errors.ts'
 import type { PartitionIndex, TopicId } from '../../model/ids.ts'
 
-/** Only a client that keeps creating topics gets this far, and its first ones are then usually deleted. */
+/**
+ * Beyond this many topics, the oldest is forgotten. Only a client that keeps creating topics gets this far, and its first topics are then
+ * usually deleted.
+ */
 const TOPICS_MAX = 10_000
 
 /** The latest log position that this client has written or read by key in each partition. `get` returns nothing older. */
@@ -26,7 +29,7 @@ export class LastPositions {
       positions.set(partition, position)
   }
 
-  /** Keeps a position that has replaced the lost one meanwhile. */
+  /** Forgets a position whose record the log has lost. If a newer position has replaced it meanwhile, that one stays. */
   forget(topicId: TopicId, partition: PartitionIndex, lost: EpochPosition): void {
     if (this.get(topicId, partition) === lost) this.#byTopic.get(topicId)!.delete(partition)
   }

@@ -1,9 +1,13 @@
-// Keeps long polls from taking all request slots of a connection, which writes and heartbeats need too. Beyond the limit, they
-// take turns at short waits. So every reader makes progress, and the rate of empty responses does not grow with their number.
+// A long poll is a request that waits at the broker until there is something to return, such as a fetch. A connection allows only so many
+// requests in flight, so many readers could leave no slot for writes and heartbeats.
+//
+// This file lets LONG_POLLS_MAX polls per connection wait for as long as they ask. Further polls queue in a *lane* for their kind, and take
+// *turns*: each is sent with a short wait, and then makes room for the next. So every reader makes progress, and the rate of empty
+// responses does not grow with the number of readers.
 import { VltavaError } from '../../model/errors.ts'
 import { LONG_POLLS_MAX } from '../../model/limits.ts'
 
-/** For each lane. All lanes and the fetch sessions together fit into the slots that LONG_POLLS_MAX leaves. */
+/** The polls that one lane may have in flight. All lanes and the fetch sessions together fit into the slots that LONG_POLLS_MAX leaves. */
 const TURNS_MAX = 32
 const TURN_WAIT_MS = 125
 
@@ -11,7 +15,7 @@ const TURN_WAIT_MS = 125
 type LaneName = 'backlog' | 'idle-reader' | 'idle-worker' | 'group-wait'
 
 interface LongPoll<T> {
-  /** null never waits for a turn. It is for fetch sessions, which are few, and whose requests must keep their order. */
+  /** With null, the poll never waits for a turn. That is for fetch sessions, which are few, and whose requests must keep their order. */
   readonly lane: LaneName | null
   readonly maxWaitMs: number
   /** Checked after a wait for a turn. If false, nothing is sent, and the poll fails with CLOSED. */

@@ -1,3 +1,4 @@
+// What the client's retry loops share: which errors are retried, whether they need fresh metadata, and how long to back off.
 import type { Random } from '../../base/random.ts'
 import { backoffMs } from '../../io/net/backoff.ts'
 import type { ErrorName } from '../../model/error-codes.ts'

@@ -1,4 +1,5 @@
-// Where a call can send a request, and the metadata lookups that find the broker. A `Coordinator` is a route too.
+// A route tells a `Call` which broker gets a request, and is consulted again for each attempt. This file has the routes to any broker, the
+// controller, one given broker and a partition's leader, and the metadata lookups that they need. A `Coordinator` is a route too.
 
 import type { Connection } from '../../io/net/connection.ts'
 import { tlsFailureCause } from '../../io/net/tls.ts'
@@ -58,8 +59,8 @@ export const CONTROLLER: Route = {
 }
 
 /**
- * One attempt, since no other broker can take its place.
- * @param timeoutMs counts from the connection on. Default: the rest of the call's time.
+ * A route to one given broker. It makes a single attempt, since no other broker can take that broker's place.
+ * @param timeoutMs counts from when the connection is open. Default: the rest of the call's time.
  */
 export function toBroker(broker: BrokerAddress, timeoutMs?: number): Route {
   return {
@@ -71,7 +72,7 @@ export function toBroker(broker: BrokerAddress, timeoutMs?: number): Route {
   }
 }
 
-/** Fetches fresh metadata for each attempt. */
+/** A route to a partition's leader. It fetches fresh metadata for each attempt. */
 export function toLeader(
   name: string,
   partition: PartitionIndex,

@@ -1,9 +1,12 @@
-/** Settles when the writes that its owner has now are with an engine, or have failed. */
+// A typed topic accepts a write at once, but may hold it for a while, for example until an asynchronous codec has encoded it. Only then
+// does the write reach its *engine*: the producer, or the key client for appends. This set lets the engine's `flush` or `close` wait for
+// the writes that are still on their way to it.
+
+/** Settles when all writes that one topic or update holds now have reached the engine, or have failed. */
 type Drain = () => Promise<unknown>
 
-/** The writes that typed topics have accepted, but not yet passed to an engine. The engine waits for them before it closes. */
 export class AcceptedWrites {
-  /** One for each busy topic or update, because an entry for each send would slow async codecs down. */
+  /** One entry for each topic or update that holds writes. An entry for each send would slow asynchronous codecs down. */
   readonly #drains = new Set<Drain>()
 
   get isEmpty(): boolean {
@@ -18,7 +21,7 @@ export class AcceptedWrites {
     this.#drains.delete(drain)
   }
 
-  /** Waits for those that are accepted now. Never rejects. */
+  /** Waits for the writes that have been accepted so far. Never rejects. */
   drained(): Promise<unknown> {
     return Promise.allSettled(Array.from(this.#drains, (drain) => drain()))
   }

@@ -1,4 +1,5 @@
-// Plain sends ignore unknown options. They must not ignore an id or a condition, because the record would be stored regardless.
+// Refuses `id`, `ifVersion` and `ifEndOffset` in a plain send, which cannot check them. Plain sends ignore other unknown options. But if
+// they ignored these, the record would be stored although the caller relies on a check for duplicates or on a condition.
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 
@@ -19,7 +20,7 @@ export function refuseAppendOptions(options: unknown, call: string, log: Log): v
   // Released programs may pass any object for its signal, such as a request or a job, and that may have an id of its own.
   if (!Object.keys(options).every((name) => SEND_ONLY_OPTIONS.includes(name))) return
   if (delay === undefined && at === undefined) throw misplacedOptionError(call, 'id')
-  // They may also pass one for its due time, such as a reminder.
+  // Such a program may also pass its own object, such as a reminder, for its `at` or `delay`. So this is only a warning.
   log.warn('send-option-ignored', {
     detail: `${call}: a delayed send ignores "id". To replace a pending timer, name it with "timerId".`,
   })

@@ -1,6 +1,9 @@
-// Lets one signature adapt to its arguments. If a call fits none of several overloads with its number of arguments, the compiler
-// reports "No overload matches this call" and often blames the wrong option. So a public method has one signature for each number of
-// arguments, and computes its result from their types. test/client/typed/released-calls.ts has the programs that this must serve.
+// Type-level helpers for public methods whose result depends on their options. For example, `send` resolves to a receipt, but to a timer id
+// if it gets `delay`.
+//
+// Overloads could express that. But if a call fits none of several overloads with its number of arguments, the compiler reports "No
+// overload matches this call", and often blames the wrong option. So a public method has one signature for each number of arguments, and
+// computes its result from their types. test/client/typed/released-calls.ts has the calls that must keep compiling.
 
 /**
  * A parameter of the type `[Given] extends [unknown] ? Expected : Expected & Inferred<Given, Fields>` takes `Expected`, and the compiler
@@ -78,8 +81,9 @@ export type OnlyWith<Fields, Names extends string, Options> = [Names & keyof Fie
   : Options
 
 /**
- * The options `All`, of which a variable needs the right types only for `Common`. In a variable, `'10m'` has the type `string`, so
- * the call checks it. The compiler checks an object literal against the properties of both members.
+ * Accepts the options `All`. An object literal is checked against all of them, but a variable only against `Common`. The reason is that
+ * `'10m'` in a variable has the type `string`, so only the running call can check it. This works because the compiler checks a literal
+ * against the properties of both members of the union.
  */
 export type CheckedInLiterals<All extends Common, Common> =
   | All

@@ -3,7 +3,7 @@
 import { viewOf } from '../../base/bytes.ts'
 
 const DEPTH_MAX = 100
-/** Many integers, UUIDs and hashes happen to be valid arrays of numbers. */
+/** Up to this size, an array or map without readable text is not taken for MessagePack: many integers, UUIDs and hashes parse as one. */
 const AMBIGUOUS_MAX_BYTES = 32
 const TIMESTAMP_TYPE = 0xff
 

@@ -3,7 +3,7 @@ import type { Log } from '../../base/log.ts'
 /** Bounds the memory and the log of a client that uses ever new topics. */
 const WARNINGS_MAX = 10_000
 
-/** Warns once for each topic of a client, which may define the same topic for every request. */
+/** Logs each kind of warning once per topic and client. An application may define the same typed topic anew for every request. */
 export class TopicWarnings {
   readonly #log: Log
   readonly #suppressed = new Set<string>()

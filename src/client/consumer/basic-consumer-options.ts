@@ -1,4 +1,4 @@
-// The consumer options that `vltava/client/reader` has too. They are apart from the others, whose checks a page need not load.
+// The consumer options that `vltava/client/reader` has too. They have their own file so that its browser bundle omits the other options.
 
 import type { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'

@@ -1,4 +1,6 @@
-// Splits fetched batches at the first record with an unmet causal dependency, and keeps buffer space free for awaited records.
+// Part of the consumer option `causal`, with which a record is delivered only after the records that its `dependsOn` header names.
+// `CausalOrder` decides which records must wait. This file splits a fetched batch at the first such record. It also drops the buffered
+// batches of blocked partitions, which could otherwise fill the buffer and keep the awaited records from being fetched.
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Offset } from '../../model/ids.ts'

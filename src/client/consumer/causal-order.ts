@@ -1,4 +1,6 @@
-// Holds a record (and its partition) back until the records named in its `dependsOn` header are delivered.
+// Implements the consumer option `causal`. A record can name records of other partitions in its `dependsOn` header. Its partition is then
+// *blocked* until the consumer has delivered those dependencies. The consumer gives up on a dependency that was lost, is part of a cycle,
+// or makes no progress for `causalWaitMs`. It then reports DEPENDENCY_NOT_MET, and delivers the record anyway.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'

@@ -1,4 +1,5 @@
-// Turns the records of one append into the item that every attempt sends.
+// Turns the records of one `append` into an *item*: one encoded batch with one key, an id and at most one condition. The item is built
+// once, and every attempt sends the same bytes, so that the leader can recognize a retry by its id.
 
 import { toByteString } from '../../base/byte-string.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -26,13 +27,13 @@ export interface ItemOptions {
   readonly isIdGenerated: boolean
   readonly condition: Condition
   readonly limits: CallLimits
-  /** Set by `send`, whose ids a delayed job can hold. */
+  /** Set by `send` only, where the id names a job, which may be delayed. */
   readonly job?: RequestOf<typeof append>['partitions'][number]['items'][number]['job']
 }
 
 export interface AppendItem extends KeyCall, ItemOptions {
   readonly key: Uint8Array | null
-  /** The caller's choice. */
+  /** The partition that the caller chose, if any. */
   readonly partition: PartitionIndex | undefined
   readonly dependsOn: readonly TokenPosition[] | null
   readonly batch: Uint8Array
@@ -67,7 +68,7 @@ function requireAtMost(bytes: Uint8Array, maxBytes: number, name: string, method
   throw new VltavaError('INVALID_ARGUMENT', detail)
 }
 
-/** The first record gives the topic, key and partition of all. The item shares no memory with them. */
+/** The first record gives the topic, key and partition of all records. The item shares no memory with the records. */
 export function toAppendItem(
   records: readonly ProducerRecord[],
   options: ItemOptions,

@@ -1,5 +1,8 @@
-// Tells which dead letters and replays are erased, until the brokers have removed their bytes (ADR 117). Such a record is erased if
-// its source has a later marker of its key, or if its own topic has one.
+// Erasing a key appends a marker to its topic, and hides the key's earlier records. But dead letters and their replays are copies of such
+// records in other topics, and the brokers remove their bytes only later (ADR 117). Until then, the client must not hand them out.
+//
+// This file asks the partition leaders which copies are erased. A copy is erased if the topic that it came from (its *source*) has a later
+// marker of its key, or if its own topic has one.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
@@ -26,7 +29,10 @@ import type { ConsumerRecord } from '../common/records.ts'
 
 const REQUESTS_IN_FLIGHT_MAX = 8
 
-/** A topic that is gone has no markers, and a caller without a permission on it must go on as in earlier releases. */
+/**
+ * After these errors, a copy counts as not erased. A topic that is gone or has no key index has no markers. And a caller without a
+ * permission on the source must still be able to read its dead letters, as in earlier releases.
+ */
 const NOTHING_TO_FIND: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'UNKNOWN_TOPIC_OR_PARTITION',
   'TOPIC_AUTHORIZATION_FAILED',
@@ -42,7 +48,7 @@ interface Copy extends RecordCopy {
 export type TopicLookup = (call: Call, name: string) => Promise<TopicView | null>
 
 /**
- * Sends no request for topics without a key index, apart from those of `lookUp`.
+ * Returns the records that are erased. For a topic without a key index it sends no request, apart from those of `lookUp`.
  * @throws VltavaError if the leader of a partition does not respond within the call's timeout
  */
 export async function findErasedCopies(
@@ -122,7 +128,9 @@ async function queryLeader(
   }
 }
 
-/** Only the retries fetch metadata, because a worker sends a request for every replay. */
+/**
+ * A route whose first attempt goes to the cached leader. Only retries fetch metadata, because a worker sends a request for every replay.
+ */
 function toKnownLeader(topic: TopicView, partition: PartitionIndex): ReturnType<typeof toLeader> {
   let isFirst = true
   return {

@@ -1,3 +1,5 @@
+// Asks a partition's leader how far the erasure of a key has come. An erasure appends a marker that hides the key's earlier records at
+// once. The brokers remove the bytes from their files later, and the erasure is complete when all have done so.
 import { describeErasure } from '../../formats/protocol/keys/erasure-apis.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { Connection } from '../../io/net/connection.ts'

@@ -1,4 +1,8 @@
-// Chooses the replica for each `get` by the rules of `client.read()`, and reads the responses of `get-keys`.
+// The part of `get` that the `KeyDispatcher` leaves to an API: it chooses the replica for each lookup by the rules of `client.read()`,
+// sends `get-keys` requests, and reads their responses.
+//
+// A replica responds only once it has reached certain log *positions*: those of the caller's consistency token (`after`), and the last
+// position that this client has written or read in the partition. If a follower fails or stays behind, the lookup goes to the leader.
 
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
@@ -41,7 +45,10 @@ export interface Lookup extends KeyCall {
   readonly linearizable: boolean
   /** Until when the chosen replica may catch up. */
   readonly waitEndMs: number
-  /** Why the leader is next. It replaces a follower; for a named broker it only judges the positions. */
+  /**
+   * The failure of a replica that sends the next attempt to the leader. The leader normally serves the lookup in the replica's place. If
+   * the caller named the broker, the leader is only asked whether the positions still exist.
+   */
   replicaFailure: { readonly broker: BrokerView; readonly error: VltavaError } | null
 }
 

@@ -1,4 +1,5 @@
-// The contract between the dispatcher, which queues and retries calls, and the two APIs that it sends them with.
+// The contract between `KeyDispatcher`, which queues, batches and retries the calls by key, and the two APIs that it sends them with:
+// `AppendApi` and `GetApi`. A call is one append or one `get`.
 
 import { groupBy } from '../../base/group-by.ts'
 import type { Connection } from '../../io/net/connection.ts'
@@ -36,7 +37,7 @@ export interface SentCall<Call, Result> {
   readonly call: Call
   readonly target: Target
   succeed(result: Result): void
-  /** @param effect `none`: of this attempt. `never`: of this attempt and of all earlier ones. */
+  /** @param effect `none`: this attempt had no effect. `never`: no earlier attempt had one either. `unknown`: it may have had one. */
   fail(error: VltavaError, effect: 'none' | 'never' | 'unknown'): void
 }
 

@@ -16,7 +16,7 @@ import { KeyDispatcher } from './key-dispatcher.ts'
 export class KeyClient {
   /** For each topic and key that is being updated: resolves when its last update has ended. */
   readonly lastUpdates = new Map<string, Promise<unknown>>()
-  /** Includes plain sends, because `close` also ends their waits. */
+  /** The writes that typed topics have accepted but not yet submitted. It includes plain sends, because `close` also ends their waits. */
   readonly accepted = new AcceptedWrites()
   readonly #context: ClientContext
   readonly #waits = new Set<(error: VltavaError) => void>()
@@ -31,7 +31,7 @@ export class KeyClient {
     this.#context = context
   }
 
-  /** From now on, only the writes that are already accepted go on. */
+  /** Whether `close` has begun. Only the writes that are already accepted go on then. */
   get isClosing(): boolean {
     return this.#isClosing
   }
@@ -100,7 +100,7 @@ export class KeyClient {
     }
   }
 
-  /** Gives the accepted writes and the appends in progress this long. Gets go on while an accepted update may need them. */
+  /** Waits up to `timeoutMs` for the accepted writes and the appends in progress. Gets go on while an accepted update may need them. */
   async close(timeoutMs: number): Promise<void> {
     const { clock } = this.#context.environment
     const deadlineMs = clock.monotonicMs() + timeoutMs

@@ -1,7 +1,11 @@
-// Sends concurrent calls by key in shared requests, and retries each key by itself.
+// Sends the calls by key (appends or gets) of one client. Concurrent calls share requests, but each key is retried by itself, so a key that
+// has to wait holds up no other key.
 //
-// A key's queue is in one place at a time: unrouted, waiting (for metadata or a backoff), at a broker, or in no list while a request
-// or a check of its token is in flight. That keeps the calls of a key in order.
+// The calls of one key wait in a `KeyQueue`. That queue is in one place at a time, which keeps the calls of a key in order:
+// - in `#unrouted`, until the loop has chosen its broker;
+// - in `#waiting`, for metadata or for the end of a backoff;
+// - in the list of a broker, until a request takes its calls;
+// - in no list, while that request is in flight, or while a call's consistency token is checked against fresh metadata.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { LinkedQueue } from '../../base/linked-queue.ts'
 import { ResponseTimes } from '../../base/response-times.ts'
@@ -25,23 +29,23 @@ import { Throttles } from '../producer/throttles.ts'
 import type { KeyApi, KeyCall, MetadataCheck, SentCall, Target } from './key-call.ts'
 import { type KeyQueue, type PendingCall, PendingCalls, valuesOf } from './pending-calls.ts'
 
-/** For each broker. Further calls wait, and then share a request. */
+/** The usual limit of requests in flight to one broker. Further calls wait, and then share a request. */
 const REQUESTS_IN_FLIGHT = 4
-/** A stalled partition must not block its broker's others, so one more request may follow after each such time. */
+/** Each time this long has passed, one more request may exceed that limit, so that a stalled partition does not block its whole broker. */
 const EXTRA_REQUEST_AFTER_MS = 250
 const REQUESTS_IN_FLIGHT_MAX = 64
 /** A distant broker gets extra requests sooner, or calls would wait for most of a round trip. */
 const REQUESTS_PER_ROUND_TRIP_MAX = 16
 
 /**
- * A replicated write costs the brokers as much as dozens of items in it. So after requests with many items, small ones wait for
- * all responses, and then leave together and share their fsyncs. They wait at most a millisecond for each item, so that a slow link
- * still gets several requests in flight.
+ * A replicated write costs the brokers as much as dozens of items in it. So while a request with at least this many calls is in flight,
+ * small requests wait for all responses, and then leave together and share their fsyncs. They wait at most a millisecond for each call in
+ * that request, so that a slow link still gets several requests in flight.
  */
 const LINGER_CALLS_MIN = 8
 const LINGER_MAX_MS = 20
 
-/** For this few calls, a second request costs more than it gains. */
+/** Up to this many calls go into one request, because a second request would cost more than it gains. */
 const UNSPLIT_CALLS_MAX = 64
 
 /** A larger call is sent alone. */
@@ -50,10 +54,13 @@ const REQUEST_MAX_BYTES = 1024 * 1024
 /** A request that takes longer makes the client look for a new leader. A replaced leader has this long to respond. */
 const LEADER_CHECK_INTERVAL_MS = 500
 
-/** Backoffs end at multiples of this, so that retries share requests, and a pass over the waiting keys. */
+/** Backoffs end at multiples of this time, so that retries share requests, and one scan of the waiting keys resumes many of them. */
 const BACKOFF_GRID_MS = 10
 
-/** These end without a change of metadata that would cut the backoff short, so it stops growing early (100 ms by default). */
+/**
+ * The causes of these errors end without a change of metadata that would cut the backoff short. So their backoff stops growing early, at
+ * 100 ms by default.
+ */
 const POLLED_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'KEY_INDEX_LOADING',
   'KEY_IN_TRANSACTION',
@@ -374,7 +381,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     this.#release(request.queues)
   }
 
-  /** A paused or isolated leader neither responds nor closes its connection. */
+  /** Gives up a request whose broker is no longer the leader. A paused or isolated leader neither responds nor closes its connection. */
   #checkLeaders(brokerId: NodeId, request: Request<Call, Result>, nowMs: number): void {
     const { metadata } = this.#context
     if (nowMs >= request.checkAtMs) {

@@ -1,3 +1,4 @@
+// Builds the errors of appends and gets. An error is `definite` if the call is known to have had no effect.
 import type { AnyApi } from '../../formats/protocol/api.ts'
 import { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
 import type { Connection } from '../../io/net/connection.ts'
@@ -13,7 +14,7 @@ export function restated(error: VltavaError, detail: string, definite: boolean):
   )
 }
 
-/** What the attempts of a call have shown overrides the default of the error's code. */
+/** Sets `definite` to what the attempts of the call have shown, which overrides the default of the error's code. */
 export function withDefinite(error: VltavaError, definite: boolean): VltavaError {
   if (definite) return error.definite ? error : restated(error, error.message, true)
   const detail = `${error.message} The outcome is unknown: an attempt was not confirmed, and may be stored.`
@@ -31,7 +32,7 @@ export function requireSupport(connection: Connection, api: AnyApi): void {
   throw new VltavaError('UNSUPPORTED_VERSION', detail)
 }
 
-/** null if the broker has them. An older one would ignore `unique` and the delay of an item. */
+/** Returns null if the broker supports job ids. An older broker would silently ignore `unique` and the delay of an item. */
 export function jobIdsUnsupportedError(connection: Connection): VltavaError | null {
   if (connection.supports(findJobs)) return null
   const detail = `${connection.remoteAddress} runs an older release, which cannot find, cancel, delay or reuse a job by its id. Upgrade all nodes, and run "vltava cluster finalize".`

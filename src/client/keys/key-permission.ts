@@ -24,7 +24,7 @@ const EMPTY_ITEM = {
   expectedEpoch: -1,
 } as const
 
-/** The write itself is authorized in any case, so it is not worth waiting longer. */
+/** The broker checks the permission again for the real write, so this early check is not worth a longer wait. */
 const TIMEOUT_MS = 2_000
 
 export interface KeyWrite {
@@ -33,13 +33,13 @@ export interface KeyWrite {
   readonly kind: 'append' | 'update' | 'send'
 }
 
-/** Resolves to the error with which the leader would refuse the write. null means that it would not, or that it has not told. */
+/** Resolves to the error with which the leader would refuse the write; null if it would allow the write, or did not respond in time. */
 export async function findWriteDenial(
   context: ClientContext,
   topic: TopicView,
   write: KeyWrite,
 ): Promise<VltavaError | null> {
-  // Another broker may be down, or may not know a new ACL yet.
+  // Ask the leader that would get the write. Another broker may be down, or may not know a new ACL yet.
   const partition = write.key === null ? 0 : partitionForKey(write.key, topic.partitions.length)
   const leader = leaderOf(context.metadata.view, topic, partition)
   if (leader === null) return null

@@ -1,4 +1,5 @@
-// The calls by key that have not ended: their order, memory, deadlines and signals, and whether their errors are definite.
+// The appends or gets of a `KeyDispatcher` that have not ended yet. This file keeps the calls of each key in order, limits their memory,
+// and ends them at their deadline or abort. It also decides whether an error is definite: only if no attempt may have written anything.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
@@ -8,7 +9,7 @@ import { abortedError } from '../common/abort.ts'
 import type { KeyCall, Target } from './key-call.ts'
 import { withDefinite } from './key-errors.ts'
 
-/** For appends, and again for gets. It allows about 100,000 small calls at once. */
+/** The memory limit of one dispatcher, so appends and gets each have their own. It allows about 100,000 small calls at once. */
 const PENDING_MAX_BYTES = 128 * 1024 * 1024
 /** The objects and promises of one call. */
 const CALL_OVERHEAD_BYTES = 1024

@@ -1,4 +1,5 @@
-// The token format of common/token.ts for exactly one position. The general code took a quarter of the client's time in an append.
+// Formats and parses the version of a key, which is a consistency token with exactly one position. This is a fast path for the format of
+// common/token.ts, whose general code would take a quarter of the client's time in an append.
 import { crc32c } from '../../base/crc32c.ts'
 import type { TokenPosition } from '../common/token.ts'
 

@@ -1,4 +1,5 @@
-// A version is the consistency token of one record.
+// The version of a key is the consistency token of its latest record, and a write with `ifVersion` succeeds only while it is current. This
+// file creates versions, and checks that a caller's version belongs to this cluster, topic and partition.
 import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { Call } from '../cluster/call.ts'
@@ -12,7 +13,7 @@ import { recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
 import type { KeyCall, MetadataCheck, Target } from './key-call.ts'
 import { formatVersion, tryParseVersion } from './version-text.ts'
 
-/** The remedy of other token errors, to go on without the token, would drop the condition. */
+/** A version has its own advice. Other token errors suggest going on without the token, which here would drop the write's condition. */
 export function versionError(
   problem: string,
   code: 'INVALID_TOKEN' | 'TOKEN_TRUNCATED' = 'INVALID_TOKEN',
@@ -59,7 +60,10 @@ export class Versions {
     return formatVersion({ topic: this.#identityOf(topic), partition, offset, leaderEpoch })
   }
 
-  /** Returns null if the version can be one of this partition, and throws if it cannot. */
+  /**
+   * Returns null if the version can belong to this partition, and throws if it cannot. If only fresh metadata can tell, it returns a
+   * function that checks that.
+   */
   check(
     call: KeyCall,
     version: TokenPosition,

@@ -49,7 +49,7 @@ export function sendAbortably({
       resolve(receipt!)
     }
     const attempt = (input: ProducerRecord): boolean => {
-      // Another send with the same signal has freed the space, and this one's listener is about to run.
+      // The abort of another send with the same signal has freed the space. This send's abort listener is about to run, so do not append.
       if (signal.aborted) return true
       const withdrawFromWaiters = withdraw
       withdraw = () => false

@@ -1,3 +1,4 @@
+// The calls that wait because the producer's buffer is full. They get space in the order of their arrival, or fail after `maxBlockMs`.
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'

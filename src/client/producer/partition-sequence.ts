@@ -1,5 +1,7 @@
-// Assigns producer epochs and sequence numbers to one partition's batches. To prevent duplicates, a batch that may have been
-// appended keeps its numbers. Only the first queued batch needs checking: a leader appends no later one without it (ADR 28).
+// Assigns producer epochs and sequence numbers to one partition's batches, as an idempotent producer must. A batch that fails can leave a
+// gap in the sequence, so the partition then restarts at 0 in a new producer epoch. But a batch that may have been appended keeps its
+// numbers, because the leader could otherwise not recognize its retry as a duplicate. Only the first queued batch needs that check: a
+// leader appends no later batch without it (ADR 28).
 import { assert } from '../../base/assert.ts'
 import { sequenceAfter } from '../../formats/record/batch-sequence.ts'
 import { VltavaError } from '../../model/errors.ts'

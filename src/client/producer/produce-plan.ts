@@ -1,3 +1,5 @@
+// Decides how a producer's batches are packed into produce requests, and builds those requests. `InFlightRequests` counts what is in flight
+// to each broker. It limits that amount, and makes small batches wait briefly so that they can share a request.
 import { ResponseTimes } from '../../base/response-times.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { produce } from '../../formats/protocol/produce.ts'
@@ -91,10 +93,12 @@ const IN_FLIGHT_MAX_BYTES = 16 * 1024 * 1024
 const IN_FLIGHT_MAX_REQUESTS = 128
 
 /**
- * How long a partly filled batch waits for the response to its broker's latest request, so that all records that arrive meanwhile
- * share the next one. The limit keeps a distant broker or a stalled partition from delaying them by a whole round trip. It grows
- * with the partitions of that request, each of which costs every replica an append. It must outlast the response time of a busy
- * broker: otherwise more small batches queue up there, and batches grow only once five of each partition are in flight.
+ * How long a partly filled batch waits for the response to its broker's latest request, so that all records that arrive meanwhile share the
+ * next request. The limit keeps a distant broker or a stalled partition from delaying the records by a whole round trip.
+ *
+ * The wait grows with the number of partitions in the latest request, because each costs every replica an append. It must outlast the
+ * response time of a busy broker. Otherwise more small batches queue up there, and batches grow only once each partition has five in
+ * flight.
  */
 const REQUEST_SHARING_WAIT_MS = { first: 5, perFurtherPartition: 1, max: 500 } as const
 
@@ -128,7 +132,10 @@ export class InFlightRequests {
     return (this.#totalsByBroker.get(brokerId)?.requestCount ?? 0) === 0
   }
 
-  /** A distant leader's acknowledgement is not worth waiting for, unless the leader is busy too. */
+  /**
+   * The longest that a partly filled batch may linger while an earlier batch of its partition is in flight; Infinity for no extra limit. A
+   * distant leader's acknowledgement is not worth waiting for, unless the leader is busy too.
+   */
   pipelinedLingerMaxMs({ attempts, view }: PartitionQueue): number {
     const times =
       attempts.length === 0 ? undefined : this.#totalsByBroker.get(view?.leader ?? -1)?.responseTimes
@@ -185,8 +192,9 @@ export class InFlightRequests {
 }
 
 /**
- * The last batch that a partition may have in flight leaves midway between the previous one and the oldest one's acknowledgement.
- * Under load that spaces them evenly. If all left at once, records would wait for most of a round trip.
+ * When a partition may fill its last in-flight slot at a distant broker: midway between the previous send and the expected acknowledgement
+ * of the oldest batch. Under load that spaces the batches evenly. If all were sent at once, later records would wait for most of a round
+ * trip.
  */
 function spacedSendAtMs(attempts: readonly SendAttempt[], responseTimes: ResponseTimes): number {
   if (attempts.length < BATCHES_IN_FLIGHT_MAX - 1 || !responseTimes.isDistant(DISTANT_BROKER_MIN_MS)) return 0

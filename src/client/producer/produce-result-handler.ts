@@ -1,3 +1,6 @@
+// Decides what becomes of a batch after an attempt to send it: the batch is acknowledged, retried, split in two, or failed. A partition can
+// have several batches in flight, and their results are handled in the order of the batches. An attempt is *pipelined* if it started while
+// an earlier batch of its partition was in flight.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
@@ -37,7 +40,7 @@ const SPLITTABLE_TIMER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   ...SPLITTABLE_ERRORS,
   'TOPIC_AUTHORIZATION_FAILED',
   'POLICY_VIOLATION',
-  // Only its schedules need every node to be upgraded.
+  // Of the records in the timer topic, only recurring schedules need every node to be upgraded.
   'UNSUPPORTED_VERSION',
 ])
 
@@ -235,7 +238,7 @@ export class ProduceResultHandler {
     this.#options.onBufferFreed()
   }
 
-  /** Also moves keyless records on to another partition, unless a burst of them is filling this one. */
+  /** Removes the batch, and moves keyless records on to another partition, unless a burst of them is filling this partition. */
   #removeFirstBatch(queue: PartitionQueue): ProducerBatch {
     if (!this.#options.accumulator.isInKeylessBurst(queue))
       queue.topic.stickyPartitioner.switchFrom(queue.partition)

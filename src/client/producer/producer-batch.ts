@@ -1,3 +1,5 @@
+// One record batch of a producer, from its first record until it is acknowledged or has failed (*settled*). It holds the encoded records
+// and their callbacks. A *sealed* batch takes no more records.
 import { assert } from '../../base/assert.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'

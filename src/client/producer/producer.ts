@@ -68,7 +68,7 @@ export class Producer {
   readonly #onClosed: (producer: Producer) => void
   readonly #accepted = new AcceptedWrites()
   #closing: Promise<void> | null = null
-  /** Whether it refuses records. `close` first takes those that typed topics have accepted. */
+  /** Whether the producer refuses records. `close` sets it only after the sends that typed topics had accepted have reached the buffer. */
   #isClosed = false
 
   /** Internal; use `client.producer()`. */
@@ -344,7 +344,7 @@ export class Producer {
     return this.#withoutLinger(this.#accepted.drained())
   }
 
-  /** The awaited records may need the space of lingering ones, or may never come. */
+  /** Turns lingering off while it waits for records to reach a batch. They may need the buffer space of batches that still linger. */
   async #withoutLinger(waiting: Promise<unknown>): Promise<void> {
     this.#accumulator.waitingFlushes++
     this.#sender.loop.wake()

@@ -41,7 +41,7 @@ export class RecordAppender {
   #cachedWallMs = Number.NaN
   #cachedMonotonicMs = 0
   #lastRejectedRecordBytes = 0
-  /** Renewed with the timer topic's queue, so that a record never fails for an attempt that ended before it was sent. */
+  /** Replaced whenever the timer topic gets a new queue, so that a record never fails because of an earlier attempt to create the topic. */
   #timerTopicCreator: TimerTopicCreator | null = null
 
   constructor(options: RecordAppenderOptions) {

@@ -1,4 +1,6 @@
-// What `producer.send()` accepts, and how its result follows from its options.
+// The types of `producer.send()`. It resolves to a receipt, or to a timer id if its options have `delay` or `at`, so its result type
+// depends on the type of its options. The compiler infers `Given` and `Fields` from those options; common/argument-inference.ts explains
+// how.
 
 import type { AbortOptions } from '../common/abort.ts'
 import type { CheckedInLiterals, Exclusive, IfAny, IfCalled, Inferred } from '../common/argument-inference.ts'

@@ -1,3 +1,18 @@
+// Sends a producer's batches to the leaders of their partitions. It is the counterpart of Kafka's `Sender`.
+//
+// `producer.send()` only appends a record to a batch in the `Accumulator`, and wakes this loop. The accumulator keeps a `PartitionQueue` of
+// batches for each partition, oldest first. Each run of the loop (`#run`) does this:
+//
+// 1. It applies new metadata, and fails the batches that have passed their delivery deadline.
+// 2. For each partition whose next batch is due, it finds the leader and checks that the connection can take more bytes.
+// 3. It gives the batch a sequence number, by which the leader recognizes a retry and keeps the batches in order.
+// 4. It sends the batches in produce requests, and sleeps until the next batch is due or an event wakes it.
+//
+// The loop never waits for a response. `ProduceResultHandler` gets the responses, and completes, retries or fails each batch. At the
+// broker, the request arrives in src/broker/requests/produce-flow.ts.
+//
+// An *attempt* is one transmission of one batch. `queue.attempts` lists the current attempts of the queue's oldest batches, so the next
+// batch to send is `queue.batches[queue.attempts.length]`. A *view* is the client's cached metadata of the cluster, a topic or a partition.
 import { produce } from '../../formats/protocol/produce.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -21,16 +36,19 @@ import { Throttles } from './throttles.ts'
 import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
 
 /**
- * How long to wait for a response from a deposed leader. A live broker responds within this time; a partitioned one would use up
- * the whole request timeout. The old leader can no longer commit, so even without idempotence a retry creates a duplicate only if
- * the batch was committed just before the leader change.
+ * How long an attempt still waits for its response once the metadata shows a new leader. An old leader that is alive responds within this
+ * time, whereas one that is cut off would use up the whole request timeout. The old leader can no longer commit, so even without
+ * idempotence a retry creates a duplicate only if the batch was committed just before the leader change.
  */
 const REPLACED_LEADER_GRACE_MS = 500
 
 /** With acks 0 there are no responses to limit the bytes in flight, so the socket buffer is limited instead. */
 const ACKS_0_SOCKET_BUFFER_MAX_BYTES = 8 * 1024 * 1024
 
-/** The most that a batch and its backlog may take, before compression: about the size of one batch that brokers accept by default. */
+/**
+ * With acks 1, a request can carry a *backlog*: the full batches that are queued behind the partition's first batch. This limits the size
+ * of the batch and its backlog together, before compression. It is about the size of one batch that brokers accept by default.
+ */
 const BACKLOG_MAX_BYTES = 1024 * 1024
 
 const NO_BACKLOG: readonly SendAttempt[] = []
@@ -39,7 +57,7 @@ export interface SenderOptions extends ProduceResultHandlerOptions {
   readonly connections: ConnectionPool
 }
 
-/** The batches to send to one broker together: at most one per partition. */
+/** The batches that are collected for one broker before they are sent: at most one per partition, with its backlog. */
 interface BrokerBatches {
   readonly broker: BrokerView
   readonly connection: Connection
@@ -50,7 +68,7 @@ interface BrokerBatches {
 }
 
 export class Sender {
-  /** The sender loop. It runs in a microtask, so that records sent synchronously share batches. */
+  /** Calls `#run`. The loop runs in a microtask, so the records that an application sends without awaiting in between share batches. */
   readonly loop: WorkLoop
   readonly #options: SenderOptions
   readonly #producerIds: ProducerIds
@@ -59,8 +77,9 @@ export class Sender {
   readonly #deadlines: DeliveryDeadlines
   readonly #wake = (): void => this.loop.wake()
   readonly #inFlight = new InFlightRequests()
+  /** With acks 0: the connections whose socket buffer is full. Each wakes the loop when it drains or closes. */
   readonly #congestedConnections = new Set<Connection>()
-  /** Attempts in flight to deposed leaders, and when each times out. */
+  /** The attempts that are in flight to a leader that has been replaced, each with the time at which the sender gives it up. */
   readonly #oldLeaderAttemptDeadlines = new Map<SendAttempt, number>()
 
   constructor(options: SenderOptions) {
@@ -82,6 +101,7 @@ export class Sender {
     })
   }
 
+  /** Stops the loop, and fails every batch that is queued or in flight with the error. */
   close(error: VltavaError): void {
     this.loop.close()
     this.#throttles.close()
@@ -89,6 +109,7 @@ export class Sender {
       this.#resultHandler.failAll(queue, error)
   }
 
+  /** One run of the loop. It ends by setting the timer for the earliest time at which anything is due. */
   #run(nowMs: number, metadataUpdated: boolean): void {
     const { accumulator, appender, options } = this.#options
     appender.resetClockCache()
@@ -110,7 +131,7 @@ export class Sender {
   /** Sends all ready batches. Returns when the next lingering or backed-off batch is due; Infinity if there is none. */
   #sendAll(nowMs: number): number {
     const { accumulator } = this.#options
-    // Each pass sends at most one batch per partition, which keeps its batches in order.
+    // Each iteration sends at most one batch per partition, which keeps the batches of a partition in order.
     for (let queues = [...accumulator.sendableQueues]; queues.length > 0; )
       queues = this.#sendNextBatches(queues, nowMs)
     let earliestMs = Number.POSITIVE_INFINITY
@@ -122,11 +143,16 @@ export class Sender {
     return earliestMs
   }
 
+  /** When the partition's next batch is due: after it has lingered for more records, or after the backoff of a retry. */
   #nextSendAtMs(queue: PartitionQueue): number {
     return this.#options.accumulator.nextSendAtMs(queue, this.#inFlight.pipelinedLingerMaxMs(queue))
   }
 
-  /** Sends the next batch of each partition, if it is due. Returns the partitions that sent one and have more. */
+  /**
+   * Sends the next batch of each partition, if it is due. A small batch may be waiting to share a request with other partitions
+   * (`waitingToShare`). It causes no request of its own yet, but is sent if another batch goes to its leader now.
+   * @returns the partitions that sent a batch and have more
+   */
   #sendNextBatches(queues: readonly PartitionQueue[], nowMs: number): PartitionQueue[] {
     const { accumulator } = this.#options
     const byBroker = new Map<NodeId, BrokerBatches>()
@@ -152,7 +178,11 @@ export class Sender {
     return sending.filter(({ attempts, batches }) => attempts.length > 0 && batches.length > attempts.length)
   }
 
-  /** Adds the partition's next batch to those to send to its leader. Returns false if it cannot be sent now. */
+  /**
+   * Adds the partition's next batch to the batches for its leader. Returns false if the batch cannot be sent now. The batch needs, in this
+   * order: a connection to the leader, room in the client's quota, room on the network link, room among the requests in flight, and a
+   * sequence number.
+   */
   #addToLeaderBatches(queue: PartitionQueue, byBroker: Map<NodeId, BrokerBatches>, nowMs: number): boolean {
     const { connections, options } = this.#options
     const broker =
@@ -187,7 +217,10 @@ export class Sender {
     return true
   }
 
-  /** Any broker can assign a producer id, so one that is connected does so meanwhile. */
+  /**
+   * Starts connecting to a leader. If the producer has not asked for a producer id yet, it asks a broker that is already connected. Any
+   * broker can assign the id, so the first batch need not wait for that round trip after the leader is connected.
+   */
   #dialLeader(leader: BrokerView): void {
     const { connections, metadata, transactional } = this.#options
     this.loop.dial(leader)
@@ -198,12 +231,14 @@ export class Sender {
     }
   }
 
+  /** Marks the partition's next batch as in flight, encodes it, and adds it to `brokerBatches`. */
   #startAttempts(queue: PartitionQueue, brokerBatches: BrokerBatches, quotaBytes: number): void {
     const { accumulator, options } = this.#options
     const { leaderEpoch } = queue.view!
     const attempt = accumulator.startAttempt(queue, leaderEpoch)
     let backlog = NO_BACKLOG
-    // With acks 1 a partition has one request in flight, and a sole replica responds only after its fsync (ADR 80).
+    // With acks 1 there are no sequence numbers, so a partition has only one request in flight. A leader without followers also responds
+    // only after its fsync (ADR 80). One batch per response would be slow, so the request takes the backlog along.
     if (options.acks === 1) {
       const capacityBytes = Math.min(brokerBatches.uploadCapacityBytes, quotaBytes) - brokerBatches.sizeBytes
       const maxBytes = Math.min(BACKLOG_MAX_BYTES, options.maxRequestBytes, capacityBytes)
@@ -221,7 +256,7 @@ export class Sender {
     brokerBatches.sizeBytes += sizeBytes
   }
 
-  /** The partition's leader. If there is none, the partition backs off or its batches fail. */
+  /** The leader of a partition that has nothing in flight. If there is none, the partition backs off or its batches fail. */
   #findLeader(queue: PartitionQueue, nowMs: number): BrokerView | null {
     const { metadata } = this.#options
     const { topic, partition } = queue
@@ -255,7 +290,13 @@ export class Sender {
     return leaderOf(metadata.view, topic.view, partition)
   }
 
-  /** Assigns the next batch its sequence number, if idempotence is in use. Returns whether the batch may be sent. */
+  /**
+   * Gives the partition's next batch its producer epoch and sequence number, and returns whether the batch may be sent.
+   * - A transactional producer uses the epoch of its transaction, and waits until the coordinator has assigned that epoch.
+   * - Without idempotence the leader cannot check the order, so the batch waits until the partition has nothing in flight.
+   * - An idempotent producer starts a new sequence, in a new epoch, if the old one may have a gap or may have expired at the leader. It
+   *   does so only while the partition has nothing in flight.
+   */
   #assignSequence(queue: PartitionQueue, { broker, connection }: BrokerBatches, nowMs: number): boolean {
     const { sequence, batches, attempts } = queue
     const { transactional } = this.#options
@@ -288,6 +329,7 @@ export class Sender {
     return sizeBytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
   }
 
+  /** Whether the bytes and requests in flight to the broker are below their limits, including the limit that a quota imposes. */
   #hasInFlightCapacity({ broker, connection, sizeBytes }: BrokerBatches, quotaBytes: number): boolean {
     if (this.#options.options.acks !== 0)
       return this.#inFlight.hasCapacity(broker.brokerId, sizeBytes, quotaBytes)
@@ -307,6 +349,7 @@ export class Sender {
     const stopClose = connection.onClose(resume)
   }
 
+  /** Sends the batches that were collected for one broker, in one or more produce requests. The end of each request wakes the loop. */
   #send({ broker, connection, batches: all }: BrokerBatches, nowMs: number): void {
     const { acks, maxRequestBytes, requestTimeoutMs } = this.#options.options
     const transactionalId = this.#options.transactional?.transactionalId ?? null
@@ -364,6 +407,7 @@ export class Sender {
     this.loop.wake()
   }
 
+  /** For a topic that the metadata lacks: the partition backs off while the topic may still appear. After that, its records fail. */
   #handleMissingTopic(queue: PartitionQueue, nowMs: number): void {
     const { appender } = this.#options
     const { topic } = queue
@@ -377,6 +421,10 @@ export class Sender {
     appender.failRecordsAwaitingMetadata(topic, error)
   }
 
+  /**
+   * Handles a failure to connect to a broker, or to get a producer id from it. The waiting partitions that the broker leads back off, or
+   * fail if the client was denied access. Those that it only replicates note its name for their error messages.
+   */
   #onBrokerError(broker: BrokerView, error: VltavaError): void {
     const name = `broker ${broker.brokerId} (${broker.url})`
     const isDenied = isAuthenticationError(error) || error.code === 'TOPIC_AUTHORIZATION_FAILED'
@@ -420,6 +468,7 @@ export class Sender {
     }
   }
 
+  /** Ends the attempts that a replaced leader has not responded to in time, so that their batches are retried at the new leader. */
   #expireOldLeaderAttempts(nowMs: number): void {
     for (const [attempt, untilMs] of this.#oldLeaderAttemptDeadlines) {
       if (attempt.outcome === null && untilMs > nowMs) continue

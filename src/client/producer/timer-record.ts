@@ -93,7 +93,7 @@ export interface Schedule {
   readonly dueHeaders: readonly ProducerHeader[]
 }
 
-/** March 1973. As seconds it would be the year 5138, so every smaller time is a mistake. */
+/** March 1973. An earlier `at` is taken to be in seconds by mistake: as seconds, this limit would be the year 5138. */
 const PLAUSIBLE_TIME_MIN_MS = 1e11
 
 export const SCHEDULING_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS))
@@ -140,7 +140,7 @@ export function resolveDelay(
   return { delayMs: 0, dueMs: resolveDueMs(at, environment.clock.wallMs(), call) }
 }
 
-/** Such a time was probably computed from `Date`, which `advanceTime` of a test cluster does not move. */
+/** Warns if a test cluster's `advanceTime` has skipped over `at`. The time was probably computed from `Date`, which it does not move. */
 function warnIfSkipped(at: Date | number, { clock, log }: TimerEnvironment): void {
   if (skippedMs(clock) === 0) return
   const dueMs = Number(at)
@@ -218,7 +218,7 @@ function addOwnHeaders(headers: ProducerHeader[], own: readonly ProducerHeader[]
   for (const header of own as readonly ProducerHeader[]) {
     if (SCHEDULING_HEADERS.has(header?.key))
       throw invalidError('send', `the header "${header.key}" is reserved in a delayed record`)
-    // A record that is sent again gets those of its new timer.
+    // Drop the headers that an earlier timer added when it published this record. The new timer adds its own.
     if (!PUBLISHED_HEADERS.has(header?.key)) headers.push(header)
   }
 }

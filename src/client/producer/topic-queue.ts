@@ -1,3 +1,5 @@
+// What a producer keeps for each topic (`TopicQueue`) and partition (`PartitionQueue`): the cached metadata, the records that wait for that
+// metadata, the batches, and the attempts to send them.
 import type { Random } from '../../base/random.ts'
 import type { RecordInput } from '../../formats/record/batch-builder.ts'
 import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
@@ -33,6 +35,7 @@ export interface KeyAddress {
 export interface SendAttempt {
   readonly queue: PartitionQueue
   readonly batch: ProducerBatch
+  /** Whether an earlier batch of the partition was in flight when this attempt started. */
   readonly isPipelined: boolean
   sentAtMs: number
   /** The broker's acknowledgement or the error; null while the request is in flight. */

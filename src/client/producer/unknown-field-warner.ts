@@ -28,7 +28,10 @@ export class UnknownFieldWarner {
     this.#log = log
   }
 
-  /** Logs each unknown name once, and throws for a condition. This runs for every record, so it allocates nothing for known names. */
+  /**
+   * Logs each unknown name once. Throws for `ifVersion` and `ifEndOffset`, conditions that a plain send cannot honor. This runs for every
+   * record, so it allocates nothing for known names.
+   */
   check(record: ProducerRecord): void {
     for (const name in record) if (!isKnownRecordField(name)) this.#report(name, record)
   }

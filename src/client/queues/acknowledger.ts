@@ -1,7 +1,8 @@
-// Sends the verdicts of one connection's deliveries as ranges, and reports whether the broker stored them.
+// Sends a queue consumer's acknowledgements to one broker, and reports whether the broker stored them. An acknowledgement carries a
+// *verdict* on a delivered record: accept, release, reject or return. Consecutive records with the same verdict are sent as one range.
 //
-// A request that may have arrived is never repeated. The broker would refuse the repetition of a stored acknowledgement, so the
-// outcome would stay unknown (Q-04).
+// A request that may have arrived is never repeated. The broker would refuse the repetition of a stored acknowledgement, so the outcome
+// would stay unknown (Q-04).
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { SHARE_LOCKS_MAX } from '../../model/limits.ts'
 import { type Delivery, type DeliveryRange, toRanges, toWireAcknowledgement } from './delivery.ts'
@@ -13,7 +14,10 @@ import type { AcknowledgementResult, QueueContext } from './queue-context.ts'
 const REQUESTS_IN_FLIGHT_MAX = 64
 /** With the longest error texts, this many ranges still fit into a request. */
 const RANGES_PER_REQUEST_MAX = 1_000
-/** With more unconfirmed records, the broker writes at once. That bounds what its crash repeats, and keeps a backlog flowing. */
+/**
+ * A request may allow the broker to delay storing its accepts, but only while at most this many records are unconfirmed. That bounds how
+ * many jobs run again after a crash of the broker, and keeps a backlog flowing.
+ */
 const DELAYED_RECORDS_MAX = 16
 
 type Outcome = Omit<AcknowledgementResult, 'type'>
@@ -39,7 +43,7 @@ export class Acknowledger {
   constructor(context: QueueContext, parts: AcknowledgerParts) {
     this.#context = context
     this.#parts = parts
-    // The application may be waiting for that callback.
+    // The application may be waiting for `onAcknowledged`, so the broker must then not delay its writes.
     this.#allowsDelays = context.options.onAcknowledged === null
   }
 
@@ -111,7 +115,10 @@ export class Acknowledger {
       .then(this.#context.wake, this.#context.fail)
   }
 
-  /** A redelivery may be a last attempt, which pauses other jobs until it is confirmed. */
+  /**
+   * Whether the broker may delay storing these verdicts. Not for a redelivery: it may be a last attempt, which pauses other jobs until it
+   * is confirmed.
+   */
   #mayWait(ranges: readonly DeliveryRange[]): boolean {
     return (
       this.#allowsDelays &&

@@ -1,4 +1,6 @@
-// One delivery of a record to this consumer, and the lock that it shares with the other records of its fetch.
+// One delivery of a queue's record to this consumer, and the lock that it shares with the other records of its fetch. While the lock lasts,
+// no other member gets the record. The consumer renews the lock until it sends its verdict: `accept` (done), `release` (deliver it again),
+// `reject` (failed for good) or `return` (given back without counting as an attempt).
 import { QueueNode } from '../../base/linked-queue.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { shareAcknowledge } from '../../formats/protocol/queues/share-fetch.ts'
@@ -37,13 +39,13 @@ export interface RecordLock {
   readonly acknowledge: (delivery: Delivery) => void
   /** Ascending by offset. */
   readonly deliveries: Delivery[]
-  /** The deliveries whose acknowledgement is not sent yet. */
+  /** The number of deliveries whose acknowledgement is not sent yet. */
   heldCount: number
-  /** The deliveries with a verdict that the broker has not responded to. */
+  /** The number of deliveries with a verdict that the broker has not responded to. */
   unconfirmedCount: number
   /** The newest leader epoch that the lock was granted or checked in. */
   leaderEpoch: LeaderEpoch
-  /** Whether it may have expired, as before it arrived. No handler starts until a renewal has settled that. */
+  /** Whether the lock may have expired, for example before the response arrived. No handler starts until a renewal has settled that. */
   isInDoubt: boolean
   expiresAtMs: number
   renewAtMs: number
@@ -64,7 +66,7 @@ export class Delivery implements Attempt, HandlerContext {
   verdict: Verdict = RETURN
   /** Whether its previous delivery may have crashed a worker. */
   mayBeAbandoned = false
-  /** The broker has finished the record, and only waits for the handler to end. */
+  /** Whether the job was cancelled. The broker has then finished the record, and only waits for the handler to end. */
   isCancelled = false
   decoded: Attempt['decoded']
   /** null until the handler is called. */

@@ -1,12 +1,15 @@
-// Keeps the cancellations that have arrived before their records. A leader can send one while the response with the records still
-// waits for a write. And if both arrive in one read, the notification is handled at once, but the response only after its promise.
+// When a job is cancelled, the partition's leader notifies the worker that holds it. That notification can overtake the fetch response that
+// delivers the job, so this file keeps it until the job arrives.
+//
+// It overtakes in two ways. The leader can send it while the response still waits for a write. And if both arrive in one read from the
+// socket, the notification is handled at once, but the response only after its promise has resolved.
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { SHARE_LOCKS_MAX } from '../../model/limits.ts'
 import type { RecordLock } from './delivery.ts'
 
 /**
- * A cancellation that arrives after its job has ended looks the same, and stays until it is the oldest. If one that is still needed
- * is dropped, the leader repeats it at the next renewal.
+ * Beyond this many cancellations, the oldest are dropped. A cancellation that arrives after its job has ended looks like an early one, and
+ * leaves only in that way. If a dropped cancellation was still needed, the leader repeats it at the next renewal of the lock.
  */
 const CANCELLATIONS_MAX = SHARE_LOCKS_MAX
 

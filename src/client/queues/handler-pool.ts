@@ -1,4 +1,8 @@
-// Calls the handler for each delivery, at most `concurrency` at once, and turns its outcome into a verdict.
+// Calls a queue worker's handler for each delivered record, at most `concurrency` at once. It turns the handler's outcome into the verdict
+// for the broker: accept, release for a retry, reject, or return without counting an attempt.
+//
+// Locks are renewed on the same event loop, so the pool must not call handlers for long without a break. It starts them in *slices* of
+// limited time, and lets I/O run in between. "The loop" is the queue consumer's work loop, which calls `run`.
 
 import type { Timer } from '../../base/clock.ts'
 import { LinkedQueue } from '../../base/linked-queue.ts'
@@ -18,7 +22,10 @@ import { RetryLater, releaseDelayMs } from './retry-later.ts'
 
 /** After calling handlers for this long, the pool lets the event loop run, so that acknowledgements and renewals get through. */
 const START_SLICE_MS = 20
-/** Handlers start together if as many have started and ended within this time. Only for such quick ones does a microtask matter. */
+/**
+ * A slice is *quick* if the previous slice began within this time, and has ended at least as many handlers as are waiting now. Its handlers
+ * start together instead of one microtask apart. Only for such quick handlers does the cost of a microtask matter.
+ */
 const QUICK_BATCH_MS = 100
 
 export class HandlerPool {
@@ -31,7 +38,7 @@ export class HandlerPool {
   #waitingCount = 0
   #runningCount = 0
   #startedCount = 0
-  /** The waiting and running deliveries with `mayBeAbandoned`. */
+  /** The number of waiting and running deliveries whose previous attempt may have crashed a worker (`mayBeAbandoned`). */
   #abandonedCount = 0
   #isPaused = false
   #isYielding = false
@@ -80,7 +87,7 @@ export class HandlerPool {
     return this.#abandonedCount > 0
   }
 
-  /** The pool wakes the loop when this ends. */
+  /** Whether the pool is in the middle of starting handlers. It wakes the loop when it is done. */
   get isStarting(): boolean {
     return this.#isStarting
   }
@@ -233,7 +240,7 @@ export class HandlerPool {
     this.#runningCount++
     this.#startedCount++
     try {
-      // The broker knows only the queue's limit.
+      // The broker knows only the queue's limit of attempts, so the worker enforces the job's own limit.
       if (
         delivery.attempt > 1 &&
         delivery.attempt > (retryOf(delivery.record).attempts ?? Number.POSITIVE_INFINITY)
@@ -293,7 +300,7 @@ export class HandlerPool {
       delivery.decide({ type: 'release', error: null, cause: null, delayMs })
       log.debug('retry-later', { group: options.group, topic, partition, offset, delayMs })
     } else {
-      // That leader would count a release as a failure. It delivers a returned record at once, so the worker cannot go on.
+      // A leader without delays would count a release as a failure. It delivers a returned record again at once, so the worker stops.
       delivery.decide(RETURN)
       const detail = `A handler threw RetryLater, but the leader of partition ${partition} of "${topic}" runs a release without it. The job stays in the queue. Upgrade all nodes first.`
       fail(new VltavaError('UNSUPPORTED_VERSION', detail))

@@ -1,16 +1,20 @@
-// Lets the queue workers of one client run the last attempt of an abandoned record alone (Q-09). A crash makes a dead letter of each
-// such record that the process holds, running or not. So a worker acquires one only in its turn:
+// Keeps a job that crashes its process from turning other jobs into dead letters (Q-09). A record is *abandoned* if its previous delivery
+// ended with an expired lock or a lost connection, as after a crash. If a process crashes again, every abandoned record that it holds on a
+// last attempt becomes a dead letter, whether it was running or not.
 //
-// 1. While a worker waits, nobody acquires abandoned records. The turn begins once none runs, however long that takes.
-// 2. Nobody acquires anything, and the running handlers drain.
-// 3. The worker acquires one record, and runs it. The turn ends when its acknowledgement is settled.
+// So the queue workers of one client take *turns*, and a worker acquires such a last attempt only in its turn:
 //
-// Steps 2 and 3 pause the other records for a limited time, because a job may take hours or wait for another job.
+// 1. While a worker waits for a turn, no worker acquires abandoned records. The turn begins once none runs, however long that takes.
+// 2. No worker acquires anything, and the running handlers drain.
+// 3. The worker acquires one record, and runs it alone. The turn ends when its acknowledgement is settled.
+//
+// Steps 2 and 3 pause the other records for a limited time, because a job may take hours or wait for another job. After that time the turn
+// is in `overtime`, and other records run again.
 import type { AbandonedFilter } from '../../model/queues/share-state.ts'
 import type { HandlerPool } from './handler-pool.ts'
 import type { QueueContext } from './queue-context.ts'
 
-/** For each of steps 2 and 3. */
+/** The longest that each of steps 2 and 3 pauses the other records. */
 const PAUSE_MAX_MS = 10_000
 
 export interface GateMember extends Pick<QueueContext, 'wake' | 'wakeAt'> {
@@ -25,13 +29,13 @@ interface Turn {
 
 export class LastAttemptGate {
   readonly #members = new Set<GateMember>()
-  /** In the order of their turns, including the current one. */
+  /** The workers that need a turn, in order, including the owner of the current turn. */
   readonly #waiting = new Set<GateMember>()
   #turn: Turn | null = null
   /** When the turn's phase ends, or the next turn may begin. */
   #dueMs = Number.NEGATIVE_INFINITY
 
-  /** The filter of ordinary fetches. */
+  /** Which abandoned records a fetch outside a turn may acquire. */
   get filter(): AbandonedFilter {
     return this.#waiting.size === 0 ? 'no-last-attempts' : 'none'
   }

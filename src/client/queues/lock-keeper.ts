@@ -1,4 +1,5 @@
-// Keeps the locks that a consumer holds on one connection: renews them, and ends the deliveries of those that are lost.
+// Keeps the record locks that a queue consumer holds on one connection. A lock expires unless it is renewed, and the broker then delivers
+// its records again. The keeper renews each lock until its records are acknowledged, and aborts the handlers of a lock that is lost.
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -88,7 +89,7 @@ export class LockKeeper {
           continue
         }
         const intervalMs = lock.durationMs / RENEWALS_PER_LOCK
-        // Those that are due soon come along, so that the number of requests does not grow with the number of locks.
+        // Locks that are due soon are renewed now too, so that the number of requests does not grow with the number of locks.
         if (lock.renewAtMs - nowMs <= intervalMs / 2) {
           lock.renewAtMs = nowMs + intervalMs
           due.push(lock)
@@ -128,7 +129,10 @@ export class LockKeeper {
     }
   }
 
-  /** A renewal can go out between two handlers, but its response stays unread until the event loop gets its turn. */
+  /**
+   * Whether a lock that looks expired may in fact have been renewed. A renewal can go out between two handlers, but its response stays
+   * unread until the event loop gets its turn.
+   */
   #mayBeRenewed({ expiresAtMs, renewAtMs, durationMs }: RecordLock, nowMs: number): boolean {
     const lastSentAtMs = renewAtMs - durationMs / RENEWALS_PER_LOCK
     return this.#polledAtMs < expiresAtMs && nowMs < lastSentAtMs + durationMs
@@ -159,7 +163,7 @@ export class LockKeeper {
       const error = errors[i] ?? null
       if (error === null) continue
       lock.renewalError = error
-      // The group forbids renewals, so there is no way to find out.
+      // The group forbids renewals, so there is no way to find out whether the lock has expired.
       if (error.code === 'INVALID_REQUEST') lock.isInDoubt = false
       if (LOCK_ENDING_ERRORS.has(error.code)) this.#lose(deliveries, endedLockError(lock, error))
       else notRenewed.add(lock)

@@ -1,4 +1,6 @@
-// Checks in each heartbeat's response that the queue does what the worker has requested.
+// A worker requests settings for its queue, such as a rate limit, but all workers of a queue share one policy. This file checks each
+// heartbeat response. It warns if the queue uses another value than a worker requested, and fails if the coordinator is too old for an
+// option.
 import { VltavaError } from '../../model/errors.ts'
 import { SHARE_POLICY_CONFLICTS_MAX } from '../../model/limits.ts'
 import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'

@@ -1,4 +1,6 @@
-// `cluster.balance`: the options, and the throttle and the clean-up around a run.
+// The entry point of `cluster.balance`, which evens out the replicas and the preferred leaders among the brokers. It plans the moves, sets
+// the reassignment throttle, and lets a `BalanceRun` carry out the plan. After a failure or an abort, it cancels its moves and removes the
+// throttle.
 import { toVltavaError } from '../../../model/errors.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
@@ -71,7 +73,7 @@ export async function balanceCluster(client: ClientContext, options: BalanceOpti
       const result = await run.run(plan)
       return { ...result, throttle: await removeThrottle(admin, { isOwn: throttleBytesPerSecond !== null }) }
     } catch (error) {
-      // The first error says more than one of the clean-up, which the next run makes up for.
+      // Report the original error even if the clean-up fails too. The next balance deals with whatever the clean-up left behind.
       await cleanUp(call.renewed(CLEAN_UP_TIMEOUT_MS, neverAborted()), run).catch(() => {})
       throw error
     }
@@ -92,7 +94,7 @@ async function removeThrottle(
   }
 }
 
-/** Moves that went on would either keep the throttle in place or run without it, so they are cancelled. */
+/** Cancels the run's moves, and removes the throttle. A move that continued would either keep the throttle in place or run without it. */
 async function cleanUp(call: Call, run: BalanceRun): Promise<void> {
   const admin = throttleAdmin(call)
   const own = (await admin.listReassignments()).filter((move) => run.owns(move))

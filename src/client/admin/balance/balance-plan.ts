@@ -1,4 +1,5 @@
-// Plans the moves that even out a cluster. No I/O, and the same cluster always gives the same plan.
+// Plans the moves that even out a cluster. A move is the reassignment of one partition. The planner first spreads the replicas over the
+// brokers, and then the preferred leaders. It does no I/O, and the same cluster always gives the same plan.
 
 import type { NodeId } from '../../../model/ids.ts'
 import { topologyOf } from '../../../model/replica-spread.ts'
@@ -93,11 +94,14 @@ function placePartitions(
       else movable.push({ topic, original, weight, synchronous, rank: (partition + 0.5) / partitions.length })
     }
   }
-  // The topics take turns in proportion to their partitions, so that a new broker gets its share of each.
+  // Interleave the topics in proportion to their partition counts, so that a new broker gets its share of each topic.
   return { partitions: movable.sort((a, b) => a.rank - b.rank), skipped }
 }
 
-/** A reassignment ends only when all its synchronous replicas are in sync, so it would wait for a missing one. */
+/**
+ * The reason why the plan must not move a partition; null if it may. A reassignment ends only when all its synchronous replicas are in
+ * sync, so it would wait for a replica that is missing from the ISR.
+ */
 export function whyPartitionMustStay(partition: Omit<BalancePartition, 'bytes'>): string | null {
   if (partition.leader === null) return 'it has no leader'
   const missing = originalSynchronous(partition).find((id) => !partition.isr.includes(id))

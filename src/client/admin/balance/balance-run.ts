@@ -1,4 +1,5 @@
-// Carries out one balance. It stores nothing: after an interruption, the next run waits for the moves in progress and plans anew.
+// Carries out a balance plan: starts its moves (partition reassignments) a few at a time, waits for them, and then elects the preferred
+// leaders. It stores nothing: after an interruption, the next run waits for the moves in progress and plans anew.
 
 import { electLeaders } from '../../../formats/protocol/elect-leaders.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -108,7 +109,7 @@ export class BalanceRun {
     return batch
   }
 
-  /** The plan may be hours old, and must not undo what an operator has done to a partition since. */
+  /** Starts the moves whose partitions are still as planned. The plan may be hours old, and must not undo an operator's later change. */
   async #start(batch: readonly BalanceMove[]): Promise<void> {
     this.#blockedSinceMs = null
     const partitions = await this.#readPartitions([...new Set(batch.map(({ topic }) => topic))])
@@ -123,7 +124,7 @@ export class BalanceRun {
       return reason === null
     })
     if (valid.length === 0) return
-    // Note them first, because an aborted request may still take effect.
+    // Record the moves before sending them, because an aborted request may still take effect.
     for (const move of valid) this.#started.set(partitionName(move), move)
     const wanted = valid.map(({ topic, partition, replicas }) => ({ topic, partition, replicas }))
     for (const result of await startMoves(this.#call.renewed(), wanted)) {

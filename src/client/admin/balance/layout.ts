@@ -1,4 +1,5 @@
-// The planner's input, and the working copy of it in which replicas are moved.
+// The input of the balance planner, and the working copy of it (`Layout`) in which the planner moves replicas. The planner measures sizes
+// as weights: a partition of the mean size weighs 1.
 
 import type { NodeId } from '../../../model/ids.ts'
 import type { Topology } from '../../../model/replica-spread.ts'
@@ -6,9 +7,12 @@ import type { PartitionView } from '../../cluster/cluster-view.ts'
 import type { OngoingReassignment } from '../reassign-calls.ts'
 import type { BrokerBalance } from './balance-types.ts'
 
-/** Below this mean size, a few records must not outweigh the counts. */
+/** The smallest size that weighs 1. In a nearly empty cluster, a few records would otherwise matter more than the replica counts. */
 const UNIT_BYTES_MIN = 64 * 1024
-/** Lighter partitions are only counted. Otherwise a broker with one huge partition would trade thousands of them for tinier ones. */
+/**
+ * A partition below this weight weighs 0, and only adds to its brokers' replica counts. Otherwise a broker with one huge partition would
+ * trade thousands of small partitions for even smaller ones.
+ */
 const WEIGHT_MIN = 0.1
 
 export interface BalanceBroker extends Pick<BrokerBalance, 'id' | 'rack' | 'host' | 'restriction'> {
@@ -68,6 +72,7 @@ export function partitionWeigher({ topics }: BalanceInput): (bytes: number) => n
   return (bytes) => (bytes < WEIGHT_MIN * unitBytes ? 0 : bytes / unitBytes)
 }
 
+/** Whether the plan may move replicas off the broker. Fenced and cordoned brokers keep theirs. */
 export function mayGiveUp({ restriction }: BalanceBroker): boolean {
   return restriction === null || restriction === 'full'
 }

@@ -12,7 +12,7 @@ import type { BrokerStats } from '../cluster-summary-admin.ts'
 import { listMoves, partitionName } from '../reassign-calls.ts'
 import type { BalanceBroker, BalanceInput } from './layout.ts'
 
-/** A plan leaves the smaller of these free on a disk, which is where a broker starts to warn by default. */
+/** A plan leaves this fraction of a disk free, but at most DISK_RESERVE_MAX_BYTES. That is where a broker starts to warn by default. */
 const DISK_RESERVE_FRACTION = 0.15
 const DISK_RESERVE_MAX_BYTES = 30 * 1024 ** 3
 /** A frozen broker must not use up the whole timeout of the call. */
@@ -22,7 +22,7 @@ type LogRow = ResponseOf<typeof surveyLogs>['logs'][number]
 
 /** @throws VltavaError TOPIC_AUTHORIZATION_FAILED if ACLs hide a topic; the error of an unfenced broker that does not respond */
 export async function readBalanceInput(call: Call): Promise<BalanceInput> {
-  // This comes from the controller, so the metadata that follows is at least as new.
+  // List the reassignments first. They come from the controller, so the metadata that follows is at least as new as they are.
   const ongoingReassignments = await listMoves(call)
   const { brokers: registered, topics, hidesTopics } = await fetchMetadata(call, null)
   const brokers = registered.filter(({ isStandby }) => !isStandby)

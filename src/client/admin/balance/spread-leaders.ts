@@ -1,10 +1,13 @@
 // Spreads the preferred leaders by reordering replicas, which copies nothing.
 import { type BrokerState, type Layout, mayGiveUp, meanOf, type PartitionState } from './layout.ts'
 
-/** Ends when no partition has a synchronous replica that is preferred for at least two partitions fewer than its preferred leader. */
+/**
+ * Makes another synchronous replica the preferred leader of a partition if that replica's broker is preferred for at least two partitions
+ * fewer than the current one. Repeats until no such partition is left.
+ */
 export function spreadLeaders({ brokers, partitions }: Layout): void {
   const mean = meanOf(brokers, ({ leaders }) => leaders)
-  // Changes from above the mean to below it come first, because no later change has to make up for them.
+  // Changes from a broker above the mean to a broker below it come first, because no later change has to make up for them.
   for (const isDirect of [true, false]) {
     for (let hasChanged = true; hasChanged; ) {
       hasChanged = false

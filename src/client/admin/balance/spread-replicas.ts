@@ -40,7 +40,7 @@ interface Search {
 interface Move {
   readonly from: BrokerState
   readonly to: BrokerState
-  /** How much less the moved replica shares with the others; see `crowding`. */
+  /** How much the move improves the partition's spread over racks and hosts; see `crowding`. */
   readonly spreadGain: number
   readonly gain: number
 }
@@ -68,7 +68,10 @@ export function spreadReplicas({ brokers, partitions, topology }: Layout): void 
   }
 }
 
-/** After the search: the partitions that health will go on reporting, because it does not know how much disk space a move needs. */
+/**
+ * The partitions that stay badly spread after the search, because the better brokers lack disk space. The health check will go on reporting
+ * them, since it does not know how much space a move needs.
+ */
 export function crowdedForLackOfSpace({ brokers, partitions, topology }: Layout): readonly StuckPartition[] {
   if (!offersChoice(topology)) return []
   const belowLimit = brokers.filter(({ replicas, replicasMax }) => replicas < replicasMax).map(({ id }) => id)

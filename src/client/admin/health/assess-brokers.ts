@@ -8,7 +8,7 @@ import { DISK_SPACE_ADVICE, OFFLINE_LOGS_ADVICE } from './conditions.ts'
 import type { ObservedBroker, ObservedCluster } from './observation.ts'
 
 const LOOPBACK_URL = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\]):/
-/** With these, a broker that is down may have records that no running one has intact. */
+/** If a running broker reports one of these problems, a broker that is down may have the only intact copy of some records. */
 const DAMAGE_CODES: ReadonlySet<string> = new Set([
   'logs-damaged',
   'logs-unreadable',
@@ -71,7 +71,7 @@ function* stateProblems(broker: ObservedBroker, cluster: ObservedCluster): Itera
 export function* diskProblems(broker: ObservedBroker): Iterable<Finding> {
   const name = `Broker ${broker.brokerId}`
   if (broker.contact.kind === 'serving' && broker.contact.stats === 'unsupported') {
-    // Only a warning, or the check could not gate an upgrade from that release.
+    // This is only a warning. Otherwise the health check could not gate a rolling upgrade from that release.
     yield {
       code: 'disks-unchecked',
       message: `${name} runs a release that does not report its disk`,
