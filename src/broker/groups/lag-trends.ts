@@ -21,9 +21,9 @@ import {
   TRAFFIC_HISTORY_STEP_MS,
 } from '../../model/limits.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
-import type { LagMeter } from '../requests/lag-meter.ts'
+import type { Lag, LagMeter } from '../requests/lag-meter.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
-import { probeGroup } from './group-readings.ts'
+import { type GroupProbe, probeGroup } from './group-readings.ts'
 
 const SAMPLES_PER_STEP = TRAFFIC_HISTORY_STEP_MS / LAG_SAMPLE_INTERVAL_MS
 
@@ -42,6 +42,13 @@ interface SampledGroup {
   readonly offsets: readonly GroupOffset[]
 }
 
+type Positions = GroupProbe['positions']
+type Lags = readonly (Lag | null)[]
+
+function keyOf({ topicId, partition }: Positions[number]): PartitionKey {
+  return partitionKey(topicId, partition)
+}
+
 export class LagTrends {
   readonly #options: LagTrendsOptions
   /** Lag samples by group id, for lagging partitions only. Rebuilt at each sample to bound its size. */
@@ -58,10 +65,7 @@ export class LagTrends {
     tasks.every(
       { name: 'lag-sampling', onError: { retry: Error, backoff: LAG_SAMPLE_INTERVAL_MS, onFailure } },
       () => LAG_SAMPLE_INTERVAL_MS,
-      () =>
-        ++this.#sampleCount % SAMPLES_PER_STEP === 0
-          ? this.#sample().then(() => this.#endHistorySteps())
-          : this.#sample(),
+      () => this.#measure(++this.#sampleCount % SAMPLES_PER_STEP === 0),
     )
   }
 
@@ -90,9 +94,27 @@ export class LagTrends {
   readonly #partitionsCount = (topicId: TopicId): number =>
     this.#options.registry.appliedImage.topics.get(topicId)?.partitions.length ?? 0
 
+  /** A trend needs only the high watermarks, so it takes those that a step of the histories measures anyway. */
+  async #measure(endsStep: boolean): Promise<void> {
+    const { environment, lagMeter } = this.#options
+    const measure = async (positions: Positions, skipsAges: boolean): Promise<Lags> =>
+      positions.length === 0 ? [] : await lagMeter.measure({ relay: true, positions, skipsAges })
+    const groups = this.#chooseGroups()
+    const atMs = environment.clock.wallMs()
+    const step = endsStep ? this.#beginHistoryStep() : null
+    const inStep = step?.positions ?? []
+    const stepKeys = new Set(inStep.map(keyOf))
+    const others = groups.flatMap(({ offsets }) => offsets).filter((one) => !stepKeys.has(keyOf(one)))
+    const [stepLags, otherLags] = await Promise.all([measure(inStep, false), measure(others, true)])
+    const lags = [...stepLags, ...otherLags]
+    const lagsByKey = new Map([...inStep, ...others].map((one, i) => [keyOf(one), lags[i]]))
+    this.#addSamples(groups, atMs, (key) => lagsByKey.get(key)?.highWatermark)
+    step?.end(stepLags)
+  }
+
   /** The budget of the histories keeps all their partitions within one lag request. */
-  async #endHistorySteps(): Promise<void> {
-    const { groups, lagMeter } = this.#options
+  #beginHistoryStep(): { readonly positions: Positions; end(lags: Lags): void } {
+    const { groups } = this.#options
     const { histories } = groups
     const chosen = histories.choose(
       Array.from(groups.allGroups(), ({ groupId, hasMembers, view }) => ({
@@ -102,33 +124,32 @@ export class LagTrends {
       })),
     )
     const endSteps = chosen.map(({ series }) => series.beginReading(histories.nowMs))
-    const positions = chosen.flatMap(({ extent }) => extent.positions)
-    const lags =
-      positions.length === 0 ? [] : await lagMeter.measure({ relay: true, positions, skipsAges: false })
-    let end = 0
-    for (const [i, { extent }] of chosen.entries()) {
-      end += extent.positions.length
-      endSteps[i]!(extent.read(lags.slice(end - extent.positions.length, end)))
+    return {
+      positions: chosen.flatMap(({ extent }) => extent.positions),
+      end(lags) {
+        let end = 0
+        for (const [i, { extent }] of chosen.entries()) {
+          end += extent.positions.length
+          endSteps[i]!(extent.read(lags.slice(end - extent.positions.length, end)))
+        }
+        histories.recount()
+      },
     }
-    histories.recount()
   }
 
-  async #sample(): Promise<void> {
-    const { environment, lagMeter } = this.#options
-    const groups = this.#chooseGroups()
-    const positions = groups.flatMap(({ offsets }) => offsets)
-    const atMs = environment.clock.wallMs()
-    const lags = (
-      positions.length === 0 ? [] : await lagMeter.measure({ relay: true, positions, skipsAges: true })
-    ).values()
+  #addSamples(
+    groups: readonly SampledGroup[],
+    atMs: number,
+    highWatermarkOf: (key: PartitionKey) => number | undefined,
+  ): void {
     const next = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
     for (const { groupId, offsets } of groups) {
       const histories = new Map<PartitionKey, LagHistory>()
       for (const groupOffset of offsets) {
-        const key = partitionKey(groupOffset.topicId, groupOffset.partition)
+        const key = keyOf(groupOffset)
         const before = this.#lagHistoriesByGroup.get(groupId)?.get(key)?.samples ?? []
         const { offset: committedOffset, committedAtMs } = groupOffset
-        const highWatermark = lags.next().value?.highWatermark
+        const highWatermark = highWatermarkOf(key)
         // Keep the history while the high watermark is unknown, as during a leader change.
         const samples =
           highWatermark === undefined

@@ -1,5 +1,6 @@
 // Groups as an operator sees them: Admin.groups on virtual time.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { LagMeter } from '../../../src/broker/requests/lag-meter.ts'
 import { RecordTimestampCache } from '../../../src/broker/requests/record-times.ts'
 import type { GroupDescription } from '../../../src/client/admin/group-description.ts'
 import type { ResetGroupOptions } from '../../../src/client/admin/group-reset.ts'
@@ -171,6 +172,17 @@ describe('Admin.groups', () => {
     await virtual.pass(15_000)
     expect((await described()).lagGrowthPerSecond).toBeLessThan(0)
     expect(await views()).toEqual(['catching up', 'catching up', 0])
+  })
+
+  it('an active group -> the measurement for its history replaces every sixth for its trend', async () => {
+    await done(client.consumer({ group: 'g', topics: ['t'] }).ready())
+    const measure = vi.spyOn(LagMeter.prototype, 'measure')
+    await virtual.pass(70_000)
+    const purposes = measure.mock.calls
+      .filter(([{ relay }]) => relay)
+      .map(([{ skipsAges }]) => (skipsAges ? 'trend' : 'history'))
+    const first = purposes.indexOf('history')
+    expect(purposes.slice(first, first + 7)).toEqual(['history', ...Array(5).fill('trend'), 'history'])
   })
 
   it('a member that waits, then works, then leaves -> each verdict in turn, and no reset meanwhile', async () => {
