@@ -1,5 +1,5 @@
 // An admin client sends this request to partition leaders to learn how far each replica lags, and how much of a log is in the object store.
-// Brokers and the controller also send it.
+// Brokers and the controller send it without partitions, only to probe whether a broker responds.
 import { boolean, integer, list, nullable, oneOf, optional, struct } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,

@@ -1,8 +1,9 @@
-// The fetcher's side of a fetch session. It tracks each partition's fetch state (offset and limits) as last sent to the broker,
-// and which states to send next. If the broker has no capacity for the session, every request lists all partitions.
+// The fetcher's side of an incremental fetch session (KIP-227), for consumers and followers. In a session, a request lists only the
+// partitions whose fetch state (offset and limits) the broker does not have yet. This file tracks each partition's fetch state as last
+// sent, and which states to send next. If the broker has no capacity for the session, every request lists all partitions.
 //
-// The broker responds to a session's requests in order, so a fetch state applies to its own request's response and all later
-// ones, until a response invalidates it (`needsNewFetchOffset`).
+// The broker responds to a session's requests in order, so a fetch state applies to its own request's response and all later ones, until a
+// response invalidates it (`needsNewFetchOffset`).
 import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
 import { type PartitionKey, PartitionMap, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
 import { FETCH_SESSION_PARTITIONS_MAX, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'

@@ -47,7 +47,7 @@ export const describeLogEnds = defineApi({
     /** In the order of the request. */
     partitions: list(
       struct({
-        /** Whether the log is not open yet, or may still change. Ask again. */
+        /** Whether the log is not open yet, or may still change. The controller then asks again. */
         isPending: boolean(),
         /** null if the log is pending, or too corrupt to open. */
         log: nullable(logReportSchema),

@@ -1,3 +1,4 @@
+// Resolves the regular expressions with which Kafka's consumers subscribe to topics (KIP-848), and caches their matches.
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { TopicName } from '../../model/ids.ts'
 import { TOPIC_PATTERNS_CACHED_MAX } from '../../model/limits.ts'

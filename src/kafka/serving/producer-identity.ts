@@ -4,7 +4,7 @@ import {
   type TransactionalProducerIdentity,
 } from '../../model/transactions/transaction.ts'
 
-/** Enforces the bounds of the native schemas. No coordinator assigns a producer id or epoch outside them. */
+/** Checks the producer of a Kafka request against the bounds of the native schemas. No coordinator assigns an id or epoch outside them. */
 export function checkProducerIdentity({
   transactionalId,
   producerId,

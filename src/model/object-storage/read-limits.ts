@@ -6,7 +6,7 @@ export const REMOTE_LOADING_POSITIONS_MAX = 1_024
 export const REMOTE_LOADED_MAX_BYTES = 8 * 1024 * 1024
 /** Fetch positions whose last failure is remembered. */
 export const REMOTE_FAILURES_MAX = 10_000
-/** Lookups and point reads in flight; one for each partition of a large broker. */
+/** Lookups and point reads (single reads without a consumer) in flight; one for each partition of a large broker. */
 export const REMOTE_WAITS_MAX = 10_000
 /** What point reads and scans hold together while they wait for the store: two reads of the largest size. */
 export const REMOTE_WAITING_MAX_BYTES = 16 * 1024 * 1024

@@ -11,7 +11,7 @@ const count = integer(0, Number.MAX_SAFE_INTEGER)
 const target = { topicId: topicIdSchema, partition: partitionIndexSchema } as const
 
 export const storeCheckPassSchema = struct({
-  /** The metadata offset at its start. It has checked everything that the metadata named then. */
+  /** The metadata offset at the start of the pass, which has checked everything that the metadata named then. */
   metadataOffset: metadataOffsetSchema,
   /** The wall time of its end. */
   finishedAtMs: count,
@@ -42,7 +42,7 @@ export const damageReportSchema = union({
     ...target,
     /** Their offsets. */
     ranges: offsetRangesSchema,
-    /** Names one of them. */
+    /** Names one of the damaged objects. */
     problem: damageProblemSchema,
   }),
   /** The leader is to examine the lost offsets again. */

@@ -1,4 +1,5 @@
-// Names and limits of jobs that are found by their id (ADR 107).
+// Names and limits for jobs that applications look up or cancel by an id of their own choice (ADR 107). The key index turns the id into an
+// offset, and the state of the queue tells what became of that offset.
 import { operand, shellQuote } from '../../base/printable.ts'
 
 export const JOB_STATUS_STATES = [

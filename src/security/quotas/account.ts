@@ -1,3 +1,4 @@
+// A quota account finds the quotas that apply to one client, charges its requests to their token buckets, and says how long it must wait.
 import type { Clock } from '../../base/clock.ts'
 import type { QuotaBudgets } from '../../core/security/quota-budgets.ts'
 import { type ResolvedQuota, resolveQuota } from '../../core/security/quota-shares.ts'

@@ -34,8 +34,8 @@ export const appendResponseSchema = struct({
           /** Set with the outcomes `refused` and `unknown`. */
           error: errorOrNoneSchema,
           /**
-           * `duplicate`: the id is in the log. `conflict`: the condition failed. `lost` and `unwritten`: the log lacks the
-           * expected version, as for a token. `refused`: this request did not store the item. `unknown`: it may have.
+           * `duplicate`: the id is in the log. `conflict`: the condition failed. `lost` and `unwritten`: the record of the expected version
+           * was lost, or never written. `refused`: this request did not store the item. `unknown`: it may have.
            */
           outcome: oneOf(['stored', 'duplicate', 'conflict', 'lost', 'unwritten', 'refused', 'unknown']),
           /** The offset of the item's first record, or of the original's. */

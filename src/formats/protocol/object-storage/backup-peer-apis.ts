@@ -151,7 +151,7 @@ export const cutPartitions = defineApi({
 })
 
 const uploadStepSchema = struct({
-  /** For the next step, or the next backup. */
+  /** The uploaded objects that the next step, or the next backup, can build on. */
   prefix: nullable(stablePrefixSchema),
   /** The size of the batches that this step uploaded. */
   uploadedBytes: integer(0, Number.MAX_SAFE_INTEGER),
@@ -183,7 +183,7 @@ export const backUpPartition = defineApi({
   request: struct({
     backupId: backupIdSchema,
     ...leadership,
-    /** As a leader reported it, perhaps an earlier one. */
+    /** The partition's cut, as this leader or an earlier one reported it. */
     cut: partitionCutSchema,
     /** What is in the store already. The leader checks it against its log. */
     prefix: nullable(stablePrefixSchema),

@@ -66,7 +66,7 @@ export const shareFetch = defineApi({
     abandoned: optional(oneOf(ABANDONED_FILTERS)),
     /** How much longer the fetch may wait for a slow write or read that its records need. The client's timeout must cover it. */
     extraWaitMs: withFallback(integer(0, SHARE_FETCH_EXTRA_WAIT_MAX_MS), 0),
-    /** The place of these topics among the member's, from 0 or absent. Under a limit of the group, the lowest is served first. */
+    /** The rank of these topics among the member's topics; 0 if absent. Under a limit of the group, the lowest rank is served first. */
     priority: optional(countSchema),
     /**
      * Until the member's next fetch arrives, the broker may push further responses, up to this many records and `maxBytes` together

@@ -176,7 +176,7 @@ export const readShareState = defineApi({
   response: struct({
     /** null before the first load or reset. */
     stateEpoch: nullable(countSchema),
-    /** Of the leader that loaded the state last; -1 if none has. */
+    /** The epoch of the leader that loaded the state last; -1 if none has. */
     leaderEpoch: integer(-1, 2 ** 31 - 1),
     /** null if no leader has stored a state yet. */
     state: nullable(shareStateSchema),

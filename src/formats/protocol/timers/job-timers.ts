@@ -31,7 +31,7 @@ export const updateJobTimers = defineApi({
     partition: partitionIndexSchema,
     /** The topic of the jobs. */
     topicId: topicIdSchema,
-    /** One with neither `add` nor `cancel` is a lookup. A timer may be changed only once. */
+    /** An operation with neither `add` nor `cancel` is a lookup. A request may change a timer only once. */
     operations: list(
       struct({
         /** Derived from the job's key and id. */
