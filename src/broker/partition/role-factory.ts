@@ -4,6 +4,7 @@
 import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
 import { isBeingAdded } from '../../core/metadata/reassignment.ts'
+import { recoveryToFollow } from '../../core/replication/deletion-limits.ts'
 import type { BrokerStates } from '../../core/replication/join-eligibility.ts'
 import { PartitionFollower } from '../../core/replication/partition-follower.ts'
 import { PartitionLeader } from '../../core/replication/partition-leader.ts'
@@ -111,15 +112,14 @@ export function createFollowerRole(
   const { environment, settings, nodeId, directory, pointGuard, conflicts, peers, remoteReads } = services
   const { key, log, highWatermarkWaiters } = host
   const lossEpoch = discardableBelowEpoch(image, nodeId)
-  // A replica that has been in the ISR since a recovery has followed it, and so has a standby with a point.
-  const hasFollowedRecovery = lossEpoch < recoveryEpoch || pointGuard.pointAtMs !== null
+  const hasPoint = pointGuard.pointAtMs !== null
   const stateMachine = new PartitionFollower({
     leaderId: image.leader!,
     leaderEpoch: image.leaderEpoch,
     discardableBelowEpoch: lossEpoch,
-    recoveryEpoch: hasFollowedRecovery ? undefined : recoveryEpoch,
+    recoveryEpoch: recoveryToFollow(recoveryEpoch, { discardableBelowEpoch: lossEpoch, hasPoint }),
     suspectElectionEpoch: image.suspectElectionEpoch,
-    // A promoted standby is being added until it joins the ISR.
+    // A standby that is promoted to a replica counts as being added until it joins the ISR.
     savesCommittedFromEpoch:
       brokers.get(nodeId)?.isStandby || isBeingAdded(image, nodeId) ? recoveryEpoch : undefined,
     logStartOffset: log.localLogStartOffset,

@@ -1,6 +1,10 @@
 // Decides which records a replica may remove from its disk, and when its whole log must be copied again. Every input is a plain
 // value, so that each rule has a table test.
-import type { Offset } from '../../model/ids.ts'
+//
+// Two features limit deletions. A tiered log keeps its older records as *objects* in an object store. A *standby* is a node that copies
+// every partition, and must keep the records of its *point*: the offsets to which a recovery would take its logs back.
+
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'
 
 /** What the point of a standby needs of one log. On any other broker, these offsets limit nothing. */
@@ -37,9 +41,20 @@ export function isHeldByPoint(
   return log.hasDeletedRecords || Math.min(log.objectsEndOffset, log.highWatermark) > point.startOffset
 }
 
-/** Stands for the high watermark in compactions and erasures. A standby must not drop a record in favour of one beyond its point. */
+/** Compactions and erasures use this as their high watermark. A standby must not drop a record in favour of one beyond its point. */
 export function compactableBelow(highWatermark: Offset, point: PointLimits): Offset {
   return Math.min(highWatermark, point.lastStableOffset)
+}
+
+/**
+ * The first leader epoch of a forced recovery whose outcome a follower's log may not reflect yet; undefined if it does. A replica has
+ * followed the recovery if it has been in the ISR since, and so has a standby with a point.
+ */
+export function recoveryToFollow(
+  recoveryEpoch: LeaderEpoch,
+  follower: { readonly discardableBelowEpoch: LeaderEpoch; readonly hasPoint: boolean },
+): LeaderEpoch | undefined {
+  return follower.discardableBelowEpoch < recoveryEpoch || follower.hasPoint ? undefined : recoveryEpoch
 }
 
 /**
@@ -76,7 +91,7 @@ export interface TruncatedLog {
 }
 
 /**
- * Whether a truncation must empty the whole log. A compaction may have dropped a record in favour of one that goes now. It also
+ * Whether a truncation must empty the whole log. Compaction may have dropped a record in favour of one that goes now. Compaction also
  * applies the outcomes of transactions, whose markers can lie anywhere among the committed records after the compacted part.
  */
 export function mustEmptyOnTruncation(offset: Offset, log: TruncatedLog): boolean {

@@ -8,6 +8,7 @@ import {
   mustEmptyOnTruncation,
   mustRefill,
   pendingLogStartOffset,
+  recoveryToFollow,
   trimmableBelow,
 } from '../../../src/core/replication/deletion-limits.ts'
 import { leaderWith } from './leader-fixture.ts'
@@ -56,6 +57,15 @@ describe('deletion limits', () => {
     [5, POINT, 5],
   ])('compaction at the high watermark %i with %j -> below %i', (highWatermark, point, expected) => {
     expect(compactableBelow(highWatermark, point)).toBe(expected)
+  })
+
+  it.each([
+    ['has not been in the ISR since', 7, false, 7],
+    ['has missed a later unclean election too', 9, false, 7],
+    ['has been in the ISR since', -1, false, undefined],
+    ['is a standby with a point', 7, true, undefined],
+  ])('a recovery in epoch 7, and a follower that %s', (_, discardableBelowEpoch, hasPoint, expected) => {
+    expect(recoveryToFollow(7, { discardableBelowEpoch, hasPoint })).toBe(expected)
   })
 
   it.each([
