@@ -1,3 +1,10 @@
+// The leader's side of replication: it serves the fetches of followers. A fetch does two things. Its offsets tell the leader how much
+// the follower has stored, which may commit records (`createReadPosition`). Its response brings the next batches (`read`), up to the
+// log end and not only to the high watermark.
+//
+// FetchHandler runs the sessions and the waiting, as it does for consumers, and calls the FollowerStrategy below for each partition.
+// A distant follower grants a *window*: a number of bytes that the leader may push in further responses before the next fetch.
+
 import { untilNextTickMs } from '../../base/ticks.ts'
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
@@ -38,7 +45,7 @@ type PartitionRequest = Request['partitions'][number]
 interface FollowerPosition extends TopicPartition, ReadPosition {
   readonly replicaId: NodeId
   readonly brokerEpoch: number
-  /** The next offset to send. With a window, it runs ahead of the request's, and says nothing about the follower's log. */
+  /** The next offset to send. After a push it is beyond the request's offset, so it says nothing about the follower's log. */
   readonly fetchOffset: Offset
   readonly request: PartitionRequest
   readonly hosted: Partition | null
@@ -98,6 +105,7 @@ export class FollowerFetch {
     return this.#handler.handle(received, connection, response)
   }
 
+  /** A follower reports an fsync in a notification if its fetch is already waiting here. */
   handleFlushNotification(message: RequestOf<typeof flushNotification>, replicaId: NodeId): void {
     const { environment, followerLiveness, registry } = this.#options
     const { brokerEpoch } = message
@@ -132,7 +140,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     try {
       const { registry } = this.#options
       hosted = registry.require(registry.keyOf(topicId, partition), 'background')
-      // Replication needs no lease: leader epochs fence it.
+      // A leader whose lease has expired still serves followers, because leader epochs protect them from a stale leader.
       const leader = hosted.leader ?? hosted.requireLeader()
       const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = request
       requireComparableEpoch(leader, lastFetchedEpoch)
@@ -187,7 +195,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch: role.leaderEpoch, flushedOffset, nowMs })
   }
 
-  /** A standby on a stalled link must not hold the memory for which the replicas, and so the writes, wait. */
+  /** A standby gets the priority of a backlog. On a stalled link it must not hold memory that replicas, and so producers, wait for. */
   memoryPriorityOf({ identity }: Connection): ReadPriority | null {
     return isStandbyNode(this.#options.registry.appliedImage, identity!.nodeId) ? 'backlog' : null
   }
@@ -227,7 +235,11 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     return role !== null && fetchOffset < role.log.logEndOffset
   }
 
-  /** Only a fetch reports a follower's log start offset and its repair, and only by not fetching can it apply its own throttle. */
+  /**
+   * Returns the position from which the leader may push next, or null if the follower must send a new fetch first. That is so if the
+   * response did not reach the log end, or if the follower has to report a repair or a new log start offset, which only a fetch can.
+   * A throttled follower gets no pushes either, because it applies its own throttle by not fetching.
+   */
   positionAfter({ batches, bounds }: PartitionData, position: FollowerPosition): FollowerPosition | null {
     const { request, role } = position
     if (
@@ -255,8 +267,9 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   }
 
   /**
-   * A successor that could not commit would keep its stale high watermark, and so hide acknowledged records from consumers.
-   * A recovery elects an observer only for the records that it knows to be committed.
+   * Whether a new high watermark may wait for the next response. It may not if the ISR could not commit without this leader: a
+   * successor would then keep its stale high watermark, and hide acknowledged records from consumers. Nor may it for a follower
+   * outside the ISR, because a forced recovery elects an observer only for the records that the observer knows to be committed.
    */
   canDelayHighWatermark({ role, replicaId }: FollowerPosition): boolean {
     return role?.stateMachine.canCommitAfterFailover === true && role.stateMachine.isr.isr.includes(replicaId)
@@ -290,7 +303,10 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   }
 }
 
-/** An idle fetch ends at a tick, to share the wake-up with periodic checks. For a busy one that would add empty responses. */
+/**
+ * A fetch that lists no changed partition waits only until the next tick of the periodic checks, so that an idle broker wakes up once
+ * for both. Other fetches keep their full wait, because a shorter one would add empty responses.
+ */
 function waitMsFor({ partitions, maxWaitMs }: RequestOf<typeof replicaFetch>, nowMs: number): number {
   return partitions.length > 0 || maxWaitMs === 0
     ? maxWaitMs
@@ -320,7 +336,7 @@ function whenRead(
   )
 }
 
-/** Until the leader has loaded lost epochs from the store, it cannot find where a log that ends in one of them diverges. */
+/** A leader may have to load its oldest leader epochs from the object store. Until then it cannot check a log that ends in one. */
 function requireComparableEpoch({ log }: LeaderRole, lastFetchedEpoch: LeaderEpoch): void {
   if (lacksRemoteEpochs(log) && lastFetchedEpoch >= 0 && lastFetchedEpoch < log.epochs.entries[0]!.epoch)
     throw new VltavaError(
@@ -341,7 +357,7 @@ function isRefillDue({ request, replicaId }: FollowerPosition, { log, stateMachi
   )
 }
 
-/** Followers never copy from the store. They start again at an object border at or after `fromOffset`. */
+/** Tells the follower to empty its log and start again where an object ends, at or after `fromOffset`. It does not copy the objects. */
 function movedResult(
   { bounds, log }: LeaderRole,
   fromOffset: Offset = log.firstReadableOffset,

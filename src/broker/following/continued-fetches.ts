@@ -1,5 +1,8 @@
-// The partitions whose leader reads on without a new fetch offset (ADR 105). A log applies one response at a time, so those that
-// arrive meanwhile wait here, and then share an append.
+// Applies the responses that a distant leader *pushes*: it sends them one after another, each continuing the last, without waiting for
+// a new fetch offset (ADR 105). A log applies one response at a time, so those that arrive meanwhile wait here, and then share an
+// append. If a partition's log no longer ends where the next response begins, the partition is *abandoned*: its responses are dropped
+// until a request has listed it again.
+
 import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
@@ -7,7 +10,7 @@ import type { FollowerRole } from '../partition/follower-role.ts'
 import { buildFetchState, type FetchState, type PartitionResponse, toFetchResponse } from './fetch-state.ts'
 import type { LogOperations } from './log-operations.ts'
 
-/** The objects of a waiting response. */
+/** The memory that a waiting response takes besides its batches. */
 const RESPONSE_OVERHEAD_BYTES = 512
 
 export interface ReceivedPartition {
@@ -17,7 +20,7 @@ export interface ReceivedPartition {
 
 interface ContinuedFetch {
   readonly key: PartitionKey
-  /** As the partition was last listed in a request. */
+  /** The fetch state with which a request last listed the partition. */
   readonly listed: FetchState
   /** Where the first waiting response begins, or else the next one to arrive. */
   nextOffset: Offset
@@ -83,7 +86,7 @@ export class ContinuedFetches {
       this.#apply(fetch, received, operations)
       return
     }
-    // A view would keep the whole message, with the batches of other partitions.
+    // The batches are moved out, because a view would keep the whole message, with the batches of other partitions.
     fetch.waiting.push({
       response: received.response,
       batches: this.#options.move([received.batches]),
@@ -91,7 +94,7 @@ export class ContinuedFetches {
     this.#waitingBytes += sizeOf(received)
   }
 
-  /** Call after each message. A slow log that is abandoned gets nothing more until its write has finished. */
+  /** Call after each message. If too many bytes wait, this abandons their partitions, which fetch again after their writes. */
   enforceLimit(): void {
     if (this.#waitingBytes === 0 || this.#waitingBytes <= this.#options.waitingMaxBytes()) return
     for (const { key, waiting } of this.#fetches.values()) if (waiting.length > 0) this.#abandon(key)
@@ -171,7 +174,7 @@ function stateIfValid({ listed: { role, body }, nextOffset }: ContinuedFetch): F
     : null
 }
 
-/** Nothing follows an error or a divergence, so `first` has neither. */
+/** Only `later` is checked for an error or a divergence, because the leader pushes nothing after either. */
 function canMerge(first: PartitionResponse, later: PartitionResponse): boolean {
   return (
     later.error === null &&

@@ -1,4 +1,6 @@
-// Translates between a FollowerRole and its entries in fetch requests and responses.
+// Translates between a FollowerRole and the wire: it builds the role's entry in a fetch request, and turns the entry of a response into
+// the event that the role's state machine takes.
+
 import type { FetchRequest, FetchResponse } from '../../core/replication/partition-follower.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { replicaFetch } from '../../formats/protocol/replica-fetch.ts'
@@ -19,7 +21,8 @@ export function buildFetchState(role: FollowerRole, maxBytes: number): FetchStat
   const request = role.nextFetch()
   if (request === null) return null
   const { topicId, partition, log } = role
-  // The leader waits for deletions on this disk. Those of objects are committed in the metadata.
+  // This is the start of the local log, because DeleteRecords waits for the deletion on this disk. The start of the objects in the
+  // store needs no report, because it is committed in the metadata.
   const logStartOffset = role.logChanges.reportedLogStartOffset
   const damaged =
     log.health.corruptRanges.length > 0 || role.logChanges.hasGap || role.stateMachine.awaitsComparison

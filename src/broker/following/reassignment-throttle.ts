@@ -33,7 +33,7 @@ export class ReassignmentThrottle {
     this.#options = options
   }
 
-  /** While false, no replica is throttled. A removed limit counts until the budget has dropped it, and its debt with it. */
+  /** While false, no replica is throttled. After the limit is removed, this stays true until the budget has been reset. */
   get isOn(): boolean {
     return this.#options.bytesPerSecond() !== null || this.#budget.hasRateLimit
   }

@@ -1,3 +1,11 @@
+// The follower's side of replication: one loop that fetches all partitions which this broker follows from one leader. It asks each
+// FollowerRole what to fetch, sends one request, gives each role its part of the response, waits for the writes, and fetches again.
+// The requests belong to a *fetch session*, in which the leader remembers every partition, so a request lists only those that changed.
+//
+// Usually one fetch is in flight, and it waits at the leader until there are records. If a partition must be listed meanwhile, a second
+// fetch makes the leader respond to the first. An fsync is reported in a notification instead. A distant leader also *pushes* further
+// responses between two fetches, which ContinuedFetches applies in order.
+
 import { AssertionError } from '../../base/assert.ts'
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
@@ -34,13 +42,16 @@ const CONCURRENT_FETCH_WAIT_MAX_MS = 50
 const LOG_WRITE_WAIT_MAX_MS = 50
 const FETCH_SESSION_ID = 1
 const NO_BYTES = new Uint8Array(0)
-/** A fetch requests at most this fraction of `nextFetchMaxBytes`, so that a large response does not delay heartbeats. */
+/** A fetch requests at most this fraction of the size that the link's measured speed allows, so that it does not delay heartbeats. */
 const FETCH_SIZE_LIMIT_FRACTION = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
 const KEEPALIVE_MARGIN_MS = 250
 /** A fetch response is overdue once the fetch's `maxWaitMs` plus this time have passed. */
 const RESPONSE_OVERDUE_AFTER_MS = 500
-/** After a consumer has read from one of the followers, the leader is asked for this long not to delay high watermarks. */
+/**
+ * A leader may delay the news of a high watermark, because it matters only to consumers that read from the follower. After such a
+ * read, this fetcher asks the leader for this long not to delay it.
+ */
 const PROMPT_HIGH_WATERMARKS_MS = 60_000
 
 interface FetchInFlight {
@@ -64,11 +75,6 @@ export interface ReplicaFetcherOptions {
   readonly isDiskFull: () => boolean
 }
 
-/**
- * Fetches all partitions that follow one leader, in one fetch session, and passes the responses to their FollowerRoles. Usually
- * one fetch is in flight. If a partition's fetch state changes while that fetch waits on the leader, a second fetch is sent,
- * which makes the leader respond to the first. A distant leader pushes further responses between two fetches.
- */
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
   readonly #receiveBuffers: ReceiveBuffers
@@ -103,11 +109,11 @@ export class ReplicaFetcher {
     { readonly role: FollowerRole; readonly flushedOffset: Offset }
   >()
   readonly #flushReport = new CoalescedTask(() => this.#sendFlushReport())
-  /** When a consumer last read from a follower of this fetcher, give or take a fetch; null if none has for a long time. */
+  /** Roughly when a consumer last read from one of these followers; null if none has for a long time. */
   #consumerReadAtMs: number | null = null
   /** Whether the leader may still be delaying high watermarks, although a consumer has begun to read. */
   #mustRevokeDelay = false
-  /** Lasts from the first consumer read until the next response. */
+  /** Lets consumers wait for the delayed high watermarks. It lasts from the first consumer read until the next response. */
   #highWatermarkWait: { readonly done: Deferred<void>; readonly timer: Timer } | null = null
 
   constructor(options: ReplicaFetcherOptions) {
@@ -172,7 +178,7 @@ export class ReplicaFetcher {
     this.#maybeSendFetch()
   }
 
-  /** The first read sends a fetch at once, which makes the leader respond to the parked one with the high watermarks it holds. */
+  /** The first consumer read sends a fetch at once. The leader then responds to the waiting one, with the delayed high watermarks. */
   onConsumerRead(): void {
     // A read can still arrive after `stop`, and nothing would cancel its timer.
     if (this.isIdle) return
@@ -249,7 +255,7 @@ export class ReplicaFetcher {
     if (this.#isFetchDue()) this.#connectAndFetch().catch((error: unknown) => this.#failProcess(error))
   }
 
-  /** If none is due but a partition is backing off, this sets a timer for the next one. */
+  /** If no fetch is due but a partition is backing off, this sets a timer for the end of that backoff. */
   #isFetchDue(): boolean {
     if (this.#sleeper.isStopped || this.#isConnecting || this.#fetchesInFlight.length >= 2) return false
     const continuesSession = this.#fetchesInFlight.length === 0 || this.#mustRevokeDelay
@@ -333,6 +339,7 @@ export class ReplicaFetcher {
     this.#maybeSendFetch()
   }
 
+  /** The fetch loop. A second fetch in flight has a loop of its own. */
   async #fetchWhileDue(connection: Connection): Promise<'idle' | 'disconnected'> {
     do {
       const prepared = this.#prepareFetch(connection)
@@ -472,7 +479,7 @@ export class ReplicaFetcher {
     }
   }
 
-  /** For operations that no fetch waits for. */
+  /** Fetches again after log operations that the fetch loop does not await, such as the appends of pushed responses. */
   #continueAfter(operations: readonly LogOperation[]): void {
     for (const operation of operations)
       operation.done
@@ -505,7 +512,8 @@ export class ReplicaFetcher {
       const records = role.logChanges.truncatedRecords - truncatedBefore
       if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
       if (this.#continued.has(key)) this.#continued.onApplied(key, role, next)
-      // Only a response starts a comparison, and the leader sends none for an idle log whose fetch stays the same.
+      // The log must still compare its last batch with the leader's, and only a response starts that. The leader sends none for an
+      // idle partition unless a request lists it again.
       else if (role.stateMachine.awaitsComparison) this.#sessionReader.markForResending(key)
       else this.#sessionReader.markForSending(key)
     }

@@ -39,7 +39,8 @@ export class PendingAcks {
       this.#firstPendingIndex++
       next.settle(null)
     }
-    // A completed entry retains its whole request, but removing each at once would be quadratic. So remove them at half.
+    // A completed entry retains its whole request, but removing each at once would be quadratic. So they are removed
+    // once they make up half of the array.
     if (this.#firstPendingIndex === 0 || this.#firstPendingIndex * 2 < this.#pending.length) return
     for (let to = 0; to < this.size; to++) this.#pending[to] = this.#pending[this.#firstPendingIndex + to]!
     for (; this.#firstPendingIndex > 0; this.#firstPendingIndex--) this.#pending.pop()
@@ -50,7 +51,7 @@ export class PendingAcks {
     if (at >= 0) this.#pending.splice(at, 1)
   }
 
-  /** Fails all but the internal ones. */
+  /** Fails the requests of clients, and keeps the broker's own writes. */
   failRequests(error: VltavaError): void {
     const pending = this.#pending.slice(this.#firstPendingIndex)
     this.#pending = pending.filter(({ isInternal }) => isInternal)

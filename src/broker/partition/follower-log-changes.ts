@@ -103,7 +103,7 @@ export class FollowerLogChanges {
     return this.#truncatedRecordCount
   }
 
-  /** Call when the leader accepts a fetch position for the first time, before the state machine sees the response. */
+  /** Call when the leader has accepted the fetch position of a log that it had not confirmed, before the state machine sees that. */
   onCompared(leaderLogStartOffset: Offset): void {
     const { stateMachine, pointGuard, key } = this.#options
     const log = { leaderLogStartOffset, highWatermark: stateMachine.highWatermark }

@@ -251,10 +251,10 @@ export class FollowerRole implements TopicPartition, WriteListener {
       : [...parts.map((bytes) => ({ ...first, bytes })), ...rest]
   }
 
-  /** Stores durably that the leader's log is compacted, so that offsets may have gaps, and then appends. Null if that is stored already. */
+  /** Stores the leader's compaction state, which permits gaps in the offsets, and then appends. Does nothing if that state is not new. */
   #recordLeaderCompaction(batches: readonly LeaderBatches[]): Promise<void> | null {
     const { compaction } = this.log
-    // All parts come from one response.
+    // All batches come from one response, so the first has the compaction state of all.
     if (!compaction.mustRecordLeaderCompaction(batches[0]!)) return null
     return compaction.recordLeaderCompaction(batches[0]!).then(
       async () => {

@@ -13,7 +13,7 @@ import { type ConsumerBound, hasOnlyRemoteFrom, type ReadRequest, type Replica }
 export const HIDDEN_SCAN_MAX_BYTES = 16 * 1024 * 1024
 /** Most scans need only a marker or one batch. Each read costs at least this much of the budget. */
 const FIRST_READ_BYTES = 4 * 1024
-/** Smaller than the reads that take pooled buffers and start read-aheads. */
+/** A scan's reads stay below the size at which a read takes a pooled buffer and starts a read-ahead. */
 export const HIDDEN_READ_MAX_BYTES = 32 * 1024
 
 export interface HiddenScan extends Pick<ReadRequest, 'waitsForStore'> {
@@ -29,7 +29,7 @@ export interface HiddenScan extends Pick<ReadRequest, 'waitsForStore'> {
 
 export interface HiddenOffsets {
   readonly count: number
-  /** The run of hidden offsets around `fromOffset`, as far as it was read. Empty if there is a record. */
+  /** The run of hidden offsets around `fromOffset`, as far as it was read. It is empty if `fromOffset` has a record. */
   readonly runStartOffset: Offset
   readonly runEndOffset: Offset
   readonly readBytes: number

@@ -1,5 +1,6 @@
-// The leader role of a partition. It passes each event to the replication core (PartitionLeader) and applies the result: it
-// completes produce requests, wakes fetches and proposes ISR changes.
+// The leader of a partition, for one leader epoch. It validates and appends produced batches. It reports each event, such as a write,
+// an fsync or a follower's fetch, to its pure core (PartitionLeader). `apply` then carries out the result: it completes the produce
+// requests that are now committed, wakes waiting fetches, and sends ISR changes to the controller.
 
 import type { DivergingEpoch, FetchPosition, ReadError } from '../../core/replication/fetch-check.ts'
 import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
@@ -105,8 +106,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   /**
-   * The limit for retention and DeleteRecords. They do not wait for an open transaction while the disk of a replica is full,
-   * because the coordinator may need free space to end it.
+   * Retention and DeleteRecords may delete the records below this offset. They normally stop at an open transaction. They do not
+   * while the disk of a replica is full, because the coordinator may need free space to end that transaction.
    */
   get deletableBelow(): Offset {
     const { log, highWatermark } = this
@@ -125,7 +126,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
       .some(({ replicaId }) => followerLiveness.isDiskFull(replicaId))
   }
 
-  /** Whether a consumer at `offset` may be redirected to the standby. A dead one looks caught up while nothing is written. */
+  /** Whether a consumer at `offset` may be redirected to the standby. A silent standby may be dead, even if it looks caught up. */
   canStandbyServe(standbyId: NodeId, offset: Offset, lagMaxMs: number): boolean {
     const { followerLiveness, environment } = this.#options
     if (followerLiveness.silentMs(standbyId) > followerLiveness.silenceUntilDownMs) return false
@@ -174,7 +175,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   /**
    * Validates and appends record batches: all of them, or none if it throws.
-   * @throws VltavaError as `validate` and `appendValidated`, all definite.
+   * @throws VltavaError the errors of `validate` and `appendValidated`. All are definite, which means that nothing was appended.
    */
   append(
     batches: Uint8Array,
@@ -186,7 +187,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return this.appendValidated(batches, acks, isPipelined, transactionVersion)
   }
 
-  /** @throws VltavaError as `appendValidated`, and TRANSACTION_COORDINATOR_FENCED */
+  /**
+   * Appends the marker that commits or aborts a transaction.
+   * @throws VltavaError the errors of `appendValidated`, and TRANSACTION_COORDINATOR_FENCED
+   */
   appendMarker(marker: TransactionMarker, version: TransactionVersion): LeaderAppendResult {
     const { cpu, clock } = this.#options.environment
     const batch = buildMarker(marker, Math.max(0, Math.floor(clock.wallMs())), cpu)
@@ -212,7 +216,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
         onValidBatch,
       })
     } catch (thrown) {
-      // A stored batch can age beyond the bound before its retry arrives. An error would report its records as not stored.
+      // A producer may retry a stored batch whose timestamps have become too old since. An error would report it as not stored.
       const isOutOfBounds = thrown instanceof VltavaError && thrown.code === 'INVALID_TIMESTAMP'
       if (!(isOutOfBounds && this.log.producers.state.isDuplicate(batches))) throw thrown
     }
@@ -231,7 +235,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.#requireEnoughReplicas(acks)
     const { cpu, clock } = this.#options.environment
     if (usesLogAppendTime(this.#limits)) stampLogAppendTime(batches, Math.floor(clock.wallMs()), cpu)
-    // A lone replica keeps its batches unreadable until they are written: raising flush.messages would commit them at once.
+    // With 'replicate-first', followers can fetch a batch while its write is in flight. A leader that is alone in the ISR does not use
+    // that mode, because raising flush.messages would then commit a batch that is not written yet.
     const modeForAll = this.#isr.length > 1 ? 'replicate-first' : 'ack-on-flush'
     const awaitsFlush = acks === -1 || (acks === 1 && this.stateMachine.commitsOnOwnFlush)
     return this.log.appendAsLeader(batches, this.leaderEpoch, {
@@ -242,8 +247,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   /**
-   * Holds the acks=1 response for written records if only the leader's fsync keeps them from readers, so that a read after the
-   * response finds them. It ends with that fsync even if the ISR changes meanwhile: acks=1 never waits for another replica.
+   * Delays an acks=1 response if its records need only the leader's fsync to be committed, so that a read after the response finds
+   * them. The delay ends with that fsync even if the ISR changes meanwhile, because acks=1 never waits for another replica.
    * @returns whether the response is held
    */
   holdUntilReadable(ack: PendingAck): boolean {
@@ -295,6 +300,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
       this.apply(this.stateMachine.onIsrResponse({ proposal, result, nowMs: this.#nowMs() }))
   }
 
+  /** Carries out what the state machine has decided after an event. */
   apply(update: LeaderUpdate): void {
     if (this.#hasEnded) return
     const { lagCheck, hostedPartition, highWatermarkWaiters, isrProposer } = this.#options

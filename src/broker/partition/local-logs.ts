@@ -176,7 +176,8 @@ export class LocalLogs {
           },
         },
       })
-      // A queue drains only if its progress is stored, and the transactions that block it can end (JOB-04).
+      // The coordinators' topics may use the reserve of a full disk. A queue frees space only if its progress can be stored, and the
+      // transactions that block it can end (JOB-04).
       if (isWrittenOnlyByBrokers(topic.name)) log.grantDiskReserve('coordinator')
       await directory.lowerHighWatermark(key, log.logEndOffset)
       if (log.logEndOffset < pointGuard.limitsOf(key).endOffset)
@@ -243,7 +244,10 @@ export class LocalLogs {
     this.#finishSorting()
   }
 
-  /** After a failure, the next start sorts again, which at worst keeps a log that could have been deleted. */
+  /**
+   * Stores that every log from before the recovery is either assigned or set aside. If that write fails, the next start checks the
+   * logs again, which at worst keeps a log that could have been deleted.
+   */
   #finishSorting(): void {
     const { directory, environment } = this.#options
     if (this.#unsortedLogs.size > 0) return

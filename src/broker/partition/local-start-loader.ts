@@ -1,5 +1,7 @@
-// Loads the state with which a follower starts at an object border, once its leader no longer has the fetch offset on disk. The
-// follower keeps fetching meanwhile, so each response tells whether the loaded border is still of use.
+// If the leader has a follower's fetch offset only in the object store, the follower empties its log and starts again at an *object
+// border*, the offset at which an object ends. This class loads from the store the state that the log needs there. The follower keeps
+// fetching meanwhile, so each response tells whether the leader can still serve the loaded border.
+
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -47,7 +49,7 @@ export class LocalStartLoader {
     this.#isLoading = true
     try {
       await history().beforeDiscard(log)
-      // That has read the objects of the whole log, and the range may have moved on meanwhile.
+      // `beforeDiscard` reads the objects of the whole log, so the range may have moved on meanwhile.
       const range = log.remoteRange
       if (range === null) return
       const border = offset !== null && offset > range.startOffset ? offset : range.endOffset

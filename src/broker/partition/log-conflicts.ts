@@ -1,5 +1,7 @@
-// The partitions of this broker whose leader lacks records of another replica. Heartbeats report them, and the controller then
-// compares the logs (ADR 92).
+// Tracks the *conflicts* of this broker's partitions: cases in which a leader lacks records of another replica that are, or may be,
+// committed. A follower finds one when it refuses to truncate. A leader finds one when its disk may be an old copy, and a follower has
+// a longer log. Heartbeats report the conflicts, and the controller then compares the logs and elects a leader again (ADR 92).
+
 import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
 import type { PartitionLeader } from '../../core/replication/partition-leader.ts'
@@ -30,12 +32,12 @@ export interface LogConflictsOptions {
 }
 
 export class LogConflicts {
-  /** From the last heartbeat response. Otherwise a follower that is held back would wait forever. */
+  /** The last heartbeat response says this. If the controller compares no logs, no follower is held back, or it would wait forever. */
   controllerComparesLogs = true
   readonly #options: LogConflictsOptions
-  /** Each lasts until the partition has its next leader. */
+  /** The truncations that this broker's followers have refused. Each entry lasts until the partition has its next leader. */
   readonly #refusals = new Map<PartitionKey, RefusedTruncation>()
-  /** Each lasts until its leader epoch ends. */
+  /** The conflicts that heartbeats report. Each entry lasts until its leader epoch ends. */
   readonly #reports = new Map<PartitionKey, LogConflict>()
   /** The logs that have shared no ISR with another replica since an unclean start. */
   readonly #unconfirmed = new Map<PartitionKey, { readonly log: UnconfirmedLog; image: PartitionImage }>()
@@ -94,7 +96,7 @@ export class LogConflicts {
     const { image, log } = unconfirmed
     const { replicaId, diverging } = follower
     const isOverruled = diverging.epoch < discardableBelowEpoch(image, replicaId)
-    // No comparison elects an observer or a standby. Each defends its committed records by itself.
+    // A comparison never elects an observer or a standby. Such a follower protects its committed records by itself.
     const mayWin = image.replicas.includes(replicaId) && !image.observers.includes(replicaId)
     if (isOverruled || !mayWin || !log.holdsBack(follower, leader)) return false
     this.#report(key, leader.leaderEpoch, replicaId)

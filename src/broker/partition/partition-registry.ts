@@ -1,5 +1,9 @@
-// Hosts the partitions that the metadata assigns to this broker. Each partition converges on the newest image independently: it
-// gets a log and a role, or loses both when it is deleted or reassigned. So none waits for the disk I/O of another.
+// Hosts the partitions that the metadata assigns to this broker. `apply` takes each new *image* (a snapshot of the metadata), and marks
+// the partitions that it changes. Each of them then converges on the newest image by itself, one task at a time: it gets a log and a
+// role, or loses both when it is deleted or reassigned. So no partition waits for the disk I/O of another.
+//
+// The *target* image is the one that the partitions converge on. Clients see an image only when it is *published*, which
+// ImagePublisher does once the partitions have their roles, or after a short wait.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
@@ -128,8 +132,8 @@ export class PartitionRegistry {
 
   /**
    * The logs that crash recovery truncated. They may lack acknowledged records, so the controller must learn of them before it
-   * unfences this broker. Includes truncated logs that the metadata still lists from an earlier run, since their end offset may
-   * have changed. The list is complete once `areStartupLogsOpen` is true.
+   * unfences this broker. The list includes the truncated logs that the metadata still has from an earlier run, since their end offset
+   * may have changed. The list is complete once `areStartupLogsOpen` is true.
    */
   get logsTruncatedByRecovery(): readonly TruncationReport[] {
     const { nodeId } = this.#options
@@ -168,7 +172,7 @@ export class PartitionRegistry {
 
   /**
    * @param priority the priority for creating the log, if it does not exist yet
-   * @throws VltavaError BROKER_FENCED, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER or STORAGE_ERROR, all definite.
+   * @throws VltavaError BROKER_FENCED, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER or STORAGE_ERROR. The request has had no effect then.
    */
   require(key: PartitionKey, priority: LogCreationPriority = 'read'): Partition {
     const partition = this.#hostedPartitions.get(key)
@@ -331,6 +335,7 @@ export class PartitionRegistry {
     return done
   }
 
+  /** The next step that brings the partition closer to the target image; null if there is none. */
   #nextReconcileTask(key: PartitionKey): ReconcileTask | null {
     const task = (kind: ReconcileTaskKind, work: () => Promise<void>): ReconcileTask => ({
       kind,
@@ -394,13 +399,14 @@ export class PartitionRegistry {
       this.#options.environment.log.info('logs-opened', { opened, total })
   }
 
+  /** Gives an open partition the configs and the role that the target image assigns. */
   async #applyAssignment(partition: Partition, { topic, image }: LocalPartitionAssignment): Promise<void> {
     const { nodeId, environment } = this.#options
     const { key, log } = partition
     const { brokers, recovery } = this.#targetImage
     const { config, logSettings } = this.#logs.settingsOf(topic)
     const placement = { partition: log.partition, partitionsCount: topic.partitions.length }
-    // A spread would give each partition's limits a hidden class of their own, and every append reads them.
+    // Every append reads these limits. A spread would give each partition's object its own hidden class in V8, and slow that down.
     const limits: Required<TopicLimits> = {
       maxMessageBytes: config.maxMessageBytes,
       flushMessages: config.flushMessages,
@@ -412,7 +418,7 @@ export class PartitionRegistry {
       timestampAfterMaxMs: config.timestampAfterMaxMs,
       topicName: topic.name,
       minInsyncReplicas: minIsrOf(topic, image),
-      // The leader gives a timer without a key one.
+      // The timer topic is compacted, but takes records without a key, because its converter adds one.
       cleanupCompacts: config.cleanupCompacts && topic.name !== TIMERS_TOPIC,
       isInternal: isWrittenOnlyByBrokers(topic.name),
       converter: topic.name === TIMERS_TOPIC ? 'timers' : null,

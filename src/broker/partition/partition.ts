@@ -69,6 +69,7 @@ export class Partition implements TopicPartition, Tickable {
   /** Null unless the topic has `key.index`. */
   keyIndex: KeyIndex | null = null
   #role: LeaderRole | FollowerRole | null = null
+  /** The high watermark between two roles. While there is a role, the role has the current value. */
   #highWatermark: Offset
   /** The leader epoch of the last applied metadata; -1 before the first. */
   #leaderEpoch: LeaderEpoch = -1
@@ -103,12 +104,12 @@ export class Partition implements TopicPartition, Tickable {
     return this.#role !== null && this.#services.lease.hasExpired(this)
   }
 
-  /** Whether the periodic check has confirmed `isCutOff`, which is also true for a moment after a stall of the process. */
+  /** Whether the periodic check has confirmed `isCutOff`. That value alone can be true for a moment after a stall of the process. */
   get hasSteppedAside(): boolean {
     return this.#hasSteppedAside && this.isCutOff
   }
 
-  /** For replication and upkeep. Requests of clients use `requireLeader` or `readableReplica`, which check the lease. */
+  /** This does not check the lease, so only replication and upkeep use it. Clients get `requireLeader` or `readableReplica`. */
   get leader(): LeaderRole | null {
     return this.#role?.kind === 'leader' ? this.#role : null
   }
@@ -126,7 +127,7 @@ export class Partition implements TopicPartition, Tickable {
     return Math.max(this.#role?.highWatermark ?? this.#highWatermark, this.log.localLogStartOffset)
   }
 
-  /** Null unless the partition has records in the object store. */
+  /** Null unless the metadata gives the partition a remote log in the object store. */
   get remote(): RemoteReplica | null {
     return this.#remote
   }
@@ -193,12 +194,15 @@ export class Partition implements TopicPartition, Tickable {
     return this.#epochWaiters.waitUntilReached(leaderEpoch, timeoutMs)
   }
 
-  /** Ends the requests that wait here, and returns true, when it begins. The role lasts, because the lease may be renewed. */
+  /**
+   * Takes the result of the periodic lease check. A replica that steps aside ends the client requests that wait here. It keeps its
+   * role, because the lease may be renewed. Returns true if the replica had not stepped aside before.
+   */
   setSteppedAside(hasSteppedAside: boolean): boolean {
     const begins = hasSteppedAside && !this.#hasSteppedAside
     this.#hasSteppedAside = hasSteppedAside
     if (!hasSteppedAside) return false
-    // Not only when it begins: the lease may have held for a moment since the last check.
+    // Every check does this, because the lease may have held for a moment since the last one, and let new requests in.
     const acks = this.leader?.pendingAcks
     if (acks !== undefined && acks.size > 0)
       acks.failRequests(
@@ -214,6 +218,7 @@ export class Partition implements TopicPartition, Tickable {
     return `Broker ${nodeId} reaches no active controller, and ${others.join(' or ')} may lead the partition by now. If this lasts, check "vltava cluster health".`
   }
 
+  /** The log calls this after each write, and `flushed` after each fsync. */
   written(endOffset: Offset): void {
     this.#role?.written(endOffset)
     this.logEndWaiters.wakeAll()
@@ -239,7 +244,7 @@ export class Partition implements TopicPartition, Tickable {
     if (this.log.transactions.isUsed) this.highWatermarkWaiters.wakeAll()
   }
 
-  /** Records from the store were put in front of the local log. */
+  /** Call after a restore has put records from the object store in front of the local log. */
   historyPrepended(): void {
     this.follower?.stateMachine.logStartLowered(this.log.localLogStartOffset)
     this.#services.fetchers.markChanged(this)
@@ -340,7 +345,7 @@ export class Partition implements TopicPartition, Tickable {
     if (!this.#isClosed) this.#remote?.alignWithObjects()
   }
 
-  /** Resolves to whether the log continues the objects, whose records then count as committed. */
+  /** Resolves to whether the log continues the objects in the store, so that it can lead. Their records then count as committed. */
   async #prepareToLead(remote: RemoteReplica): Promise<boolean> {
     const { log } = this
     // Records that are loaded from the store must not inherit the high watermark of those that they replace.

@@ -1,6 +1,10 @@
-// Keeps a standby's logs such that they can be taken back to its point, and to the cut that will be the next one (ADR 111). Deletion
-// and compaction stop at the limits given here. A log that must go beyond them is copied first, so that the point stays usable. If
-// that is impossible, the point is removed from the disk first.
+// A standby is a node that copies every partition for a disaster. Its *point* is a set of offsets at which all its logs are consistent
+// with each other, and to which a recovery takes them back. A *cut* is such a set that the logs may not have reached yet (ADR 111).
+//
+// This class keeps the records that the point, and the cut that will be the next point, still need. Deletion and compaction stop at the
+// limits given here. A log that must go beyond them is copied first, so that the point stays usable. If that is impossible, the point
+// is removed from the disk first. On a broker that is no standby, the guard limits nothing.
+
 import { SerialExecutor } from '../../base/async/serial-executor.ts'
 import type { Log } from '../../base/log.ts'
 import type { PointLimits } from '../../core/replication/deletion-limits.ts'
@@ -30,14 +34,14 @@ const NO_LIMITS: PointLimits = {
   lastStableOffset: Number.POSITIVE_INFINITY,
   endOffset: 0,
 }
-/** For a cut whose offsets are unknown. */
+/** The limits while the offsets of a cut are unknown: nothing may be deleted or compacted. */
 const HOLD_ALL: PointLimits = { startOffset: 0, lastStableOffset: 0, endOffset: 0 }
 
 /** A cut on its way to becoming the point. */
 export class NextPoint {
   /** null until the cut has arrived. */
   partitions: Partitions | null = null
-  /** The partitions that the logs are not yet known to have. */
+  /** The partitions whose logs are not yet known to have reached the cut. */
   readonly awaited = new Set<PartitionKey>()
   isVoid = false
 
@@ -52,7 +56,7 @@ export class PointGuard {
   onRemoved: () => void = () => {}
   readonly #file: File
   readonly #log: Log
-  /** Every hosted log may wait for the same removal. */
+  /** The queue has no limit, because every hosted log may wait for the same removal of the point. */
   readonly #fileChanges = new SerialExecutor(Number.POSITIVE_INFINITY)
   #point: { readonly atMs: number; readonly partitions: Partitions } | null
   /** The logs whose part of the point is in a copy. They are left out of `#point.partitions`. */
@@ -132,7 +136,7 @@ export class PointGuard {
     return true
   }
 
-  /** Await it before a repair. The other replica may have compacted beyond any earlier cut, which the log will not show. */
+  /** Await it before a repair. The replica that supplies the batches may have compacted them beyond the cut, so the cut is void. */
   beforeRepair(key: PartitionKey, offset: Offset): Promise<void> | null {
     if (this.#next !== null) this.#next.isVoid = true
     return this.beforeDiscard(key, offset, 'a corrupt log is repaired')
@@ -148,7 +152,7 @@ export class PointGuard {
     this.#next = null
   }
 
-  /** Resolves to false if a log has changed in the meantime. */
+  /** Makes the cut the point, on the disk too. Resolves to false if a log has lost records of the cut or was repaired meanwhile. */
   store(next: NextPoint, { atMs, metadataOffset }: Omit<StandbyPoint, 'partitions'>): Promise<boolean> {
     return this.#fileChanges.run(async () => {
       const { partitions, awaited, isVoid } = next

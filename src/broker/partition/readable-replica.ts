@@ -1,4 +1,5 @@
-// The replicas that consumers can read from: a leader, or a follower (KIP-392).
+// Consumers read from a partition's leader, or from a follower near them (KIP-392). This file has the interface that both offer, and
+// the follower's implementation, which must refuse reads whenever its log may differ from the committed one.
 
 import type { Clock } from '../../base/clock.ts'
 import {
@@ -67,7 +68,7 @@ export interface ReadableFollowerOptions {
   readonly highWatermarkWaiters: ParkedFetches
   /** If its leader is silent for `replicaLagTimeMaxMs`, a follower redirects waiting consumers to the leader. */
   readonly settings: Pick<BrokerSettings, 'replicaLagTimeMaxMs'>
-  /** Whether this replica is in the ISR or an observer. Other followers serve no consumers. */
+  /** Whether this replica is in the ISR, an observer or a standby. Other followers serve no consumers. */
   readonly servesConsumers: boolean
   readonly remoteReads?: RemoteReads | undefined
 }

@@ -1,4 +1,5 @@
-// Keeps the log of one replica in line with the partition's objects. Work that needs the store runs in the background, and a role
+// Brings a replica's local log in line with the partition's objects in the object store: it loads what a new leader lacks, loads missing
+// leader epochs, and deletes records below the start of the objects. Work that needs the store runs in the background, and a role
 // change waits only for its local disk operation. So a slow store delays neither the metadata nor other partitions.
 
 import { AssertionError } from '../../base/assert.ts'
@@ -29,7 +30,7 @@ export interface RemoteAlignmentOptions {
 
 type TaskName = 'prepare-to-lead' | 'load-epochs' | 'trim'
 
-/** Serves one role, or the preparation for it. */
+/** An instance serves one role, or the preparation for it. RemoteReplica creates a new one for the next. */
 export class RemoteAlignment {
   readonly #options: RemoteAlignmentOptions
   readonly #runningTasks = new Set<TaskName>()
@@ -138,7 +139,7 @@ export class RemoteAlignment {
       )
   }
 
-  /** Every download yields the same records, so it can continue what an earlier leader has replicated. */
+  /** Every download yields the same records, so this one can continue the log that an earlier leader has downloaded and replicated. */
   async #appendDownloaded(batches: Uint8Array, fromOffset: Offset, endOffset: Offset): Promise<void> {
     const { environment, log, remoteLog } = this.#options
     const parts = clipLeadingEmptyBatch(batches, fromOffset, environment.cpu)
@@ -175,7 +176,7 @@ export class RemoteAlignment {
   }
 }
 
-/** The first failure, and then about one a minute. */
+/** True for the first failure of a retried task, and then for about one failure a minute. */
 export function isWorthLogging(failureCount: number): boolean {
   return failureCount % 30 === 1
 }

@@ -72,7 +72,7 @@ export interface ReadResult {
   readonly batches: readonly Uint8Array[]
   /** The bounds when the read began. */
   readonly bounds: ReplicaBounds
-  /** For a read up to the last stable offset with transactional batches: as `abortedInBatches` returns them. */
+  /** For a read up to the last stable offset with transactional batches: the aborted transactions among those batches. */
   readonly aborted?: readonly AbortedTransaction[]
   /** Whether the batches come from the object store. The log's transaction state then says nothing about them. */
   readonly isRemote?: boolean
@@ -114,7 +114,7 @@ export function requireRemoteReads({ remoteReads }: Pick<Replica, 'remoteReads'>
   return remoteReads
 }
 
-/** Other replicas, which read up to the log end, get only what is on the disk. They go to the store themselves. */
+/** Reads from the disk, or from the object store if only that has the offset. Followers get only what is on the disk. */
 export function readReplica(
   replica: Omit<Replica, 'read'>,
   request: ReadRequest,

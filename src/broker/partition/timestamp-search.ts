@@ -1,4 +1,4 @@
-// Finds records by time in both tiers of a log. The remote part is older, so it is searched first.
+// Finds records by time in a log whose older part may be in the object store. That part is searched first, and then the local disk.
 
 import type { TimestampAndOffset } from '../../io/storage/append/timestamp-lookup.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -53,7 +53,7 @@ export async function findMaxTimestamp(
 ): Promise<TimestampAndOffset | null> {
   const { log } = replica
   const endOffset = Math.min(search.endOffset, log.firstReadableOffset)
-  // Starting there, the search opens no other object.
+  // The search starts at the largest timestamp in the store, so that it opens only the object with that record.
   const remoteMaxMs = hasOnlyRemoteFrom(log, 0)
     ? await requireRemoteReads(replica).maxTimestamp(log, { ...search, endOffset })
     : -1

@@ -1,3 +1,6 @@
+// The configs of a topic that a partition's leader applies to each produced batch. The registry derives them from the metadata once
+// for each change, so that an append parses nothing.
+
 import type { TopicConfig } from '../../core/metadata/settings/topic-configs.ts'
 import type { KeyPartition, TimestampBounds } from '../../formats/record/record-rules.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
@@ -18,7 +21,6 @@ export type ConverterName = 'timers'
 
 /** The configs of a topic that the leader of a partition applies. */
 export interface TopicLimits extends Partial<BatchConfigs> {
-  /** For log messages. */
   readonly topicName?: string
   readonly minInsyncReplicas: number
   readonly maxMessageBytes: number
@@ -31,7 +33,7 @@ export interface TopicLimits extends Partial<BatchConfigs> {
   readonly converter?: ConverterName | null
   /** Set if the topic has a key index. */
   readonly keyPartition?: KeyPartition | null
-  /** Set while the topic has no key index yet, but its check already enforces the partitions of keys. */
+  /** Set while the topic is checked before it gets a key index, once the leader must refuse keys in the wrong partition. */
   readonly keyCheck?: (KeyPartition & { readonly checkId: MetadataOffset }) | null
 }
 

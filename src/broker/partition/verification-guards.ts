@@ -1,6 +1,6 @@
 // Tracks which transactions may write to a partition, during one leadership. A batch that is appended after its transaction's
-// marker would open a transaction that no marker ever ends (TX-01). So the guard is created before the coordinator is asked, the
-// marker invalidates it, and the append checks it with no await in between (TX-02).
+// marker would open a transaction that no marker ever ends (TX-01). So each transaction needs a *guard* to write. The guard is created
+// before the coordinator is asked, the marker invalidates it, and the append checks it with no await in between (TX-02).
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import type {

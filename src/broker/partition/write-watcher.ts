@@ -1,3 +1,5 @@
+// Tells each append of a request whether its write has succeeded, without a promise and two closures for every partition.
+
 export interface WriteListener {
   onWriteSucceeded?(): void
   onWriteFailed(error: unknown): void

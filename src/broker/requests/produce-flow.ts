@@ -1,3 +1,10 @@
+// Handles produce requests: it appends each partition's batches, and responds once they are as durable as `acks` requires.
+//
+// Before its append, a partition may have to wait for its log to be created, for the metadata of the client's leader epoch, for the
+// verification of its transaction, and for a turn to decompress. The methods from `#appendOnceHosted` to `#append` are those steps.
+// Usually none of them waits, and the whole request is appended synchronously. An AppendedPartition then waits for the write, or with
+// acks=all for the commit. The response is sent when every partition has a result.
+
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -54,8 +61,8 @@ const REJECTED_RECORD_ERRORS: ReadonlySet<ErrorName> = new Set([
 ])
 
 /**
- * The codes that are sent for errors which 0.2.0 clients mishandle; a flag in the response names the real one. After
- * UNKNOWN_PRODUCER_ID they keep their id and are rejected forever, and they do not know INVALID_TIMESTAMP.
+ * Clients of release 0.2.0 mishandle these errors, so the response carries a substitute code, and a flag that names the real error.
+ * After UNKNOWN_PRODUCER_ID such a client keeps its producer id and is rejected forever, and it does not know INVALID_TIMESTAMP.
  */
 const SUBSTITUTE_ERRORS: Readonly<Partial<Record<ErrorName, ErrorName>>> = {
   UNKNOWN_PRODUCER_ID: 'INVALID_PRODUCER_EPOCH',
@@ -76,7 +83,7 @@ export interface ProduceHandlerOptions {
   readonly verifier: TransactionVerification
   /** A topic whose limits name a converter takes no records unless that converter is here. */
   readonly converters?: Readonly<Record<ConverterName, BatchConverter>>
-  /** Without it, producers never wait for a key index. */
+  /** Delays responses while a topic's key index is behind its log. If it is absent, producers never wait for an index. */
   readonly backpressure?: IndexBackpressure
 }
 
@@ -86,7 +93,7 @@ interface ProduceContext extends ProduceHandlerOptions {
   readonly recompressor: BatchRecompressor
 }
 
-/** Appends record batches, and responds once they are as durable as `acks` requires. */
+/** `handle` takes a request of the native protocol. Kafka's listener decodes its own requests, and calls `append`. */
 export class ProduceHandler {
   readonly #context: ProduceContext
 
@@ -132,7 +139,7 @@ export class ProduceHandler {
   }
 }
 
-/** One produce request. Its partitions share one promise, one timer and a count of those that have no result yet. */
+/** One produce request. Its partitions share one promise, one timer for the deadline, and a count of missing results. */
 class ProduceOperation {
   readonly acks: Request['acks']
   readonly #options: ProduceContext
@@ -148,7 +155,7 @@ class ProduceOperation {
   #pendingCount = 0
   #recordErrorsLeft = RECORD_ERRORS_MAX
   #lastWriteNotified: Promise<void> | null = null
-  #timer: Timer | null = null
+  #deadlineTimer: Timer | null = null
 
   constructor(options: ProduceContext, request: ProduceOptions) {
     const { acks, timeoutMs } = request
@@ -170,16 +177,17 @@ class ProduceOperation {
     return this.#result.promise
   }
 
-  /** Call it exactly once for each partition, or `fail`. */
+  /** Records the result of one partition. Each partition calls either this or `fail`, exactly once. */
   complete(index: number, response: PartitionResponse): void {
     this.#responses[index] = response
     if (--this.#pendingCount > 0) return
-    this.#timer?.cancel()
+    this.#deadlineTimer?.cancel()
     this.#options.environment.listenerCapacity?.memoryPool?.free(this.#objectsBytes)
     this.#result.resolve({ partitions: this.#responses })
     this.#handOverMessage()
   }
 
+  /** Tells the pool of receive buffers that only the batches of the request's message are still needed, until they are written. */
   #handOverMessage(): void {
     let batchesBytes = 0
     for (const { batches } of this.#appends) batchesBytes += batches.length
@@ -229,7 +237,10 @@ class ProduceOperation {
     else epochKnown.then(this.#appendOnceVerified.bind(this, append)).catch(this.#result.reject)
   }
 
-  /** The batches of a transaction wait for the same verification, so they resume in order (TX-03). */
+  /**
+   * A transaction may write to a partition only after its coordinator has confirmed that. All batches of the transaction wait for the
+   * same confirmation, so they resume in order (TX-03).
+   */
   #appendOnceVerified(append: HostedAppend): void {
     const { batches } = append.target
     if (!isTransactionalAppend(batches)) {
@@ -351,15 +362,15 @@ class ProduceOperation {
     this.#lastWriteNotified = notified
     if (this.acks !== -1) return
     this.#appended.push(partition)
-    this.#timer ??= this.#startTimer()
+    this.#deadlineTimer ??= this.#startDeadlineTimer()
     partition.awaitCommit()
   }
 
-  #startTimer(): Timer {
+  #startDeadlineTimer(): Timer {
     const { clock } = this.#options.environment
     return clock.setTimer(this.#deadlineMs - clock.monotonicMs(), () => {
       // A partition that is appended after the deadline needs a new timer.
-      this.#timer = null
+      this.#deadlineTimer = null
       for (const partition of this.#appended) partition.expire()
     })
   }
@@ -430,7 +441,8 @@ class AppendedPartition implements PendingAck, WriteListener {
     appended: LeaderAppendResult,
     counters: TopicCounters,
   ) {
-    // A duplicate's original may be from an earlier leader epoch, so also wait until this epoch's start is committed (REP-46).
+    // If the batch is a producer's retry, the stored original may be from an earlier leader epoch. So the response also waits until
+    // the start of this epoch is committed (REP-46).
     this.endOffset = Math.max(appended.endOffset, role.stateMachine.leaderEpochStartOffset)
     this.#operation = operation
     this.#index = index

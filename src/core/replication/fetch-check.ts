@@ -1,5 +1,7 @@
-// Validates a fetch before the log is read: the leader epoch must be current, and the fetcher's log must match ours up to the
-// fetch offset (REP-07, REP-14).
+// Validates a fetch before the log is read: the leader epoch must be current, and the fetcher's log must match the local one up to the
+// fetch offset (REP-07, REP-14). A fetch names the leader epoch of the fetcher's last record. If the local log lacks that epoch, or
+// ends it before the fetch offset, the logs *diverge*, and the response tells the fetcher where. That is how a follower learns after a
+// failover which records to truncate.
 
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
@@ -24,7 +26,7 @@ export interface FetchPosition {
   readonly lastFetchedEpoch: LeaderEpoch
 }
 
-/** The fetcher's log diverges from ours: it must truncate to the end of this epoch and fetch again (REP-05). */
+/** The fetcher's log diverges from the local one: it must truncate to the end of this epoch and fetch again (REP-05). */
 export interface DivergingEpoch {
   readonly kind: 'diverging'
   readonly epoch: LeaderEpoch

@@ -102,7 +102,7 @@ export class FetchSession<S> {
     return entry
   }
 
-  /** Call when a partition's records, offsets, ISR or leader change. A new high watermark needs no confirmation by the fetcher. */
+  /** Call when a partition's records, offsets, ISR or leader change. `takeChangedPartitions` ignores a new high watermark. */
   markDirty(partition: SessionPartition<S>, isHighWatermarkOnly = false): void {
     const entry = partition as SessionPartitionEntry<S>
     if (!entry.isActive) return

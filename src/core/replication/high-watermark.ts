@@ -1,3 +1,5 @@
+// The high watermark is the offset below which all records are committed. The leader's and the follower's state machines share this class.
+
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
 

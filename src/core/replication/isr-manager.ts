@@ -115,7 +115,10 @@ export class IsrManager {
     )
   }
 
-  /** A steady follower was last caught up one to two times its lag ago. One that could not stay in the ISR gets no extra time. */
+  /**
+   * How recently a follower must have been caught up for commits to wait for it. A follower with a steady lag was last caught up between
+   * one and two times that lag ago, so it gets extra time, unless it is too slow to stay in the ISR.
+   */
   #joinWaitMs({ steadyLagMs }: FollowerProgress): number {
     const slowWaitMs = 2 * steadyLagMs <= this.#lagTimeMaxMs ? 3 * steadyLagMs : 0
     return Math.min(Math.max(ISR_JOIN_WAIT_MAX_MS, slowWaitMs), this.#lagTimeMaxMs)

@@ -17,7 +17,7 @@ export interface Leadership {
 export interface LeasedPartition extends Leadership {
   /** The leader, and the replicas that the controller could elect by itself, in the order of its preference. */
   readonly candidates: readonly NodeId[]
-  /** From a peer whose metadata is newer. */
+  /** The leadership that a peer with newer metadata has reported. */
   readonly reported?: Leadership | 'deleted' | undefined
 }
 
@@ -32,12 +32,12 @@ export class LeaderLease {
     this.durationMs = durationMs
   }
 
-  /** The broker has applied all metadata that the active controller had committed at that time. */
+  /** Call once the broker has applied all metadata that the active controller had committed at `requestedAtMs`. */
   renew(requestedAtMs: number): void {
     this.#renewedAtMs = Math.max(this.#renewedAtMs, requestedAtMs)
   }
 
-  /** The broker knows every election that the peer knew at that time. */
+  /** Call once the broker knows every election that the peer knew at `requestedAtMs`. */
   confirm(peerId: NodeId, requestedAtMs: number): void {
     this.#confirmedAtMsByPeer.set(peerId, requestedAtMs)
   }
@@ -65,7 +65,7 @@ export class LeaderLease {
     return others.filter((id) => nowMs - (this.#confirmedAtMsByPeer.get(id) ?? NEVER) >= this.durationMs)
   }
 
-  /** Where to send a client. Every other guess is the first possible leader; the rest take turns, because it may be down. */
+  /** The broker to send a client to. The first possible leader may be down, so every second guess names one of the others in turn. */
   probableLeader(partition: LeasedPartition, nowMs: number): NodeId | null {
     const [first = partition.leader, ...rest] = this.possibleLeaders(partition, nowMs)
     const turn = Math.floor((nowMs - this.#renewedAtMs - this.durationMs) / GUESS_MS)

@@ -1,3 +1,5 @@
+// The options, events and results of PartitionLeader, through which its shell (broker/partition/leader-role.ts) talks to it.
+
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { DivergingEpoch } from './fetch-check.ts'
@@ -16,7 +18,10 @@ export interface PartitionLeaderOptions extends IsrManagerOptions, InitialLogSta
   readonly minInsyncReplicas: number
   /** flush.messages: if 1, only fsynced records count toward the high watermark; if higher, written records count too. */
   readonly flushMessages: number
-  /** The leader epoch of an accepted loss that the follower has yet to carry out; -1 if there is none, which is the default. */
+  /**
+   * The leader epoch of an unclean election or a recovery whose loss of records the follower has yet to carry out; -1 if there is none,
+   * which is the default.
+   */
   readonly discardableBelowEpochOf?: (replicaId: NodeId) => LeaderEpoch
 }
 

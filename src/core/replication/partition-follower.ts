@@ -3,7 +3,7 @@
 //
 // A follower truncates only at the divergence point found through leader epochs, never to its high watermark. The high watermark
 // lags the records, so a restarted follower would drop committed ones (REP-01). It discards committed records only if the metadata
-// has a decision to do so (ADR 92).
+// has a decision to do so (ADR 92): an unclean election, or a forced recovery. Such records are said to be *given up*.
 import { assert, unreachable } from '../../base/assert.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
@@ -144,7 +144,7 @@ export class PartitionFollower {
     return this.#highWatermark.offset
   }
 
-  /** The highest that the leader has reported. It can be beyond this log's end. */
+  /** The highest high watermark that the leader has reported. It can be beyond this log's end. */
   get leaderHighWatermark(): Offset {
     return this.#leaderHighWatermark
   }
@@ -220,8 +220,8 @@ export class PartitionFollower {
   }
 
   /**
-   * Whether a `truncate` step must save the records first. A commit can be missing from the high watermark, so only the election
-   * shows that a tail is uncommitted. It does not if its winner may have had a rolled-back disk.
+   * Whether a `truncate` step must save the records first. The high watermark can lag behind a commit, so only the leader's
+   * election proves that a diverging tail is uncommitted. That proof fails if the winner may have had a rolled-back disk.
    */
   mustSaveTail(offset: Offset): boolean {
     if (this.#savesCommittedFrom(offset)) return true
@@ -261,7 +261,7 @@ export class PartitionFollower {
     this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
   }
 
-  /** Completes a `compare` step. It is unknown where two logs with the same epochs part, so all of a different log is given up. */
+  /** Completes a `compare` step. If the batches differ, the epochs cannot show where the logs diverge, so the whole log is given up. */
   compared<B>(result: BatchComparison): FollowerAction<B> {
     this.#endLogOperation('comparing')
     this.#hasLeadersLastBatch = result === 'same'
@@ -328,7 +328,7 @@ export class PartitionFollower {
     this.#matchesLeader = true
     this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, response.highWatermark)
     this.#logStartOffset = Math.max(this.#logStartOffset, response.logStartOffset)
-    // The log matches already, because the leader does not respond again to a fetch that stays the same.
+    // `matchesLeader` is set before this restart, because the leader does not respond again to a fetch that stays the same.
     if (mustForgetProducers) return this.#restartAt(response.logStartOffset)
     if (response.batches.length === 0) {
       const { highWatermark, highWatermarkAdvanced, logStartOffset } = this.#raiseHighWatermark()
@@ -356,7 +356,7 @@ export class PartitionFollower {
     if (this.#isProtected(offset)) return { kind: 'conflict', offset }
     this.#noteGivenUp(offset, response.logStartOffset)
     this.#mayHaveForeignStart ||= this.mayLoseCommitted(offset)
-    // A restart would save nothing. It follows once the log is empty.
+    // Only a truncation saves the records first. So the log is truncated to its start now, and restarts after a later response.
     if (offset < this.#logStartOffset && this.#savesCommittedFrom(this.#logStartOffset)) {
       this.#beginLogOperation('truncating', this.#logStartOffset)
       return { kind: 'truncate', offset: this.#logStartOffset, belowHighWatermark: true }

@@ -2,7 +2,11 @@
 // (broker/partition/leader-role.ts) reports events in order and executes the results. Each leader epoch gets a new instance,
 // because follower state from older epochs is invalid (REP-11, REP-17).
 //
-// Follows Kafka's Partition with KIP-841, 903 and 966, except that with flush.messages=1 only fsynced records count.
+// A record is committed only when the leader and every replica of the *maximal ISR* have stored it. The maximal ISR is the committed
+// ISR plus the replicas that are proposed for it. An *observer* is a replica that never joins the ISR. The *ELR* (eligible leader
+// replicas) are those that left an ISR which became too small to commit, so they still have every committed record.
+//
+// The rules are those of Kafka's Partition with KIP-841, 903 and 966, except that with flush.messages=1 only fsynced records count.
 import { assert, unreachable } from '../../base/assert.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
@@ -154,7 +158,8 @@ export class PartitionLeader {
   }
 
   /**
-   * A failed or diverging fetch does not advance the follower's progress; a newer broker epoch resets that progress.
+   * Checks a follower's fetch and records its offsets, which may advance the high watermark or propose the follower for the ISR. A
+   * failed or diverging fetch does not advance the follower's progress. A newer broker epoch resets that progress.
    * @param unneeded the records at the start of the log that no follower needs
    */
   followerFetched(fetch: FollowerFetch, unneeded: UnneededRecords = NONE_UNNEEDED): FollowerFetchResult {
@@ -343,8 +348,10 @@ export class PartitionLeader {
   }
 
   /**
-   * An empty log shows no divergence. But if it was emptied in a history that has been given up, this log has other records below
-   * its start, and it must start again at this log's start. A standby is held to that always, since it never rejoins an ISR.
+   * Whether a follower's empty log starts too late. An empty log shows no divergence. But it may have been emptied in a history that
+   * an unclean election or a recovery has given up, and the leader may have used the offsets below its start for other records. The
+   * follower must then start again at the leader's start. A standby always must: it never joins the ISR, which would show that it has
+   * carried out the loss.
    */
   #skipsReusedOffsets(
     { replicaId, fetchOffset, lastFetchedEpoch }: FollowerFetch,
@@ -357,13 +364,14 @@ export class PartitionLeader {
   }
 
   /**
-   * The follower may empty its log at any time after a refusal, while another of its fetches is in flight. So the refusal holds until
-   * a fetch shows an empty log, even if this log's start catches up. Nor may the follower join the ISR with its earlier progress.
+   * Whether the fetch is refused because the follower's log starts later than the leader's (see `mustCopyAgain`). The follower may empty
+   * its log at any time after a refusal, while another of its fetches is in flight. So the refusal holds until a fetch shows an empty
+   * log, even if the leader's start catches up. Meanwhile the follower counts as damaged, so that it cannot join the ISR.
    */
   #refusesLateStart(follower: FollowerProgress, fetch: FollowerFetch, unneeded: UnneededRecords): boolean {
     const { logStartOffset = 0, fetchOffset } = fetch
     if (fetchOffset <= logStartOffset) follower.isToldToCopyAgain = false
-    // This test repeats a part of the rule, so that the usual fetch allocates nothing.
+    // This condition repeats a part of `mustCopyAgain`, so that the usual fetch allocates nothing.
     if (logStartOffset > this.#logStartOffset) {
       follower.isToldToCopyAgain ||= mustCopyAgain(
         {

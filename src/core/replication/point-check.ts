@@ -1,4 +1,6 @@
-// Decides whether a standby's log has a partition exactly as it was at a cut (ADR 111).
+// Decides whether a standby's log has a partition exactly as it was at a *cut*: a set of offsets, taken from the leaders, at which all
+// partitions are consistent with each other. Once every log has the cut, it becomes the standby's point for a recovery (ADR 111).
+
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
@@ -10,7 +12,7 @@ export interface LogRange {
 }
 
 export interface StandbyLog extends LogRange {
-  /** In the standby's metadata, which is no older than the cut. */
+  /** The partition's leader epoch in the standby's metadata, which is no older than the cut. */
   readonly leaderEpoch: LeaderEpoch
   /** From this offset on, the current leader has confirmed the log; null while it has not, or during a truncation. */
   readonly comparedFromOffset: Offset | null

@@ -1,8 +1,10 @@
-// Decides whether pushes help the fetcher of one session, and how far apart they are (ADR 105). Its only input is the fetch
-// cycle: the time from a response to the request that follows it.
+// A broker can *push* further responses to a distant fetcher, without waiting for its next request (ADR 105). This class decides
+// whether that helps the fetcher of one session, and how far apart the pushes are. Its only input is the *fetch cycle*: the time
+// from a response to the request that follows it.
+
 import { ResponseTimes } from '../../base/response-times.ts'
 
-/** Timers are no finer, so on a shorter link the next fetch arrives before a push could be sent. */
+/** Timers are no finer than this, so with a shorter cycle the next fetch arrives before a push could be sent. */
 const DISTANCE_MIN_MS = 1
 const PUSHES_PER_ROUND_TRIP_MAX = 32
 /** A fetcher that stays away for this many cycles has no use for more records. */
@@ -33,7 +35,7 @@ export class PushPacing {
   onRequest(fetchesInFlight: number | null, nowMs: number): void {
     const earlierCount = this.#requestCount++
     if (fetchesInFlight === null) return
-    // A request that crossed a response says nothing about that one, however soon after it it arrives.
+    // A request that was sent before a response arrived does not measure that response's cycle, but the previous one's.
     const received = earlierCount - fetchesInFlight
     const age = this.#responseCount - received
     if (received <= this.#measuredResponse || age < 0 || age > 1) return
