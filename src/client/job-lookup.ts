@@ -1,5 +1,5 @@
-// How the CLI and the console find one job. Its handle knows the outcome and the last error, and `queues.status` the worker and the
-// record. Only the latter works on older clusters.
+// Looks up one job of a queue for the CLI and the console, by combining two sources. The job's handle (`topic.job()`) knows its outcome and
+// its last error. `admin.queues.status()` knows its worker and its record, and is the only one that works on older clusters.
 import type { JobState } from '../model/queues/job-states.ts'
 import { unlessCallEnded } from './admin/admin-call.ts'
 import { JOB_STATE_TEXTS, jobName } from './admin/queues/job-text.ts'
@@ -15,7 +15,7 @@ export type JobTarget =
   | { readonly topic: string; readonly id: string; readonly key: string | undefined }
 
 export interface JobReport {
-  /** The more exact one of the two states below. */
+  /** The state from `status` or from `job`, whichever is more exact. */
   readonly state: JobState | JobStatus['state']
   readonly explanation: string
   /** null if it is unavailable, as on an older cluster; `warning` then says why. */

@@ -28,7 +28,10 @@ export interface FetchPlan {
 
 const REQUEST_KIND_BY_PHASE = { locating: 'locate', fetching: 'fetch' } as const
 
-/** @param busyBrokers the brokers that have requests of partitions other than `partitions`. */
+/**
+ * Assigns each partition that needs a request to a broker and a kind of request.
+ * @param busyBrokers the brokers that have requests in flight for partitions other than `partitions`
+ */
 export function planFetches(
   partitions: Iterable<PartitionState>,
   context: ReplicaSelectionContext,

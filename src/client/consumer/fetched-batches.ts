@@ -41,7 +41,7 @@ export class RefCountedResponseBuffer {
   }
 }
 
-/** The reader never reuses a response, so its batches have `null` for a buffer. */
+/** A validated batch of a fetch response. `Frame` is null in the `Reader` (the small browser client), which never reuses a response. */
 export interface FetchedBatch<Frame = RefCountedResponseBuffer> {
   readonly bytes: Uint8Array
   /** The first offset to deliver; the batch may begin before it. */

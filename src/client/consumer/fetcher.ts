@@ -1,5 +1,9 @@
-// Fetches the records of one consumer, with one fetch session per broker for all of its topics. Each run of the loop plans
+// Fetches the records of one consumer into its buffer, with one fetch session per broker for all of its topics. Each run of the loop plans
 // every topic (topic-fetch.ts), merges the plans by broker, and sends the fetches that the buffer has space for.
+//
+// The buffer holds `maxBufferedBytes`. A fetch in flight *reserves* its byte limit there, so that its response is sure to fit. A fetch can
+// also grant the broker a *window*: bytes that the broker may *push* as further responses before the next fetch arrives. That brings a
+// distant consumer new records without a round trip.
 
 import type { Timer } from '../../base/clock.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
@@ -36,11 +40,14 @@ const FOLLOWER_FETCH_TIMEOUT_MS = 5_000
 /** Maximum in-flight fetches per session. A second fetch adds partitions, and makes the broker complete the first at once. */
 const FETCHES_PER_SESSION_MAX = 2
 
-/** Filtered long polls are long and have no session, so a partition that becomes fetchable gets a fetch of its own. */
+/**
+ * Fetches with the option `keys` wait long and have no session. So a partition that becomes fetchable gets a fetch of its own, up to this
+ * many for each broker.
+ */
 const FILTERED_FETCHES_PER_BROKER = 8
 
 export interface FetcherOptions extends TopicFetchOptions {
-  /** The filter of every fetch. */
+  /** The option `keys`: brokers return only the records with these keys. */
   readonly keys?: readonly Uint8Array[] | undefined
   /** Whether a rebalance can add partitions at any time; a pending long poll must then not delay their first fetch. */
   readonly hasDynamicAssignment: boolean
@@ -196,6 +203,7 @@ export class Fetcher {
     return [...this.#fetchesInFlight].some((one) => one.session === session)
   }
 
+  /** Sends the session's next fetch, with the partitions in `additions`, unless a fetch in flight suffices or the buffer is full. */
   #fetch(session: FetchSessionHandler, additions: AddedPartitions): void {
     const { options, hasDynamicAssignment } = this.#options
     const inSession = [...this.#fetchesInFlight].filter(
@@ -421,7 +429,9 @@ export class Fetcher {
     this.#notifyProgress()
   }
 
-  /** The session's own fetch does not count, because the broker takes the pushed bytes from its limit. */
+  /**
+   * Whether the buffer can take a push. The session's own fetch does not count, because the broker takes the pushed bytes from its limit.
+   */
   #hasSpaceForPush(session: FetchSessionHandler, bytes: number): boolean {
     return bytes === 0 || bytes + this.#inFlightBytes(session) <= this.topicBufferBudgets().freeBytes
   }
@@ -481,7 +491,10 @@ export class Fetcher {
     }
   }
 
-  /** Only a new request chooses the replica, so a partition must not continue for ever at one that was the second choice. */
+  /**
+   * Whether to end the partition's request so that its replica is chosen again. Only a new request chooses, so a partition could otherwise
+   * stay forever at a replica that was only the second choice.
+   */
   #mayChangeReplica({ state }: PendingFetch): boolean {
     return this.#options.options.readFrom !== 'leader' && state.replicaSelector.isChoiceOld(this.#nowMs())
   }

@@ -20,8 +20,8 @@ type ErrorHandlerOptions = FetchOptions & {
 }
 
 /**
- * A consumer that comes from the leader is ahead of a standby by the round trips of its link. With a single retry it would fall back
- * each time, and never return to the standby.
+ * How long a standby gets to reach the consumer's position. A consumer that switches from the leader is ahead of a standby by the round
+ * trips of the standby's link. With a single retry it would fall back to the leader each time, and never return to the standby.
  */
 const STANDBY_CATCH_UP_MS = 1_000
 
@@ -143,8 +143,9 @@ export class PartitionErrorHandler {
   }
 
   /**
-   * The recovery of a standby takes the committed offsets back together with the log, and removes the members of all groups. Such a
-   * member must not fail: it is about to lose the partition, and to start again at the committed offset.
+   * Fails a partition whose log was truncated, but first retries until a group consumer has confirmed that it is still a member. A recovery
+   * from a standby takes the committed offsets back together with the log, and removes the members of all groups. Such a member must not
+   * fail: it is about to lose the partition, and to start again at the committed offset.
    */
   #failTruncated(state: PartitionState, error: VltavaError): void {
     const sinceMs = this.#divergedAtMs.get(state) ?? this.#context.environment.clock.monotonicMs()

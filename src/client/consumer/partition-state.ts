@@ -154,7 +154,7 @@ export class PartitionState {
 
   /** Partitions are requested in this order, so that those with records cannot starve the others. */
   fetchOrder = 0
-  /** Where the fetch session that has the partition's request learns that it must check the request again. */
+  /** The set of changed partitions of the fetch session that has this partition's request. `markChanged` adds `key` to it. */
   sessionWatch: { readonly changed: Set<PartitionKey>; readonly key: PartitionKey } | null = null
   #planQueue: { add(state: PartitionState): void } | null
   #isPaused = false

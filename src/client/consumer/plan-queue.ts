@@ -1,5 +1,6 @@
-// Keeps the cost of planning in proportion to the partitions that changed. In a fetch session most partitions have a request in
-// flight for as long as they get no records, and need no planning until that request ends or the metadata changes.
+// Tracks which of a consumer's partitions need a new request, so that planning the next fetches does not scan all of them. In a fetch
+// session, most partitions have a request in flight for as long as they get no records. They need no planning until that request ends or
+// the metadata changes.
 import type { NodeId } from '../../model/ids.ts'
 import type { PartitionState } from './partition-state.ts'
 

@@ -1,5 +1,5 @@
-// A broker at the limit of `waiting_fetches` or `key_filters` completes long polls early and without records. The reader must then
-// do the waiting itself, or both would spin.
+// Pauses between fetches that come back early and empty. A broker normally holds a fetch until it has records. But once its memory budget
+// `waiting_fetches` or `key_filters` is used up, it responds at once. The client must then do the waiting itself, or both would spin.
 
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { fetch } from '../../formats/protocol/fetch.ts'

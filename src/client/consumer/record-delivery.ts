@@ -253,7 +253,7 @@ export class RecordDelivery {
   #decompress({ topic, dequeued: { state, batch } }: CurrentBatch): BatchSlice {
     const { bytes, firstOffset, nextOffset, leaderEpoch } = batch
     const { partition } = state
-    // A follower that took over since the batch was fetched may have reported a lower one.
+    // A follower that took over since the batch was fetched may have reported a lower high watermark.
     const highWatermark = Math.max(state.fetch.highWatermark ?? 0, nextOffset)
     const decompressed = decompressRecords(bytes, this.#options.context.environment.cpu)
     if (decompressed !== undefined) topic.subscription.retainDecompressed(decompressed.length)
@@ -303,7 +303,7 @@ export class RecordDelivery {
   }
 }
 
-/** Such a batch is delivered, because a loop may be waiting for one that reaches the end of the partition. */
+/** An empty batch at the end of a partition is delivered, because the application's loop may be waiting to reach that end. */
 function isEmptyBatchAtEnd({ state, batch }: DequeuedBatch): boolean {
   return isEmptyBatch(batch.bytes, 0) && batch.nextOffset >= (state.fetch.highWatermark ?? 0)
 }

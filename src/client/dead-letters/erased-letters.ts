@@ -1,4 +1,5 @@
-// Makes a scan see a dead-letter topic as it will be once the brokers have removed its erased letters.
+// Hides the dead letters whose key was erased. Erasing a key appends a marker to its topic, but the brokers remove the copies in
+// dead-letter topics only later. With this filter, a scan already sees the topic as it will be then.
 import { hasKeyIndex, isErasure } from '../../model/keys.ts'
 import { parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
 import { Call } from '../cluster/call.ts'
@@ -14,7 +15,7 @@ interface ScanCall {
 }
 
 export class ErasedLetters {
-  /** Whether the topic or a source of the letters so far has a key index, so that later letters may be missing too. */
+  /** Whether the dead-letter topic, or the source topic of a letter so far, has a key index. If so, unread letters may be erased too. */
   hasIndexedTopic = false
   readonly #call: ScanCall
   readonly #lookUp: TopicLookup
@@ -29,13 +30,19 @@ export class ErasedLetters {
     }
   }
 
-  /** @throws VltavaError if a source with a key index is unavailable */
+  /**
+   * Returns the records that are erased.
+   * @throws VltavaError if a source topic with a key index is unavailable
+   */
   among(records: readonly ConsumerRecord[]): Promise<ReadonlySet<ConsumerRecord>> {
     const { context, abort } = this.#call
     return findErasedCopies(new Call(context, undefined, abort), records, this.#lookUp)
   }
 
-  /** Also leaves out the topic's own markers. The letter of a marker, which a handler has failed on, is no marker. */
+  /**
+   * Returns the records without the erased ones, and without the dead-letter topic's own erasure markers. If a handler has failed on a
+   * marker, the dead letter of that marker is kept.
+   */
   async without(
     records: readonly ConsumerRecord[],
     isChecked: (record: ConsumerRecord) => boolean,

@@ -1,4 +1,6 @@
-// Counts letters without reading a whole topic. Offsets alone would count transaction markers and aborted letters too.
+// Counts dead letters without reading a whole topic. A difference of offsets alone would also count transaction markers, and aborted or
+// erased letters. A letter is *pending* until it is replayed or skipped, and then *done*. Its *source* is the topic and group that it
+// failed in. A *mark* records a letter that is done out of order (letter-marks.ts).
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { marksEndOffset } from './letter-marks.ts'
@@ -9,9 +11,10 @@ const COUNTED_PAGES_MAX = 20
 const SOURCE_COUNT_PAGES_MAX = 40
 
 /**
- * Reads until a page has a letter at every offset, no mark follows and no letter can be erased, and counts the rest by offsets. So it
+ * Counts the letters in a range of offsets. It reads pages until offsets look like an exact count: the last page had a letter at every
+ * offset, no mark follows, and no letter can be erased. It also stops after COUNTED_PAGES_MAX pages. It counts the rest by offsets, so it
  * never counts too few.
- * @param range `readsAll`: whether sources have their own progress, so that only a letter itself shows whether it is done
+ * @param range `readsAll`: read every page, because sources have their own progress, and only a letter itself shows whether it is done
  * @returns `done`: how many of the letters that were read are not pending
  */
 export async function countLetters(

@@ -1,5 +1,9 @@
-// The letters of one partition that are done although an earlier letter of their source is pending, so that no offset can say so.
-// They are the metadata of the topic's progress offset: "done:17@2,1,5" marks the offsets 17, 18 and 23 of leader epoch 2.
+// A replay stores its progress through a dead-letter topic as committed offsets: the letters before such an offset are done. But an
+// operator can replay or skip a single letter while an earlier one of the same source topic and group is still pending, and no offset can
+// express that. Such a letter gets a *mark*.
+//
+// The marks of a partition are stored in the metadata of the topic's committed offset, each as the distance from the previous mark:
+// "done:17@2,1,5" marks the offsets 17, 18 and 23 of leader epoch 2.
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 
 /** With the epoch, a mark does not hide another letter that gets the same offset after the log has lost records. */

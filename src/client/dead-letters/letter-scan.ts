@@ -1,4 +1,9 @@
-// Reads a dead-letter topic up to the end offsets that it had when the scan began, and tells which letters are pending.
+// Reads a dead-letter topic up to the end offsets that it had when the scan began, and tells which letters are *pending*: neither replayed
+// nor skipped yet.
+//
+// Replays store their progress as committed offsets of *progress groups*: one for the whole dead-letter topic, and one for each *source*
+// (the topic and group that a letter failed in). A letter is pending unless it is before the offset of either group, or has a *mark*, which
+// records a single letter that was done out of order.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { fetchPositions } from '../../formats/protocol/groups/positions.ts'
@@ -59,7 +64,7 @@ export interface ScannedPartition {
   /** The committed offset of the topic's progress group; 0 if it has none. */
   readonly committedOffset: Offset
   readonly marks: LetterMarks
-  /** False until an upgrade is finalized. */
+  /** Whether the coordinator can store marks. False until an upgrade from a release without them is finalized. */
   readonly canMark: boolean
   /** The last stable offset. */
   readonly endOffset: Offset
@@ -76,7 +81,7 @@ export interface MaybeHeldBack {
 export interface LetterPage {
   readonly letters: readonly DeadLetter[]
   readonly nextOffset: Offset
-  /** Offsets before the letters that were deleted while they were pending. */
+  /** The number of offsets before this page's letters that were deleted while they were pending. */
   readonly expired: number
 }
 
@@ -123,8 +128,9 @@ export class LetterScan {
   }
 
   /**
-   * Reads from `from` up to `to`. Offsets that were deleted, before the scan or during it, give a page without letters.
-   * With a `selection`, the letters outside it may be erased ones: an unavailable source must not hold up the letters of the others.
+   * Reads from `from` up to `to`. Offsets that were deleted, before the scan or during it, give a page without letters. Erased letters are
+   * left out. With a `selection`, only the selected letters are checked for that, so that an unavailable source topic does not hold up the
+   * letters of other sources.
    */
   async *pages(
     scanned: ScannedPartition,
@@ -203,8 +209,8 @@ export class LetterScan {
 }
 
 /**
- * Fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end. A replay needs no
- * stable offsets: fencing its predecessor has completed that one's transaction in every partition.
+ * Fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end. It does not wait for offset
+ * commits of open transactions. A replay has fenced the previous one by then, which completed that replay's transaction in every partition.
  */
 export async function startScan(call: DeadLetterCall, topic: TopicView, waitMs = 0): Promise<LetterScan> {
   const group = topicProgressGroup(topic.name)

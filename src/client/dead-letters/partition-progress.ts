@@ -1,4 +1,9 @@
-// Works out which offsets a replay may commit in one partition, from the outcomes of its records in offset order.
+// Works out which offsets a replay may commit in one partition of a dead-letter topic, from the outcomes of its letters in offset order. A
+// letter is *done* once it is replayed or skipped, and *pending* until then. A replay can select letters, so done and pending ones can
+// alternate. The progress therefore has three levels:
+// - The offset of the topic's progress group stops at the first pending letter.
+// - Beyond that, each *source* (the topic and group that a letter failed in) has its own group, which stops at its first pending letter.
+// - A letter that is done even after that gets a *mark* (letter-marks.ts).
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { OFFSET_METADATA_MAX_CHARACTERS } from '../../model/limits.ts'
 import { encodeMarks } from './letter-marks.ts'

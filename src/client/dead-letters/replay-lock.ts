@@ -1,6 +1,7 @@
-// Lets one replay at a time work on a dead-letter topic. Every replay joins the topic's progress group under the same instance id:
-// the coordinator refuses a second one while the first is connected, hands over at once after a crash, and fences the commits of a
-// replay that was replaced.
+// Lets one replay at a time work on a dead-letter topic. The lock is a static membership in the topic's *progress group*, the consumer
+// group whose committed offsets record how far replays have come. Every replay joins it under the same instance id. So the coordinator
+// refuses a second replay while the first is connected, admits one at once after a crash, and fences the commits of a replay that was
+// replaced.
 import { deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
@@ -57,7 +58,7 @@ export class ReplayLock {
     return this.#acquired.promise
   }
 
-  /** The member to commit as. The groups of sources have none. */
+  /** The member to commit as. Only the topic's progress group has one; the groups that hold the progress of single sources do not. */
   memberIn(groupId: string): { readonly memberId: string; readonly memberEpoch: number } | null {
     return groupId === this.#groupId
       ? { memberId: this.#memberId, memberEpoch: this.#lastHeartbeat!.memberEpoch }

@@ -1,5 +1,8 @@
-// One call of `replay` or `skip`. It takes the lock and scans each partition from the progress to the end. The copies of a page
-// and the progress past it commit in one transaction, so no failure copies a letter twice or out of order.
+// One call of `deadLetters.replay()` or `skip()`. A replay copies pending dead letters to a retry topic or to their source topic; a skip
+// only marks them as done. The *progress* is the committed offsets that record which letters are done (partition-progress.ts).
+//
+// The run takes the topic's lock, and scans each partition in pages from the progress to the end. The copies of a page and the progress
+// past it commit in one transaction, so no failure copies a letter twice or out of order.
 
 import { operand, withOptions } from '../../base/printable.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -124,7 +127,7 @@ export class ReplayRun {
     const { logStartOffset, committedOffset, endOffset } = scanned
     if (scanned.isHeldBack && offset >= endOffset)
       throw new VltavaError('OFFSET_OUT_OF_RANGE', describeHeldBack([{ partition, offset: endOffset }]))
-    // Marked letters after it may be all that is left, and the lag of the progress group must then reach 0.
+    // Scan on past the letters that were already done out of order. They may be all that is left, and the group's lag must then reach 0.
     const to = Math.min(endOffset, Math.max(offset + 1, marksEndOffset(scanned.marks)))
     if (offset >= logStartOffset && offset < endOffset)
       await this.#runPartition(scan, scanned, Math.min(committedOffset, offset), to)
@@ -197,7 +200,8 @@ export class ReplayRun {
       ...Array.from(progress.sourceOffsets, ([group, offset]) => [group, { offset }] as const),
     ]
     let erased: ReadonlySet<ConsumerRecord> = new Set()
-    // A marker does not cover a copy that lands after it in the source. Once the copy is stored, every later marker does.
+    // An erasure's marker hides only the records before it, so it would miss a copy that lands after it in the source topic. So check for
+    // erasures again once the copies are stored: every later marker then covers them.
     const confirmNotErased = async (): Promise<VltavaError | null> => {
       erased = await scan.erased.among(steps.flatMap(({ letter, copy }) => (copy === null ? [] : [letter])))
       return erased.size === 0

@@ -1,5 +1,6 @@
-// The transactions of one replay. All replays of a topic share one transactional id. Taking it ends the transaction of a replay
-// that crashed, and keeps one that only seemed dead from committing, so the progress that is read afterwards is final.
+// The transactions of one replay of dead letters. Each commits the copies of some letters together with the offsets that mark them as done.
+// All replays of a topic share one transactional id. Taking that id ends the transaction of a replay that crashed, and keeps a replay that
+// only seemed dead from committing. So the progress that is read afterwards is final.
 import { deferred } from '../../base/async/deferred.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

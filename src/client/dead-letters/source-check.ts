@@ -1,5 +1,6 @@
-// Whoever may write to a dead-letter topic chooses the headers of its letters, and a replay follows them with its own permissions.
-// So the caller must name a letter's source, unless the topic's name or its ACLs vouch for it.
+// Guards a replay against forged dead letters. A letter's headers name its *source*: the topic and group that it failed in. The replay
+// writes the letter there, with the permissions of whoever runs it. But anyone who may write to the dead-letter topic chooses those
+// headers. So the caller must name the source, unless the dead-letter topic's name or its ACLs vouch for it.
 
 import { checkReplay } from '../../formats/protocol/security/check-replay.ts'
 import { describePermissions } from '../../formats/protocol/security/permissions.ts'
@@ -21,7 +22,7 @@ export class SourceCheck {
   readonly #call: DeadLetterCall
   readonly #selection: Selection
   readonly #toSource: boolean
-  /** At most two for each source that the scan has accepted. */
+  /** The sources that have passed the check. It has at most two entries for each source that the scan has accepted. */
   readonly #trusted = new Set<string>()
   #topics: ReadonlySet<string> | null = null
 
@@ -60,7 +61,10 @@ export class SourceCheck {
     return await this.#isNameBinding(sources.some(({ hasRetryTopic }) => hasRetryTopic))
   }
 
-  /** The name protects where the broker's check cannot: against tokens, removed ACLs, and on an older broker. */
+  /**
+   * Whether a letter must match the source in the dead-letter topic's name. The name protects where the broker's check of the ACLs cannot:
+   * against writers with tokens, against ACLs that were removed since, and on an older broker.
+   */
   #isNameBinding(isDefaultName: boolean): Promise<boolean> {
     return this.#newCall().exchange(ANY_BROKER, async ({ connection, send }) => {
       // A name such as dlq.orders.all only resembles that of a group's own topic.
@@ -88,7 +92,7 @@ export class SourceCheck {
   }
 }
 
-/** Offers no command to paste, because that would follow the headers after all. */
+/** The error offers no command to paste, because a command built from the headers would trust them after all. */
 function untrustedError({ topic, group }: DeadLetterInfo, reason: string): VltavaError {
   const names = `the topic "${topic}" and ${group === null ? 'no group' : `the group ${JSON.stringify(group)}`}`
   const detail = `Its headers name ${names}, but ${reason}, so it may be forged. Name the source whose letters you trust, with --topic and --group (the options topic and group).`

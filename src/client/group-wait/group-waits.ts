@@ -1,5 +1,6 @@
-// All of a client's calls of `topic.waitForGroup()` (ADR 76). They share their requests, so that any number of them leaves the
-// connections free for other calls.
+// All of a client's calls of `topic.waitForGroup()`, which waits until a consumer group has committed past given records (ADR 76). The
+// calls for the same group and topic share one `OffsetWatch` and its requests, so any number of them leaves the connections free for other
+// calls.
 
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
@@ -15,13 +16,13 @@ import { type GroupFinding, timeoutError } from './timeout-cause.ts'
 import type { WaitArguments } from './wait-arguments.ts'
 import { TargetFinder } from './wait-targets.ts'
 
-/** Calls in progress, of about 2 KB each. */
+/** The most calls in progress at once. Each takes about 2 KB. */
 const WAITS_MAX = 50_000
 /** Pairs of group and topic that are awaited at once. Their polls take at most half of a connection's requests in flight. */
 export const WATCHES_MAX = 256
 /** How long a call that has timed out may take to find the cause. */
 const DIAGNOSIS_MAX_MS = 500
-/** Waits for a stalled group time out in large numbers, and each description of the group is preceded by this pause. */
+/** The pause before a group is described to explain a timeout. Waits for a stalled group time out in large numbers, and then share it. */
 const DIAGNOSIS_DELAY_MS = 50
 
 interface Wait extends Waiter {

@@ -1,5 +1,6 @@
-// Follows the committed offsets of one group in one topic, for all of a client's waits. One long poll carries the lowest awaited
-// offset of each partition. A wait that it does not cover sends a second poll, which ends the first.
+// Follows the committed offsets of one group in one topic, for all of a client's calls of `waitForGroup`. Each call is a *waiter*, with a
+// *target* offset in some partitions. One long poll at the coordinator carries the lowest target of each partition. If a new waiter needs a
+// lower target or an earlier response, the poll does not *cover* it. The watch then sends a second poll, which ends the first.
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -18,7 +19,7 @@ import { ANY_BROKER, fetchTopic } from '../cluster/routes.ts'
 import type { PartitionPosition } from './wait-arguments.ts'
 import { deletedTopicError } from './wait-targets.ts'
 
-/** Well below COORDINATOR_TIMEOUT_MS, which also covers the wait. */
+/** How long the coordinator holds a poll. It must be well below COORDINATOR_TIMEOUT_MS, which includes this wait. */
 const POLL_WAIT_MS = 2_000
 /** The poll that waits, and the one that it replaces. */
 const POLLS_IN_FLIGHT_MAX = 2
@@ -31,6 +32,7 @@ const LAG_CHECK_MAX_MS = 1_000
 export interface Waiter {
   /** The offsets that the group has yet to commit. */
   targets: readonly PartitionPosition[]
+  /** Whether the caller named no records, and so waits until the group has reached the end of the topic. */
   readonly isForEnd: boolean
   /** Must remove the waiter from the watch. */
   readonly settle: (error: VltavaError | null) => void
@@ -251,7 +253,7 @@ export class OffsetWatch {
   }
 }
 
-/** A higher offset of an earlier leader epoch is in a tail that the log has lost, so it says nothing about the record. */
+/** A committed offset from an earlier leader epoch than the record's refers to records that the log has lost, so it does not count. */
 function hasPassed(committed: PartitionPosition | undefined, target: PartitionPosition): boolean {
   if (committed === undefined || committed.offset < target.offset) return false
   return committed.leaderEpoch < 0 || committed.leaderEpoch >= target.leaderEpoch

@@ -1,4 +1,4 @@
-// Finds the topic id and the offsets that a wait is about.
+// Finds what a call of `waitForGroup` waits for: the topic's id, and the offset that the group must commit in each partition.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { Call } from '../cluster/call.ts'

@@ -1,4 +1,5 @@
-// Routes items to their leaders, and turns the outcomes of `append` into receipts and errors.
+// The part of an append that the `KeyDispatcher` leaves to an API. It routes each *item* (the records of one append, with their id and
+// condition) to its leader, sends `append` requests, and turns the outcomes into receipts and errors. Erasures of keys take the same path.
 
 import { toByteString } from '../../base/byte-string.ts'
 import { concatBytes } from '../../base/bytes.ts'

@@ -1,4 +1,5 @@
-// Holds the records whose codec is unavailable for a pause, and then returns them uncounted, so that any worker can try again.
+// A codec can be unavailable for a while, for example if it depends on a schema registry. That is not the job's fault, so it must not cost
+// an attempt. This file holds such records for a pause, and then returns them to the broker uncounted, so that any worker can try again.
 // Returning them at once would spin, because the broker delivers a returned record first.
 import type { VltavaError } from '../../model/errors.ts'
 import { CODEC_PAUSE_MAX_MS, codecPauseMs, nextCodecOutage } from '../groups/codec-outage.ts'
@@ -6,14 +7,17 @@ import type { RetryState } from '../groups/group-context.ts'
 import { type Delivery, RETURN } from './delivery.ts'
 import type { QueueContext } from './queue-context.ts'
 
-/** So many records wait without a slot, which lets others pass. It bounds the memory, and the calls of the failing service. */
+/**
+ * Up to this many records wait without taking one of the worker's `concurrency` slots, which lets other records pass. The limit bounds the
+ * memory, and the calls to the failing service.
+ */
 const WITHOUT_SLOT_MAX = 32
 
 export class PostponedDeliveries {
   readonly #context: QueueContext
   readonly #deliveries: Delivery[] = []
   #outage: RetryState | null = null
-  /** The record that failed last. The success of another says nothing, because its schema may be cached. */
+  /** The record that failed last. Only its success ends the outage: another record may succeed just because its schema is cached. */
   #lastFailed: string | null = null
   #returnAtMs = Number.NEGATIVE_INFINITY
 

@@ -1,5 +1,6 @@
-// Decides which priority gets a worker's free slots: the first that has records, except that every tenth slot goes to the others in
-// turn (JOB-23). A slot counts once it is filled.
+// A queue worker can read several topics in order of priority. This file decides which priority gets the worker's free handler slots: the
+// most urgent one that has records. But every tenth slot goes to the other priorities in turn, so that they do not starve (JOB-23). A slot
+// counts only once a fetch has filled it.
 import { SHARE_PRIORITY_RATIO } from '../../model/limits.ts'
 
 export interface PriorityTurn {
@@ -11,7 +12,7 @@ export interface PriorityTurn {
 }
 
 export class PriorityTurns {
-  /** The records that went ahead of waiting ones, and are not made up for yet. */
+  /** How many urgent records went ahead of waiting ones. For every SHARE_PRIORITY_RATIO of them, the other priorities are owed one slot. */
   #overtakenCount = 0
   #lastOther = 0
 
@@ -47,7 +48,7 @@ export class PriorityTurns {
       if (held.some((priority) => priority < first))
         this.#overtakenCount = Math.max(0, this.#overtakenCount - recordCount * SHARE_PRIORITY_RATIO)
       else if (others.length > 0) this.#overtakenCount += recordCount
-      // The coordinator divides a limit that is reached. One owed slot is enough for the others to get into its line.
+      // The other priorities wait for a limit of the queue, which the coordinator divides. One owed slot is enough to get them in line.
       else if (held.some((priority) => priority > first) && this.#overtakenCount < SHARE_PRIORITY_RATIO)
         this.#overtakenCount += recordCount
     }

@@ -46,7 +46,7 @@ export function toStall({ reason, error }: QueueProblem): Stall {
 }
 
 /**
- * The longest failure, unless only a wait is long enough to be a stall.
+ * The problem to report: the failure that has lasted longest, unless that is no stall yet and one of the waits is.
  * @param waits the most specific first
  */
 export function mainProblem(

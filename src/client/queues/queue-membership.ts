@@ -20,7 +20,10 @@ export class QueueMembership {
   readonly #context: QueueContext
   readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof queueHeartbeat>>
   readonly #policyChecks: PolicyChecks
-  /** At first without those that have their own dead-letter topic, for which an older coordinator would store the wrong one. */
+  /**
+   * The topics for the next heartbeat. The first heartbeat omits those that have their own dead-letter topic, because an older coordinator
+   * would store the wrong one for them. Its response shows whether the coordinator is that old.
+   */
   #topics: readonly QueueSubscription[]
   #isStarted = false
   #hasJoined = false

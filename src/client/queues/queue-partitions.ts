@@ -1,5 +1,6 @@
-// The partitions of a queue consumer's topics, grouped by leader and priority. It follows leader changes, added partitions and re-created topics,
-// and leaves out a partition while it backs off after an error.
+// The partitions of a queue consumer's topics, grouped into *targets*: the partitions of one priority at one leader. It follows leader
+// changes, added partitions and re-created topics, and leaves out a partition while it backs off after an error. A new or failed partition
+// first needs a *probe*: a fetch that acquires no records, and only shows that the leader serves the partition.
 import type { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { SHARE_PRIORITIES_MAX } from '../../model/limits.ts'
@@ -30,7 +31,7 @@ export interface QueuePartition {
   /** Whether it is new or has failed, and no probe has succeeded since. */
   needsProbe: boolean
   retryState: RetryState | null
-  /** When `retryState` stops counting. */
+  /** From this time on, `retryState` is ignored, because the partition counts as recovered. */
   recoversAtMs: number
   notBeforeMs: number
 }

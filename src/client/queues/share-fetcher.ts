@@ -1,21 +1,26 @@
-// Acquires as many records as the handler pool has free slots. Each acquiring fetch reserves the slots that it asks for.
+// Fetches jobs for a queue worker. A fetch *acquires* records: the leader locks them for this worker. So the worker asks for only as many
+// records as its handler pool has free *slots*, and each fetch *reserves* the slots that it asks for. Fetches go to *targets*: the
+// partitions of one priority at one leader.
 //
-// With one leader, that fetch is parked until records arrive. With several, a parked fetch would keep its slots from the others.
-// So they take turns at fetches that do not wait, and one without records gets a parked fetch that reserves nothing: a watch.
-// While there are more free slots than leaders, a watch acquires one record, which saves that job a round trip. The other fetches
-// leave a slot for it, unless waiting records need that slot. The watch's record may then find none, and is returned uncounted.
+// With one leader, the fetch is parked there until records arrive. With several, a parked fetch would keep its slots from the other
+// leaders. So the leaders take turns at fetches that do not wait, and a leader without records gets a *watch*: a parked fetch that reserves
+// nothing. While there are more free slots than leaders, a watch acquires one record, which saves that job a round trip. The other fetches
+// leave a slot for it, unless waiting records need that slot. If the watch's record then finds no slot, it is returned without counting as
+// an attempt.
 //
-// A fetch that acquires also grants a window: a part of the free slots, which a distant leader fills until the next fetch arrives.
+// A fetch that acquires also grants a *window*: a part of the free slots, which a distant leader fills by pushing further responses until
+// the next fetch arrives.
 //
-// With priorities, each has its own fetches at each leader, and PriorityTurns divides the slots. Watches then acquire nothing.
+// With priorities, each priority has its own fetches at each leader, and `PriorityTurns` divides the slots. Watches then acquire nothing.
 //
-// A new or failed partition first gets a probe, which neither acquires nor waits. So it fixes the start offset and shows a recovery
-// even while the consumer is busy or paused.
+// A new or failed partition first gets a *probe*: a fetch that neither acquires nor waits. It fixes the queue's start offset, and shows
+// that a partition has recovered, even while the worker is busy or paused.
 //
-// Under a limit, a leader sets permits aside for the slots that its response leaves free. If others fill them, a probe reports that,
-// and ends the watch.
+// If the queue has a concurrency limit or a rate limit, a leader needs a *permit* from the coordinator for each job. It sets permits aside
+// for the slots that its response leaves free. If other leaders fill those slots, a probe tells the leader so, and ends the watch.
 //
-// The last attempt of an abandoned record gets a fetch of its own, when the LastAttemptGate allows it.
+// A record whose previous delivery may have crashed a worker is *abandoned*. Its last attempt gets a fetch of its own, when the
+// `LastAttemptGate` gives this worker its turn.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
@@ -50,9 +55,9 @@ import { ShareSession } from './share-session.ts'
 const PARKED_WAIT_MS = 5_000
 /** A running record keeps its whole response in memory, so responses are smaller than a consumer's. */
 const FETCH_MAX_BYTES = 4 * 1024 * 1024
-/** Per target. Several let slots that become free be filled without waiting for the previous response. */
+/** The acquiring fetches in flight to one target. With several, a slot that becomes free need not wait for the previous response. */
 const ACQUIRING_FETCHES_MAX = 4
-/** Per target, including parked fetches for an outdated set of partitions, which cannot be cancelled. */
+/** All fetches in flight to one target, including parked fetches for an outdated set of partitions, which cannot be cancelled. */
 const FETCHES_MAX = 16
 /** A fetch that is this late loses its slots, so that an unresponsive broker does not idle the consumer. */
 const RESERVATION_MS = 1_000
@@ -121,7 +126,7 @@ export class ShareFetcher {
   /** By the id of the target. */
   readonly #leaders = new Map<number, Leader>()
   readonly #windows = new Set<OpenWindow>()
-  /** null with one topic. */
+  /** null if all topics have the same priority. */
   readonly #priorities: PriorityTurns | null
   readonly #gateMember: GateMember
   /** Set during this consumer's turn at the gate, from its fetch on. */
@@ -154,7 +159,7 @@ export class ShareFetcher {
     return this.#lastAttempt === null && this.#parts.gate.isWaiting(this.#gateMember)
   }
 
-  /** The most specific first. */
+  /** What keeps records from the worker although no request has failed, the most specific reason first. */
   waits(): readonly Wait[] {
     const blockages: Wait[] = []
     const waits: Wait[] = []
@@ -311,7 +316,7 @@ export class ShareFetcher {
     return this.#send(leader, target, maxRecords, this.#parts.partitions.hasSingleLeader ? PARKED_WAIT_MS : 0)
   }
 
-  /** Otherwise the topic whose leader responds first would get all slots of a new worker. */
+  /** Whether a new worker still waits for its first probes. Otherwise the topic whose leader responds first would get all of its slots. */
   #awaitsFirstProbes(nowMs: number): boolean {
     this.#firstFetchAtMs ??= nowMs
     const endMs = this.#firstFetchAtMs + RESERVATION_MS
@@ -320,7 +325,7 @@ export class ShareFetcher {
     return true
   }
 
-  /** Needs no cause, so it also covers those that a broker does not report. */
+  /** Notes when a slot is free and records wait, but no handler starts. That also detects stalls whose cause no broker reports. */
   #trackStarvation(nowMs: number): void {
     const { partitions, pool, gate } = this.#parts
     const { startedCount, waitingCount, freeSlots } = pool
@@ -332,7 +337,10 @@ export class ShareFetcher {
     else if (this.#starved?.startedCount !== startedCount) this.#starved = { sinceMs: nowMs, startedCount }
   }
 
-  /** Ends the reservations of fetches that are late or outdated. If they bring records after all, the pool returns the excess. */
+  /**
+   * Counts the reserved slots, after ending the reservations of fetches that are late or outdated. If such a fetch brings records after
+   * all, the pool returns the excess.
+   */
   #reservedSlots(nowMs: number): number {
     const { targets, hasSingleLeader } = this.#parts.partitions
     let reservedSlots = 0
@@ -362,7 +370,7 @@ export class ShareFetcher {
     return this.#parts.partitions.targets.some(({ id }) => this.#leaders.get(id)?.hasBacklog)
   }
 
-  /** Jobs often arrive at several leaders together, and those of the other watches are then on their way. */
+  /** How many slots to keep free for the watches. Jobs often arrive at several leaders together, so their records may be on the way. */
   #slotsLeftToWatches(): number {
     if (this.#hasBacklog()) return 0
     let count = 0
@@ -423,7 +431,7 @@ export class ShareFetcher {
     return nowMs >= notBeforeMs && fetches.size < FETCHES_MAX && !session.acknowledger.isBacklogged
   }
 
-  /** The windows of all leaders leave enough slots for the next fetches, which end them. */
+  /** The size of a fetch's window. The windows of all leaders together must leave slots for the next fetches, which end them. */
   #windowRecords(): number {
     const { pool, partitions } = this.#parts
     return this.#priorities === null
@@ -431,7 +439,7 @@ export class ShareFetcher {
       : 0
   }
 
-  /** A watch reserves no slot, and stands for all of them. */
+  /** The free slots to tell the leader of. A watch reserves no slot, so it reports all of them. */
   #slotsToReport({ target, maxRecords, maxWaitMs }: Fetch): number | undefined {
     const { partitions, pool } = this.#parts
     if (target.needsProbe) return undefined
@@ -616,7 +624,7 @@ export class ShareFetcher {
   }
 }
 
-/** A broker that owes the response to a fetch without a reservation gets no more. */
+/** Whether a fetch is so late that it has lost its reservation. Its broker gets no further acquiring fetch until it responds. */
 function isLate(fetches: readonly Fetch[]): boolean {
   return fetches.some(
     ({ maxRecords, reservedSlots, maxWaitMs }) => maxRecords > 0 && reservedSlots === 0 && maxWaitMs === 0,

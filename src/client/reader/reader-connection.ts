@@ -1,5 +1,6 @@
-// A connection that only sends small requests and receives metadata notifications. io/net/connection.ts also serves requests,
-// authenticates peers and measures transfers, which would take a sixth of the reader's size budget.
+// The connection of the `Reader`, the small read-only client for browsers. It only sends small requests, and receives their responses and
+// metadata notifications. The full io/net/connection.ts also serves requests, authenticates peers and measures transfers, which would take
+// a sixth of the reader's budget for its bundle size.
 import { deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Wire } from '../../base/schema.ts'

@@ -1,4 +1,5 @@
-// Delivers the batches that reader-fetcher.ts has buffered to a RecordStream, in place of the full client's Consumer.
+// The consumer of the `Reader`, the small read-only client for browsers. It delivers the batches that reader-fetcher.ts has buffered to a
+// `RecordStream`, in place of the full client's `Consumer`.
 import { deferred } from '../../base/async/deferred.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { compressionOf, isControl } from '../../formats/record/batch-format.ts'

@@ -1,5 +1,6 @@
-// Looks up start offsets and fetches batches from partition leaders, with one sessionless long poll per broker. It fetches only
-// while no batch is buffered, so a partition's position is also its fetch offset whenever a response arrives.
+// The fetch loop of the `Reader`, the small read-only client for browsers. It looks up start offsets and fetches batches from partition
+// leaders, with one sessionless long poll per broker. It fetches only while no batch is buffered, so a partition's position is also its
+// fetch offset whenever a response arrives.
 
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'

@@ -1,4 +1,5 @@
-// Feeds a table from a reader. Only `vltava/client/table` imports this, so that other pages do not load it.
+// Feeds a table from a `Reader`, the small client for browsers. Only `vltava/client/table` imports this file, so that web pages without a
+// table do not load it.
 import { deferred } from '../../base/async/deferred.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'

@@ -70,7 +70,7 @@ export async function recheckTokenWithFreshMetadata(
       metadata.view.observeMetadataOffset((await call.send(readMetadataLog, noEntries, CONTROLLER)).endOffset)
     } catch (thrown) {
       if (toVltavaError(thrown).code !== 'CLUSTER_AUTHORIZATION_FAILED') throw thrown
-      // A client that may not ask the controller gives the brokers as long as for a new topic.
+      // This client may not ask the controller, so it gives the brokers as much time to catch up as it would for a new topic.
       await call.pause(Math.min(UNKNOWN_TOPIC_WAIT_MS, call.remainingMs / 2))
     }
     topic = (await fetchTopic(call, name)).topic

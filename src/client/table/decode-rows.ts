@@ -5,7 +5,10 @@ import type { ResolvedTableOptions } from './table-options.ts'
 import { ROW_OVERHEAD_BYTES, type Row } from './table-rows.ts'
 import type { Decoded, TableSource } from './table-source.ts'
 
-/** Leaves out records without a key. A tombstone is not decoded, so it can delete a key that the codec refuses. */
+/**
+ * Decodes records into the rows of a table, and leaves out records without a key. A tombstone is not decoded, so it can delete a key that
+ * the codec refuses.
+ */
 export async function decodeRows(
   records: readonly ConsumerRecord[],
   source: TableSource,

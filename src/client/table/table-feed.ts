@@ -1,5 +1,9 @@
-// Keeps a table equal to a scan of its topic. A pass reads the topic from the beginning, and then follows it. When a pass can no
-// longer be trusted, another one loads beside the published rows, and replaces them in one step (ADR 90).
+// Keeps a table's rows equal to the latest value of each key in its topic. A *pass* is one consumer that reads the topic from the
+// beginning, and then follows it. Once a pass has loaded, its rows are *published*: the application sees them.
+//
+// A pass can no longer be trusted if the log was truncated, partitions were added, or it may have missed a tombstone that compaction has
+// removed. A regular *check* compares the pass with the leaders' offsets to find that out. Another pass then loads beside the published
+// rows, and replaces them in one step (ADR 90).
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -24,12 +28,14 @@ import {
 import { type AnyChange, type Row, TableRows } from './table-rows.ts'
 import type { TableBatch, TableConsumer, TableSource } from './table-source.ts'
 
-/** How long a key can outlive a record that retention has deleted. */
+/** The longest time between two checks, and so how long a key can outlive a record that retention has deleted. */
 const CHECK_INTERVAL_MAX_MS = 30_000
-/** Several, so that one failed check causes no reload. */
+/** There are several checks within `delete.retention.ms`, so that one failed check causes no reload. */
 const CHECKS_PER_TOMBSTONE_LIFETIME = 4
 const TOMBSTONE_LIFETIME_MIN_MS = 1_000
-/** Loads in a row that may outlast the tombstones. One slow load may be due to an outage. */
+/**
+ * The table fails once this many loads in a row have taken longer than the topic keeps tombstones. A single one may be due to an outage.
+ */
 const SLOW_LOADS_MAX = 3
 /** With `keys`, a fetch reports the offsets of other keys only when it expires, and `refresh` waits for that. */
 const FETCH_WAIT_MS = 500
@@ -98,7 +104,7 @@ export class TableFeed {
     return pass?.isPublished === true && positions.every((position) => pass.progress.hasApplied(position))
   }
 
-  /** Compares the pass with the log, for what no fetch reports. */
+  /** Looks for what no fetch reports: added partitions, a truncated log, and records that retention has deleted. */
   async check(): Promise<Lookup> {
     const pass = this.#pass
     const knownEnds = pass?.progress.knownEnds()
@@ -203,7 +209,7 @@ export class TableFeed {
     try {
       this.#addRows(pass, decoded, records)
     } catch (thrown) {
-      // At once, because the progress already counts the batch as applied.
+      // Stop at once, because the progress already counts the batch as applied.
       this.stop(toVltavaError(thrown))
     }
   }

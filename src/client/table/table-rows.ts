@@ -1,4 +1,4 @@
-// The latest record of each key, as one pass over a topic has found them; no I/O.
+// The rows of a table: the latest record of each key, as one read of the topic from its beginning has found them. No I/O.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -42,8 +42,8 @@ export class TableRows {
   }
 
   /**
-   * Adds a record of the history. Partitions arrive in any order, so between them the timestamps decide. A record that cannot be
-   * decoded stays until `finishLoad`, because a later one may replace it.
+   * Adds a record during the first load. Partitions arrive in any order, so if a key is in several, the later timestamp wins. A record that
+   * cannot be decoded stays until `finishLoad`, because a later record may replace it.
    */
   load(row: Row, keepsTombstones: boolean): void {
     const known = find(this.map, row.id)

@@ -12,7 +12,7 @@ export interface TableWait {
   readonly timeoutMs: number
 }
 
-/** The timeout covers the search for the positions too. */
+/** Waits until the table has applied the positions that `findPositions` returns. The timeout covers finding them too. */
 export async function waitUntilApplied(
   feed: TableFeed,
   { call, abort, timeoutMs }: TableWait,
@@ -39,7 +39,7 @@ export async function waitUntilApplied(
   throw new VltavaError('REQUEST_TIMED_OUT', detail)
 }
 
-/** The high watermarks, because an open transaction can hold back acknowledged records. */
+/** The current end of each partition. It is the high watermark, because an open transaction can hold back acknowledged records. */
 export async function currentEnds(feed: TableFeed): Promise<PartitionPosition[]> {
   const { partitions } = await feed.check()
   return [...partitions].map(([partition, { highWatermark }]) => ({

@@ -23,7 +23,7 @@ export type TableWriter = (write: {
   readonly key: unknown
   readonly value: unknown
   readonly signal: TableCallOptions['signal']
-  /** A token for single keys allows `append`, but not `send`. */
+  /** Whether to write with `append`. A login token that is limited to single keys allows `append`, but not `send`. */
   readonly usesAppend: boolean
 }) => Promise<Receipt>
 

@@ -1,4 +1,5 @@
-// The `tx` of an exactlyOnce handler. It only buffers, so a failed attempt leaves nothing to abort.
+// The `tx` that a worker with `exactlyOnce` passes to one attempt of its handler. It only checks and buffers the handler's records. The
+// worker writes them in a real transaction after the attempt has succeeded, so a failed attempt leaves nothing to abort.
 
 import { recordSizeBytes } from '../../formats/record/batch-builder.ts'
 import type { CompressionType } from '../../formats/record/batch-format.ts'

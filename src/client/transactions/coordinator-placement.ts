@@ -1,5 +1,6 @@
-// A transaction saves two round trips between brokers if its coordinator leads the partition that it writes to (ADR 106). An
-// automatic id is random, so the client can choose one that hashes to that broker.
+// A transaction saves two round trips between brokers if its coordinator also leads the partition that it writes to (ADR 106). The hash of
+// the transactional id decides which broker coordinates. If the application names no id, the client generates a random one, and so it can
+// try ids until one hashes to that leader.
 import { isUint8Array } from '../../base/type-checks.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { partitionForCoordinatorKey } from '../../model/coordinator-partition.ts'
@@ -7,10 +8,12 @@ import type { NodeId } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ProducerRecord } from '../common/records.ts'
 
-/** For a broker that leads one partition of 50, all tries fail less than once in 100 times. */
+/**
+ * How many random ids are tried. If the broker leads one of the coordinators' 50 partitions, all tries fail less than once in 100 times.
+ */
 const TRIES_MAX = 256
 
-/** Returns null unless the cached metadata and the record determine it. The record is not validated yet. */
+/** The leader of the record's partition; null unless the cached metadata and the record determine it. The record is not validated yet. */
 export function leaderOfRecord(
   { metadata, environment }: ClientContext,
   record: ProducerRecord,

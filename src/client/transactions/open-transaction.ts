@@ -32,7 +32,10 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   readonly writes: PendingWrites
   readonly #context: ClientContext
   #owner: TransactionalProducer
-  /** null once the application has seen the id. */
+  /**
+   * May swap `#owner` at the first record, for an id whose coordinator leads that record's partition. null once the application has seen
+   * the id.
+   */
   #chooseOwner: ChooseOwner | null
   readonly #options: ResolvedTransactionOptions
   readonly #listeners: TransactionListener[] = []

@@ -1,5 +1,6 @@
-// Checks a buffered record against its topic as a producer would. A record that only failed at the commit would take the output of
-// all other records in its transaction with it, and could not be retried or dead-lettered alone.
+// Checks a record that an `exactlyOnce` handler sends against its topic, as a producer would. The worker only buffers the record, and
+// commits the output of many handler calls in one transaction. If the record failed only then, it would take all of that output with it,
+// and the call that sent it could not be retried or dead-lettered alone.
 
 import { type RecordInput, recordSizeBytes } from '../../formats/record/batch-builder.ts'
 import { type CompressionType, HEADER_BYTES } from '../../formats/record/batch-format.ts'
@@ -29,7 +30,7 @@ export interface OutputRecord extends Pick<ProducerRecord, 'topic' | 'partition'
 
 export class OutputChecker {
   readonly #context: ClientContext
-  /** Serves until the commit, whose producer makes the client keep the topic's metadata up to date. */
+  /** The topics that this checker has fetched. They are needed until the commit, whose producer makes the client's cache track them. */
   readonly #lookedUp = new Map<string, TopicView>()
   readonly #lookups = new Map<string, Promise<TopicView | null>>()
 

@@ -1,4 +1,9 @@
-// Lends a bounded set of transactional producers, in the order of the requests: all automatic ids, or one explicit id.
+// A transactional id serves one transaction at a time, so each transaction borrows a `TransactionalProducer` and gives it back. A lender
+// has either one *explicit* id, which the application has named, or a bounded set of *automatic* ids, which the client generates. Callers
+// wait in order while all are in use.
+//
+// A transaction is faster if its coordinator leads the partition that it writes to. So the lender also prepares *placed* ids: automatic ids
+// that hash to such a broker.
 
 import type { Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -11,12 +16,12 @@ import { generateIdAt, leaderOfRecord } from './coordinator-placement.ts'
 import type { ResolvedTransactionOptions } from './transaction-options.ts'
 import type { TransactionalProducer } from './transactional-producer.ts'
 
-/** Each id costs its coordinator memory, so none is added beyond this many only to be near a partition. */
+/** Once the lender has this many ids, it prepares no more placed ones, because each id costs its coordinator memory. */
 const PLACED_IDS_MAX = 16
-/** With faster commits, the brokers are too close for a further id to pay. */
+/** If commits are faster than this, the brokers are so close to each other that a placed id is not worth its cost. */
 const PLACEMENT_COMMIT_MIN_MS = 6
 
-/** Such ids are prepared one at a time, and this long after one that has failed. */
+/** Placed ids are prepared one at a time. After a failure, the next one waits this long. */
 const PLACEMENT_RETRY_MS = 60_000
 
 export interface ProducerFactory {
@@ -79,7 +84,7 @@ export class ProducerLender {
     return placed
   }
 
-  /** In the background, so that no transaction waits or fails for an id that it does not need. */
+  /** Prepares a placed id in the background, so that no transaction waits or fails for an id that it does not need. */
   #prepareIdAt(
     brokerId: NodeId,
     { coordinator }: TransactionalProducer,
@@ -107,7 +112,10 @@ export class ProducerLender {
     else next(producer)
   }
 
-  /** An explicit id keeps its epoch: starting afresh would take the id back from a producer that has fenced this one. */
+  /**
+   * Frees the producers that have been idle for long, and drops their ids if they are automatic. An explicit id keeps its epoch: starting
+   * afresh would take the id back from a producer that has fenced this one.
+   */
   dropStale(): void {
     this.#idle = this.#idle.filter((producer) => {
       if (!producer.isStale) return true
@@ -132,7 +140,10 @@ export class ProducerLender {
     return created
   }
 
-  /** Dropping an id is safe: its coordinator completes or times out its transaction, and then expires it. */
+  /**
+   * Takes an automatic id that may be blocked out of use, until it has recovered. It is also safe to drop the id: its coordinator completes
+   * or times out its transaction, and then expires it.
+   */
   #setAside(producer: TransactionalProducer): void {
     const mayRecover = producer.wasInitialized && this.#initializing.size < AUTOMATIC_TRANSACTIONAL_IDS_MAX
     this.#all.delete(producer)
@@ -155,7 +166,10 @@ export class ProducerLender {
     )
   }
 
-  /** A long queue is fine while it moves. One that stands still may be a transaction that waits for the one around it. */
+  /**
+   * Waits for a producer, and fails only if none is given back for `maxWaitMs`. A long queue is fine while it moves. If it stands still, a
+   * nested transaction may be waiting for the transaction around it.
+   */
   #wait({ maxWaitMs, signal }: ResolvedTransactionOptions): Promise<TransactionalProducer> {
     const { environment, abortListeners } = this.#context
     const { clock } = environment

@@ -1,10 +1,11 @@
-// A transaction needs several writes in a row. On a slow cluster they outlast a fixed timeout, and so does every retry.
+// Lengthens the default timeout of transactions on a slow cluster. A transaction needs several replicated writes in a row. On a slow
+// cluster they would outlast a fixed timeout, and so would every retry.
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 
-/** The markers of the previous transaction, the records, the offsets and the decision. */
+/** A transaction waits for four writes: the markers of the previous transaction, its records, its offsets, and the decision to commit. */
 const REQUESTS_PER_TRANSACTION = 4
 /** A request may first wait for the previous transaction, or for another coordinator. */
 const REQUESTS_PER_STEP = 2
@@ -18,7 +19,7 @@ export function transactionStep(context: ClientContext): Call {
 export class TimeoutStretcher {
   readonly #context: ClientContext
   readonly #timedOut: AdaptiveTimeout | null
-  /** Known to exceed the brokers' `transaction.max.timeout.ms`. */
+  /** A timeout that the brokers have refused, because it exceeds their `transaction.max.timeout.ms`. */
   #refusedMs = Number.POSITIVE_INFINITY
 
   /** @param onlyWrites whether the transactions run no application code, so that a timeout is a sign of a slow cluster */

@@ -163,7 +163,7 @@ export class TransactionPool {
     }
   }
 
-  /** Any of these can have happened during the wait for the id. */
+  /** Throws if the client was closed, the signal aborted or the id was fenced. Each can have happened during the wait for the id. */
   #checkMayBegin({ fencedError }: TransactionalProducer, { signal }: ResolvedTransactionOptions): void {
     if (this.#phase === 'closed') throw closedError('client')
     if (signal?.aborted) throw abortedError(signal, { call: 'transaction' })

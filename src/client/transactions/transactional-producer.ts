@@ -1,5 +1,6 @@
-// One transactional id: its epoch, its requests to the coordinator, and the Producer that writes its batches. It serves one
-// transaction at a time. An epoch is used for one transaction only, so a delayed request cannot affect the next (TX-04).
+// One transactional id: its producer epoch, its requests to the coordinator, and the Producer that writes its batches. The id is *explicit*
+// if the application has named it, and *automatic* if the client has generated it. It serves one transaction at a time. Each transaction
+// gets a new epoch, so a delayed request of one transaction cannot affect the next (TX-04).
 
 import {
   endTransaction,
@@ -241,7 +242,7 @@ export class TransactionalProducer implements TransactionalEpochs {
     const body = { transactionalId, transactionTimeoutMs: this.#timeoutMs, current, automatic }
     try {
       await this.#requestEpoch(call, ({ send }) => send(initTransactions, body))
-      // However long it took, an id initializes only after its markers.
+      // The coordinator initializes an id only after its last transaction's markers are written, so even a slow response leaves it free.
       this.#mayBeBlocked = false
     } catch (thrown) {
       const error = toVltavaError(thrown)
