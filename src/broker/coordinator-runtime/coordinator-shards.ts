@@ -1,4 +1,7 @@
-// Keeps one shard for each partition of a coordinator's topic that this broker leads, and routes keys to them. A shard lives for
+// The coordinators of groups, transactions and timers each store their state in an internal topic, where a key (such as a group id) maps to
+// one partition. A shard is the state of one such partition, in memory at its leader.
+//
+// This file keeps one shard for each partition of a coordinator's topic that this broker leads, and routes keys to them. A shard lives for
 // one leader epoch; the next epoch gets a new shard, loaded from the log.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'

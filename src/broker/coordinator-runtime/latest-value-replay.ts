@@ -1,3 +1,4 @@
+// Speeds up the loading of a coordinator's log in which only the latest record of each key matters.
 import { equalBytes } from '../../base/bytes.ts'
 import { visitRecords } from '../../formats/record/batch-reader.ts'
 import type { Replay } from './shard-loader.ts'

@@ -1,4 +1,5 @@
-// Replays one partition of a coordinator's topic at the start of a leader epoch.
+// Replays one partition of a coordinator's topic at the start of a leader epoch. The replay rebuilds the shard, which is the coordinator's
+// in-memory state for that partition.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { nextOffsetOf } from '../../formats/record/batch-format.ts'
@@ -48,7 +49,7 @@ export class ShardLoader {
     return this.#isLoaded
   }
 
-  /** Whether the first attempt is in progress. */
+  /** Whether the first attempt to load is in progress. After a failed attempt this is false, although loading is retried. */
   get isLoading(): boolean {
     return !this.#isLoaded && this.#loadError === null
   }
@@ -98,7 +99,8 @@ export class ShardLoader {
   }
 
   /**
-   * Also waits until the replayed records are committed, since a later leader might otherwise lack them (REP-46).
+   * Feeds the whole log to `replay`. Then waits until the replayed records are committed, since a later leader might otherwise lack them
+   * (REP-46).
    * @returns false if the leadership ended
    */
   async #replayLog(replay: Replay): Promise<boolean> {

@@ -1,6 +1,9 @@
-// Appends a shard's records to its partition, in one leader epoch. In-memory state runs ahead of the log and is never rolled back: a
-// leader never truncates, and rejected appends are retried in order. Responses wait for `whenStored`, so no client sees state
-// that a failover could lose.
+// Appends the records of a shard (a coordinator's in-memory state for one partition) to that partition, in one leader epoch. In-memory
+// state runs ahead of the log and is never rolled back: a leader never truncates, and rejected appends are retried in order. Responses wait
+// for `whenStored`, so no client sees state that a failover could lose.
+//
+// New records collect in the pending write, which is normally appended once the previous write is committed. If the replicas are far away,
+// that would cost every request an extra round trip, so writes may then overlap: several are in flight at once.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
@@ -24,10 +27,10 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 const APPEND_RETRY_MS = 100
 /** How long a lazy write waits for an append that it can share. */
 const LAZY_WRITE_DELAY_MS = 20
-/** If no commit takes less, a write need not wait for that of the previous one. */
+/** The replicas count as distant, and writes may overlap, if even the fastest recent commit took this long. */
 const DISTANT_REPLICAS_MIN_MS = 4
 const WRITES_IN_FLIGHT_MAX = 16
-/** A write with more records is worth waiting for, which also bounds the records in flight. */
+/** The next write does not overlap a write with more records than this. That also bounds the records in flight. */
 const OVERLAPPED_RECORDS_MAX = 1_000
 
 export interface EncodedRecord {
@@ -50,7 +53,7 @@ interface BufferedWrite<R> {
   readonly records: R[]
   readonly createdAtMs: number
   readonly deadlineMs: number
-  /** Rejects at the deadline, unlike `committed`. */
+  /** Resolves when the records are committed. Unlike `committed`, it rejects at the deadline. */
   readonly stored: Deferred<void>
   readonly committed: Deferred<boolean>
 }
@@ -58,9 +61,9 @@ interface BufferedWrite<R> {
 export interface ShardWriterOptions<R> extends Pick<BrokerContext, 'environment' | 'tasks'> {
   readonly topic: CoordinatorTopic
   readonly role: LeaderRole
-  /** Extended while commits are slow, or every request would fail although its records are stored. */
+  /** The writer extends this timeout while commits are slow. Otherwise every request would fail although its records are stored. */
   readonly commitTimeoutMs: number
-  /** Called as late as the append, so a record must not change after it was written. */
+  /** May be called as late as the append, so a record must not change after it was passed to the writer. */
   readonly encode: (record: R) => EncodedRecord
 }
 
@@ -71,7 +74,7 @@ export class ShardWriter<R> {
   readonly #commitTimeout: AdaptiveTimeout
   /** For each key with uncommitted records, the last write that includes some. */
   readonly #lastWriteByKey = new Map<WriteKey, BufferedWrite<R>>()
-  /** Empty while there is a pending write. */
+  /** The records of `writeLazily` that wait for a write to join. Empty while there is a pending write. */
   #lazyRecords: R[] = []
   #isStopped = false
   #pendingWrite: BufferedWrite<R> | null = null
@@ -264,6 +267,7 @@ export class ShardWriter<R> {
     this.#appendWhenDue()
   }
 
+  /** How long after the start of this write the next one may overlap it. Infinite if the next write must wait for the commit. */
   #gapAfter({ batchedRecordCount }: BufferedWrite<R>): number {
     const times = this.#commitTimes
     const mayOverlap =

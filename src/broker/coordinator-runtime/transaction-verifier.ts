@@ -1,4 +1,5 @@
-// A leader's question to the transaction coordinator before a transaction's first write to a partition (KIP-890).
+// Before a transaction's first write to a partition, the partition's leader checks with the transaction coordinator that the transaction is
+// open and includes the partition (KIP-890). This file sends those requests, batched for each coordinator.
 
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
@@ -17,7 +18,10 @@ import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 
-/** Longer than the coordinator holds a request. It grows, because a publication of timers starts over after a timeout. */
+/**
+ * This is longer than the coordinator may park a request. The timeout grows while responses are slow, because a transaction that publishes
+ * timers starts over after each timeout.
+ */
 const VERIFY_TIMEOUT_MS = 3_000
 
 /** The responses that are about the transaction. Any other error means that the coordinator could not decide. */

@@ -1,11 +1,12 @@
-// Takes one consistent cut through all partitions (docs/adr/0063-a-backup-is-one-cut.md):
+// Takes one consistent cut through all partitions, for a backup or a standby (docs/adr/0063-a-backup-is-one-cut.md):
 //
-// 1. Every transaction coordinator holds new markers, and finishes those in flight.
-// 2. The leaders of `__consumer_offsets` note their high watermarks, and then all others. So no committed offset is ahead of its data.
-// 3. The coordinators go on, and confirm that their holds have lasted.
+// 1. Every transaction coordinator starts a hold: it sends no new commit or abort markers, and finishes those in flight.
+// 2. The leaders of `__consumer_offsets` report their high watermarks, then those of the timers' topic, and then all others. So no
+// committed offset is ahead of its data.
+// 3. The coordinators end their holds, and confirm that the holds had not expired. A hold has a time limit, called its lease.
 // 4. The quorum confirms that no leader was deposed, and that no partition was missed.
 //
-// Backups and standbys share it. A backup leaves out the partitions that have had no leader for a while, and is then partial.
+// A backup leaves out the partitions that have had no leader for a while, and is then partial.
 
 import { groupBy } from '../../base/group-by.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
@@ -36,9 +37,9 @@ import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import { PEER_TIMEOUT } from './partition-cut.ts'
 
-/** Short, in case this broker dies during the hold. It doubles whenever a cut turns out to need more. */
+/** The first lease is short, because transactions wait for its end if this broker dies. It doubles whenever a cut needs more time. */
 const FIRST_LEASE_MS = 1_000
-/** After a failed cut, transactions run this many times as long as they were held. */
+/** After a hold, the next attempt waits for this multiple of the hold's duration, so that transactions can make progress. */
 const PAUSE_PER_HOLD = 10
 
 export interface AssignedPartition extends TopicPartition {
@@ -58,10 +59,10 @@ export interface CutPartition extends Leadership {
 
 export interface ClusterCut {
   readonly image: ClusterImage
-  /** It has no upload that happened after the cut. */
+  /** The metadata image from before the cut, so its remote logs include no upload that happened after the cut. */
   readonly imageBefore: ClusterImage
   readonly atMs: number
-  /** By this broker's monotonic clock. The cut has everything that was acknowledged until then. */
+  /** When the cut began, by this broker's monotonic clock. The cut has everything that was acknowledged until then. */
   readonly beganAtMs: number
   readonly unavailable: readonly AssignedPartition[]
   /** All other partitions of the image, except those of `__transaction_state`. */
@@ -102,7 +103,8 @@ export class ClusterCutter {
       .filter(({ key }) => !omitted.has(key))
     const coordinators = all.filter(({ topic }) => topic.name === TRANSACTIONS_TOPIC)
     const offsets = all.filter(({ topic }) => topic.name === OFFSETS_TOPIC)
-    // The timer of a job ends after its record is committed, without a transaction (ADR 107).
+    // The timer of a job is removed after the job's record is committed, without a transaction (ADR 107). So the timers are cut before
+    // their target topics, or a cut could have neither the timer nor the job.
     const timers = all.filter(({ topic }) => topic.name === TIMERS_TOPIC)
     const others = all.filter(
       ({ topic }) => ![TRANSACTIONS_TOPIC, OFFSETS_TOPIC, TIMERS_TOPIC].includes(topic.name),
@@ -134,7 +136,10 @@ export class ClusterCutter {
     }
   }
 
-  /** A trial run, so that no transaction is held for a leader that is not ready. It throws while one is still worth waiting for. */
+  /**
+   * Asks all leaders in a trial run, so that no transaction is held for a leader that is not ready. Returns the partitions to leave out of
+   * the cut. Throws if the outage policy still wants to wait for an unavailable partition.
+   */
   async #findUnavailable(image: ClusterImage): Promise<Map<PartitionKey, AssignedPartition>> {
     const all = assignedPartitions(image)
     const problems = new Map<PartitionKey, string>()

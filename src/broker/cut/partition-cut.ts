@@ -11,7 +11,7 @@ import { untrustedRanges } from '../../model/object-storage/log-damage.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
-/** No request waits longer at its broker than an ordinary hold lasts. */
+/** Covers the longest wait of a request at its broker, which is the length of an ordinary hold on transaction markers. */
 export const PEER_TIMEOUT: RequestOptions = { timeoutMs: MARKER_LEASE_MAX_MS + 1_000 }
 
 interface Leadership extends TopicPartition {
@@ -22,7 +22,8 @@ export function cutPartition(context: BrokerContext, target: Leadership): Partit
   try {
     const { log, bounds } = requireCurrentLeader(context, target)
     const { highWatermark } = bounds
-    // From the image, in which the backup is running: the objects of an older range may already count as garbage.
+    // Take the remote log from the current image, which already shows the backup as running. The objects of an older range may already
+    // count as garbage.
     const { range, damage } = partitionOf(context.image(), target)?.remoteLog ?? {}
     const tiered = range?.manifest ? range : null
     const logStartOffset = Math.max(bounds.logStartOffset, range?.startOffset ?? 0)
@@ -55,7 +56,10 @@ export function findUnavailable(
   })
 }
 
-/** A new leader's high watermark can be below records that its predecessor has acknowledged. */
+/**
+ * Throws unless this broker leads in the given epoch and its high watermark is current. A new leader's high watermark can be below records
+ * that its predecessor has acknowledged.
+ */
 export function requireCurrentLeader(
   { registry }: BrokerContext,
   { topicId, partition, leaderEpoch }: Leadership,

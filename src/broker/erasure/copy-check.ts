@@ -1,4 +1,9 @@
-// Checks this broker's files of other topics for what Vltava has copied from the records of an erased key (ADR 117).
+// An erasure is complete only when the copies that Vltava has made of the key's records are gone too (ADR 117). The leader of the erased
+// partition asks every broker to run the checks in this file on its own disk.
+//
+// Copies can be dead letters ("letters") and their replays in retry topics, job results that are stored by key, timers, and the error
+// messages of failed jobs in the state of a queue. A holder is a partition that has or had such copies. A stray file is one outside the
+// live log that may still contain them.
 import { hostsPartition, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { checkErasedCopies, checkInternalTopics } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -30,14 +35,17 @@ export interface CopyCheckOptions extends BrokerContext {
 
 export class CopyCheck {
   readonly #options: CopyCheckOptions
-  /** The time up to which each internal topic was found to be clean. A change of the replicas or the leaders replaces the key. */
+  /**
+   * For each internal topic, the time up to which it was found to have no replaced records. A change of the replicas or the leaders creates
+   * a new `TopicImage`, which discards the entry.
+   */
   readonly #cleanUntilMs = new WeakMap<TopicImage, number>()
 
   constructor(options: CopyCheckOptions) {
     this.#options = options
   }
 
-  /** Dead letters, their replays, results by key, and the errors in the current states of queues. */
+  /** Looks for dead letters, their replays, results by key, and the errors in the current states of queues. */
   async checkCopies(erasure: Erasure): Promise<CopiesResponse> {
     const topic = this.#options.image().topics.get(erasure.topicId)?.name
     if (topic === undefined) throw new VltavaError('UNKNOWN_TOPIC_ID')
@@ -112,7 +120,10 @@ export class CopyCheck {
     return isScheduled ? { topic: name, reason: 'scheduled', path: null } : null
   }
 
-  /** A segment's age counts from when this replica wrote it. So a replica that has just copied overdue records must roll it early. */
+  /**
+   * Whether the replica may still have records that were replaced by `untilMs`. A segment's age counts from when this replica wrote it, so
+   * a replica that has only just copied overdue records rolls their segment early here.
+   */
   async #awaitsCompaction(hosted: Partition, untilMs: number): Promise<boolean> {
     const { environment, settings } = this.#options
     if (!(await mayHaveReplacedRecords(hosted, untilMs))) return false
@@ -121,7 +132,10 @@ export class CopyCheck {
     return true
   }
 
-  /** Removes the errors that are still there, for the erased partition and those with letters, as far as this broker leads them. */
+  /**
+   * Removes the errors of erased jobs that are still in the state of a queue. It covers the erased partition and the partitions with dead
+   * letters or replays, as far as this broker leads them. `untilMs` is the time by which the errors were removed.
+   */
   async #checkJobErrors(
     { topicId, partition, erasedAtMs }: Erasure,
     topic: string,
@@ -134,7 +148,7 @@ export class CopyCheck {
       if (leader === null) continue
       const name = leader.limits.topicName ?? ''
       const isSource = leader.topicId === topicId && leader.partition === partition
-      // A partition that has never lost a letter still has those of its errors, and the search for letters reports them.
+      // If no letter was ever removed from a partition, each job error there still has its letter, which the search for letters reports.
       const hasLostLetters =
         mayHaveLostLetters(name, log) || (letterTopics.has(name) && log.logStartOffset > 0)
       if (!(isSource || hasLostLetters || mayBeRetryTopicOf(name, topic))) continue

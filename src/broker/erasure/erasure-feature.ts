@@ -1,4 +1,5 @@
-// Reports how far an erasure has come, which takes the key index, the queues and the cleaner together (ADR 117).
+// Serves the requests that report the progress of an erasure. It is a feature of its own because it needs the key index, the queues and the
+// log cleaner (ADR 117).
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { CopyCheck, type CopyCheckOptions } from './copy-check.ts'
 import { ErasureStatus } from './erasure-status.ts'

@@ -40,7 +40,10 @@ import type { Copy, CopyCheck } from './copy-check.ts'
 const CHECK_TIMEOUT_MS = 3_000
 /** A search for copies reads for a few seconds, and may have to load the state of a queue. */
 const COPY_CHECK_TIMEOUT_MS = 10_000
-/** The internal topics have the timestamps of other brokers. Times are also rounded to this, so that erasures share a result. */
+/**
+ * A margin for the clocks of other brokers, which set the timestamps in the internal topics. Times are also rounded up to a multiple of it,
+ * so that erasures at about the same time share a cached result.
+ */
 const CLOCK_SKEW_MS = 60_000
 
 type Request = RequestOf<typeof describeErasure>
@@ -59,7 +62,10 @@ interface ErasureStatusOptions
 
 export class ErasureStatus {
   readonly #options: ErasureStatusOptions
-  /** The journal has no records of the partition below this offset. A change of the replicas or the leader replaces the key. */
+  /**
+   * The journal has no erased records of the partition below this offset. A change of the replicas or the leader creates a new
+   * `PartitionImage`, which discards the entry.
+   */
   readonly #wipedBelow = new WeakMap<PartitionImage, Offset>()
 
   constructor(options: ErasureStatusOptions) {
@@ -121,7 +127,10 @@ export class ErasureStatus {
     return { offset: marker.offset, erasedAtMs: marker.timestampMs, maxLagMs, pending }
   }
 
-  /** For an erasure whose marker is gone. Compaction keeps a marker for at least its own delay, and retention for its time. */
+  /**
+   * The latest time at which an erasure can have happened whose marker is gone. Compaction keeps a marker for at least `eraseMaxLagMs`, and
+   * retention keeps it for the retention time.
+   */
   #latestErasureMs({ log }: Partition): number {
     const { environment, settings } = this.#options
     const ageMs = Math.min(
@@ -131,7 +140,10 @@ export class ErasureStatus {
     return Math.max(0, Math.floor(environment.clock.wallMs() - ageMs))
   }
 
-  /** While the erasure is pending anyway, it reports only the copies that it has found, and leaves out the internal topics. */
+  /**
+   * Asks the brokers for copies in other topics, and then in the internal topics. If `isPending`, the erased partition itself is not clean
+   * yet. The result then has only the copies that were found, and the internal topics are not checked.
+   */
   async #findCopies(
     brokerIds: readonly NodeId[],
     erasure: RequestOf<typeof checkErasedCopies>,
@@ -209,7 +221,10 @@ async function checkBrokers(
   return (await Promise.all(brokerIds.map(checkOne))).flat().slice(0, PENDING_ERASURES_MAX / 2)
 }
 
-/** No segment has a record that a marker below this offset has erased, whether an erasure, a deletion or a compaction took it. */
+/**
+ * The offset below which all erasure markers have taken effect on this replica: no segment still has a record that they erase. It makes no
+ * difference whether an erasure, a deletion or a compaction removed the record.
+ */
 function appliedBelow(hosted: Partition | null, { leaderEpoch }: Check): Offset {
   if (hosted === null || confirmedEpoch(hosted) !== leaderEpoch) return 0
   const { compaction, logStartOffset, localLogStartOffset } = hosted.log

@@ -12,7 +12,7 @@ import type { Offset, TopicPartition } from '../../model/ids.ts'
 import { ID_HEADER, JOB_HEADER, JOB_ID_HEADER } from '../../model/keys.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 
-/** Each costs a read. A key with more records of other jobs counts as having a copy. */
+/** The most records of a key that are examined, since each costs a read. If the search ends at this limit, it reports a copy. */
 const RECORDS_MAX = 2_000
 /** A worker that was finishing an erased job may store its result this much later. It also covers the skew of clocks. */
 const LATE_RESULT_MS = 60_000

@@ -1,3 +1,8 @@
+// The consumer's side of a fetch. `FetchHandler` runs the steps that all fetches share; the strategy here reads one partition for a
+// consumer, with its permissions, isolation level and key filter.
+//
+// Hidden offsets are those of transaction markers and aborted batches. Native clients get the consumer view of a log, in which empty
+// batches take their place.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { totalBytes } from '../../base/bytes.ts'
 import { hasTransactionalBatch } from '../../core/log/aborted-batches.ts'
@@ -57,7 +62,7 @@ import { WaitingFetches } from './waiting-fetches.ts'
 type Request = RequestOf<typeof fetch> & Pick<FetchRequest, 'reportsAllPartitions' | 'reportsLogStartMoves'>
 
 export type ConsumerPosition = Request['partitions'][number] & {
-  /** Set by `ConsumerFetch.handle` for a restricted caller. They stay in the session, and are checked before each read (SEC-28). */
+  /** Set by `ConsumerFetch.handle` for a restricted caller. The session keeps the permissions, and each read checks them (SEC-28). */
   readonly permissions?: Permissions
   /** Whether an offset beyond the high watermark waits, as in Kafka, instead of failing with OFFSET_NOT_AVAILABLE. */
   readonly awaitsCommit?: boolean
@@ -115,7 +120,7 @@ export class ConsumerFetch {
     )
   }
 
-  /** Such a request has no session, so the API's policy authorizes it as a whole. */
+  /** Serves a fetch that names keys. Such a request has no session, so the API's policy authorizes it as a whole. */
   async #handleFiltered(
     request: Request,
     keyFilter: KeyFilter,
@@ -309,7 +314,10 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   }
 }
 
-/** An outage of the store is reported only when the fetch completes anyway, because Kafka's clients retry without a pause (OBJ-15). */
+/**
+ * Converts a read's exception to the partition's result. An outage of the object store does not complete the fetch early, because Kafka's
+ * clients would retry without a pause (OBJ-15).
+ */
 function failedRead(
   thrown: unknown,
   replica: ReadableReplica | undefined,
@@ -321,8 +329,10 @@ function failedRead(
 }
 
 /**
- * A client that sends no `isolation` is from before transactions, and never delivers an empty batch. Its loops notice the end of
- * the log only if the last batch with records covers the hidden offsets after it, even those that did not fit into the read.
+ * Finds the end of the hidden offsets that directly follow a read; undefined if it is unknown or in another leader epoch.
+ *
+ * A client that sends no `isolation` is from before transactions, and never delivers an empty batch. Its loops notice the end of the log
+ * only if the last batch with records covers the hidden offsets after it, even those that did not fit into the read.
  */
 async function endOfHiddenOffsetsAfter(
   replica: ReadableReplica,

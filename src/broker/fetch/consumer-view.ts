@@ -25,7 +25,7 @@ import type { ReadResult } from '../partition/replica-read.ts'
 
 export interface ConsumerViewOptions {
   readonly cpu: ChecksumsAndCodecs
-  /** A buffer that these have lent to the read is overwritten, so that it can be recycled after the response. */
+  /** If the read used a buffer of this pool, the view is written into it, so that it can be recycled after the response. */
   readonly readBuffers?: Pick<ReadBuffers, 'isLent'> | undefined
   /** The offsets between the batches and this one are known to be hidden, and of the last batch's leader epoch. */
   readonly hiddenUntil?: Offset | undefined

@@ -44,7 +44,10 @@ export class DelayedFetch<Result> implements ParkedFetch {
     if (options.isJustChecked !== true) this.tryNow()
   }
 
-  /** One produce request, write or fetch changes many partitions in one loop. Waiting for its end puts them all in one response. */
+  /**
+   * Schedules a retry instead of running it now. One produce request, write or fetch changes many partitions in one loop, and a retry after
+   * that loop puts them all in one response.
+   */
   wake(): void {
     this.#retry.schedule()
   }

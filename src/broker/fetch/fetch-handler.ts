@@ -125,7 +125,10 @@ export class FetchHandler<
   }
 }
 
-/** The fetcher sent the request before it had the pushes, so they take a part of the buffer space that it has reserved. */
+/**
+ * Reduces `maxBytes` by the bytes that were pushed since the last response. The fetcher sent the request before those pushes arrived, so
+ * they take a part of the buffer space that it has reserved.
+ */
 function withoutPushedBytes(request: FetchRequest, pushedBytes: number): FetchRequest {
   if (pushedBytes === 0 || request.maxBytes === 0) return request
   return { ...request, maxBytes: Math.max(1, request.maxBytes - pushedBytes) }
@@ -133,7 +136,7 @@ function withoutPushedBytes(request: FetchRequest, pushedBytes: number): FetchRe
 
 interface CallWindow<Position> {
   readonly session: BrokerFetchSession<Position>
-  /** null for a push. */
+  /** The number that `FetchWindow.onRequest` gave the request; null for a push. */
   readonly requestNumber: number | null
 }
 
@@ -410,7 +413,7 @@ class FetchOperation<
     if (windowBytes === 0 || !session.window.isUseful) return this.#buildResult(attempt, attempt.data)
     const result = this.#buildResult(attempt, this.#advance(session, attempt))
     const leftBytes = windowBytes - totalBytes(result.payload)
-    // With a backlog, the cycle measures bandwidth, and pushes would only lengthen the queue in front of heartbeats.
+    // With a backlog, the time between requests reflects bandwidth and not distance. Pushes would only queue up in front of heartbeats.
     if (!mayPush || leftBytes <= 0 || attempt.hasUnreadRecords) return result
     return {
       ...result,
@@ -419,7 +422,10 @@ class FetchOperation<
     }
   }
 
-  /** Moves the session past the records that reach the end of their log, and returns the data that says so. */
+  /**
+   * Moves the session's position past the batches of each partition that was read to its end, so that a push can continue there. The
+   * returned data has `continuesAt` set for those partitions.
+   */
   #advance(
     session: BrokerFetchSession<Position>,
     { partitions, data }: ReadAttempt<Position>,
@@ -434,7 +440,10 @@ class FetchOperation<
     })
   }
 
-  /** Takes its turn in the session until it is sent, so that the response to the next request cannot overtake it. */
+  /**
+   * Reads and sends one push, and returns whether another may follow. The push stays in the session's queue of requests until it is sent,
+   * so that the response to the next request cannot overtake it.
+   */
   async #push(
     session: BrokerFetchSession<Position>,
     send: SendPush<FetchResult>,

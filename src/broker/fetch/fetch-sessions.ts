@@ -25,7 +25,7 @@ export interface FetchContext<Position> {
   readonly waitLists: readonly ParkedFetches[]
   /** Whether the fetch must complete now, because its session has ended or has another request waiting. */
   readonly mustComplete: boolean
-  /** Whether a read would find nothing to send now. It delays high watermarks as `delayHighWatermark` does. */
+  /** Whether the fetch can park without reading, because there is nothing to send now. May delay new high watermarks as a side effect. */
   canParkUnread(): boolean
   /**
    * The next partition to read; null if there is none. A session returns each only once, until it changes or is requeued.
@@ -338,7 +338,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     if (!isHighWatermarkOnly || !this.delayHighWatermark(partition)) this.#parkedFetches.wakeAll()
   }
 
-  /** This completes no fetch: the next response carries the offset. */
+  /** A new log start offset does not complete a parked fetch. The next response carries it. */
   onLogStartMoved(partition: SessionPartition<Position>): void {
     if (this.#reportsLogStartMoves) this.#state.markDirty(partition)
   }
@@ -379,7 +379,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     if (error !== null || diverging !== null) this.#unwatch(partition)
   }
 
-  /** Stands in for the connection's `onClose` for the one parked fetch, because the session listens to the connection anyway. */
+  /** The session's parked fetch registers here and not with the connection, because the session listens for the close anyway. */
   onClose(callback: () => void): () => void {
     this.#closeListener = callback
     return this.#removeCloseListener

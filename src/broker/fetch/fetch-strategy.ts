@@ -1,3 +1,4 @@
+// The contract between `FetchHandler`, which runs the steps that all fetches share, and its strategies for consumers and followers.
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import type { Offset, TopicPartition } from '../../model/ids.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
@@ -19,7 +20,7 @@ export interface FetchRequest {
   readonly reportsAllPartitions?: boolean
   /** Whether a session reports a new log start offset of an otherwise idle partition. Default false. */
   readonly reportsLogStartMoves?: boolean
-  /** Default 0, which allows no pushes. */
+  /** The bytes that the broker may push, as further responses, until the next request. Default 0, which allows no pushes. */
   readonly windowBytes?: number | undefined
   readonly fetchesInFlight?: number | undefined
 }

@@ -1,3 +1,5 @@
+// A distant fetcher would wait a whole round trip between a response and its next request. So its request can grant a window: the broker
+// may then send further responses, called pushes, as new records arrive.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
 import { PushPacing } from '../../core/replication/push-pacing.ts'
@@ -35,7 +37,10 @@ export class FetchWindow {
     return requestNumber === this.#latestRequest && this.isUseful
   }
 
-  /** Calls `pushNext` after each gap, until it resolves to false or the window ends. The caller ends a push that is parked by then. */
+  /**
+   * Calls `pushNext` repeatedly, with a pause before each call, until it resolves to false or the window ends. If a push is still parked
+   * when the window ends, the caller must complete it.
+   */
   async run(requestNumber: number, pushNext: (maxWaitMs: number) => Promise<boolean>): Promise<void> {
     const { gapMs, windowMs } = this.#pacing
     const endMs = this.#clock.monotonicMs() + windowMs

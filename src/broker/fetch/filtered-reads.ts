@@ -1,4 +1,6 @@
-// Serves the fetches and point reads that name keys (ADR 89). Older records come from the scanner, new ones from a shared watch.
+// Serves the fetches and point reads that name keys, and so return only the records of those keys (ADR 89). `KeyScanner` searches older
+// records for a single request. A partition's `KeyWatch` searches each new batch once for all waiting fetches. Both add their matches to a
+// `FilteredPage`, which becomes the response.
 import type { Offset } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
 import { FilteredPage } from '../key-filter/filtered-page.ts'

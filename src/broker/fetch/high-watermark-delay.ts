@@ -1,20 +1,22 @@
+// A leader tells its followers about each new high watermark. On a busy partition the next fetch response carries it soon anyway, so a
+// short delay saves a separate notification.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import { HIGH_WATERMARK_DELAY_MAX_MS } from '../../formats/protocol/replica-fetch.ts'
 
-/** The delay after a pause, when another response is unlikely to follow soon. */
+/** The delay for a session that has been idle, where another response is unlikely to follow soon. */
 export const HIGH_WATERMARK_DELAY_MIN_MS = 10
 
 /** Decides how long the new high watermarks of a follower's fetch session wait for a response to carry them (ADR 79). */
 export class HighWatermarkDelay {
   readonly #clock: Clock
   readonly #onDue: () => void
-  /** It keeps running when a response carries the high watermarks, which is cheaper than a timer for each request. */
+  /** The timer keeps running when a response carries the high watermarks, which is cheaper than a new timer for each request. */
   readonly #timer: WakeTimer
   #lastRequestAtMs = Number.NEGATIVE_INFINITY
   /** 0 while high watermarks must be sent at once. */
   #delayMs = 0
-  /** null if none has been delayed since the latest request. */
+  /** When the delayed high watermarks must be sent; null if none has been delayed since the latest request. */
   #dueMs: number | null = null
 
   constructor(clock: Clock, onDue: () => void) {
@@ -23,7 +25,7 @@ export class HighWatermarkDelay {
     this.#timer = new WakeTimer(clock, () => this.#checkDue())
   }
 
-  /** The previous response has carried the delayed high watermarks, or this request will find them again. */
+  /** Starts afresh for a new request. The previous response has carried the delayed high watermarks, or this request finds them again. */
   onRequest(isAllowed: boolean, nowMs: number): void {
     const isBusy = nowMs - this.#lastRequestAtMs < 2 * HIGH_WATERMARK_DELAY_MAX_MS
     const delayMs = isBusy ? HIGH_WATERMARK_DELAY_MAX_MS : HIGH_WATERMARK_DELAY_MIN_MS

@@ -1,3 +1,4 @@
+// The result of reading one partition for a fetch, and its conversion to the response.
 import { totalBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { replicaFetch } from '../../formats/protocol/replica-fetch.ts'
@@ -13,13 +14,13 @@ type ErrorOrDivergence = Pick<PartitionResponse, 'error' | 'diverging'>
 export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly batchesBytes: number
   readonly compactedBelow: Offset
-  /** Set only for a follower that fetches below it. */
+  /** Compaction may have removed tombstones and markers below this offset. Set only for a follower that fetches below it. */
   readonly removedBelow?: Offset
   /** Whether the fetch must complete now, even with fewer than `minBytes`. */
   readonly mustCompleteNow: boolean
   /** The size of the batches in the log, if `batches` is a smaller view of them. It counts for `minBytes` and `maxBytes`. */
   readonly storedBytes?: number
-  /** Set in a response after which the session reads on by itself. */
+  /** The offset from which the session goes on reading without a new request, to push further records. */
   readonly continuesAt?: Offset
 }
 

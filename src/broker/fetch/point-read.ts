@@ -78,7 +78,8 @@ export class PointRead {
       } catch (error) {
         const remoteReads = (partition.leader ?? partition.follower?.replica)?.remoteReads
         if (remoteReads === undefined || error !== remoteReads.wouldWait) throw error
-        // The read gives up its turn and its response memory while it waits for the store, so that local reads pass it.
+        // The records are in the object store. While the read waits for them, it leaves the connection's queue of reads and holds no
+        // response memory, so that local reads can pass it.
         result = await remoteReads.withMemory(Math.max(request.maxBytes, FIRST_READ_BYTES), async () => {
           const page = await readNow(partition, { ...request, waitsForStore: true }, this.#options)
           return inTurn(() => Promise.resolve(page))
@@ -168,7 +169,10 @@ function resolveStartOffset(
   )
 }
 
-/** Reads across segments until it reaches `limit` records, `maxBytes` or `endOffset`. Hidden batches have their own limit. */
+/**
+ * Reads across segments until it reaches `limit` records, `maxBytes` or `endOffset`. The bytes of transaction markers and aborted batches
+ * count against `HIDDEN_SCAN_MAX_BYTES` instead.
+ */
 async function readBatches(
   replica: ReadableReplica,
   range: Pick<Request, 'from' | 'limit' | 'maxBytes' | 'isolation' | 'waitsForStore'> & {

@@ -1,7 +1,7 @@
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'
 
-/** The batches must have been read for this response alone. */
+/** Returns the buffers of file reads to their pool once the response is sent. The batches must have been read for this response alone. */
 export function recycleWhenSent(
   buffers: ReadBuffers | undefined,
   batches: readonly Uint8Array[],

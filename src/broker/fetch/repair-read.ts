@@ -1,3 +1,4 @@
+// Serves `replica-read`, with which another replica copies a range of this log to repair corrupt records.
 import { totalBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { replicaRead } from '../../formats/protocol/replica-read.ts'

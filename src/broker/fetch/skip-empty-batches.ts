@@ -29,7 +29,10 @@ export function readSkippingEmptyBatches(
   return andThen(first, skipIfEmpty)
 }
 
-/** The scan has its own read size, which a fetch reserves for any file read. The client's limit may fit only one batch. */
+/**
+ * Scans past the empty batches, and reads from there. The client's limit may fit only one batch, so the scan reads `READ_MIN_BYTES` at a
+ * time, which a fetch reserves for any file read.
+ */
 async function readAfterEmptyBatches(
   replica: Replica,
   request: Request,

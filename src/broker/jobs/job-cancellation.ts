@@ -1,3 +1,5 @@
+// Cancels jobs of a queue. A job that is in the log is cancelled by its offset, in the share partition at its leader. A delayed job is
+// still a timer, so the timer is cancelled instead.
 import { equalBytes } from '../../base/bytes.ts'
 import type { RecordState } from '../../core/queues/record-ranges.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -38,7 +40,8 @@ export async function cancelOffsets(
     if (error === null && (await predecessorStopped)) {
       const isolation = consumerBound(core.policy.isolation)
       const scan = { isolation, fromOffset, endOffset: lastOffset + 1, maxBytes: HIDDEN_SCAN_MAX_BYTES }
-      // Retention may delete the records by now. That only leaves their markers in the count.
+      // The count includes transaction markers and aborted records, which are no jobs. If the scan for them fails, as when retention has
+      // deleted them, the only harm is that they stay in the count.
       const hidden = await scanHiddenOffsets(role, scan).catch(() => null)
       return count - (hidden?.count ?? 0)
     }

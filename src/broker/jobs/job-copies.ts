@@ -1,5 +1,6 @@
-// Serves `find-job-copies`: finds the dead letters or the replays of one job. The first search of a leader reads the log and indexes
-// it in memory. Later ones read only what is new, and the parts that have the job (ADR 107).
+// Serves `find-job-copies`: finds the copies of one job in a partition, which are its dead letters or their replays. A leader's first
+// search reads the log, and keeps a hash of each copy in memory. Later searches read only what is new, and the parts of the log that have
+// the job's hash (ADR 107).
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { CopyIndex } from '../../core/queues/copy-index.ts'
@@ -17,7 +18,7 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 import type { JobInspector } from '../queues/job-inspector.ts'
 import { batchesOf } from '../queues/job-records.ts'
 
-/** For all partitions of a broker: up to two million records. Each search reads those that do not fit. */
+/** Limits the indexes of all partitions of a broker, to about two million records. Every search reads the records that do not fit. */
 const INDEXES_MAX_BYTES = 8 * 1024 * 1024
 /** Keeps a request short, as on the first search of a large log. The client continues at `nextOffset`. */
 const READS_PER_REQUEST_MAX = 256
@@ -28,14 +29,14 @@ type Copy = Response['copies'][number]
 
 interface CopyRange {
   readonly endOffset: Offset
-  /** `name` stands for the job that was copied. */
+  /** `name` identifies the job that was copied. */
   readonly copies: readonly (Copy & { readonly name: string })[]
 }
 
 export class JobCopies {
   readonly #context: BrokerContext
   readonly #inspector: JobInspector
-  /** By partition and leader epoch, within which committed records never change. The least recently used comes first. */
+  /** The indexes by partition and leader epoch, within which committed records never change. The least recently used comes first. */
   readonly #indexes = new Map<string, CopyIndex>()
 
   constructor(context: BrokerContext, inspector: JobInspector) {
@@ -91,7 +92,7 @@ export class JobCopies {
     return index
   }
 
-  /** Drops the indexes that were used before this one, until the bytes fit. Returns whether they do. */
+  /** Drops indexes that were used less recently than `own`, until `addedBytes` fit into the limit. Returns whether they fit. */
   #makeRoom(own: CopyIndex, addedBytes: number): boolean {
     const indexes = [...this.#indexes]
     // An index that was dropped during its search must not grow, because nothing would count it.

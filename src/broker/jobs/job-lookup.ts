@@ -1,4 +1,7 @@
-// Serves `find-jobs`: follows an id to its timer or its record, and reports what the queue knows about records.
+// Serves `find-jobs`, which reports the state of jobs by id or by offset. An id leads to a timer if the job is still delayed, and otherwise
+// through the key index to a record. The queue's share partition then tells what became of that record.
+//
+// A provisional queue is one that a cancellation has created, and that no worker has joined yet (ADR 107).
 import { sliceOf } from '../../core/keys/key-entry.ts'
 import { hasEnded, statusAt } from '../../core/queues/job-status.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -24,7 +27,7 @@ import {
 import { type JobTimer, requestJobTimers } from '../timers/job-timer-client.ts'
 import { findLatestJob, findSentJob } from './jobs-of-id.ts'
 
-/** The response may wait for a write. Clients usually give up earlier. */
+/** The timeout is long because the timer's coordinator may wait for a write before it responds. Clients usually give up earlier. */
 export const TIMER_REQUEST_TIMEOUT_MS = 30_000
 
 type Request = RequestOf<typeof findJobs>
@@ -56,7 +59,7 @@ export async function lookUpJobs(
   if (offsets.some((offset, i) => i > 0 && offset <= offsets[i - 1]!))
     throw new VltavaError('INVALID_REQUEST', 'The offsets must be ascending.')
   const role = context.registry.require(partitionKey(topicId, partition)).requireLeader()
-  // A job that a successor has stored would be unknown here.
+  // If this broker has been replaced as the leader, it would report a job that its successor has stored as unknown.
   if (offsets.some((offset) => offset >= role.highWatermark)) await context.keys.leadership.confirm(role)
   const found = id === null ? undefined : await findById(context, role, { key, id, send })
   return await context.inspector.admit(async () => {
@@ -79,7 +82,7 @@ async function findById(
   if (index === null || !role.limits.keyPartition)
     throw indexRequiredError(context, role, 'Finding a job by its id')
   requireKeyPartition(context, role, key ?? id)
-  // The timer comes first: once it has ended, its record is committed.
+  // Look up the timer before the index: a timer ends only once its record is committed, so the job cannot be missed in both.
   const [timer = null] = await requestJobTimers(context, [{ key, id }], {
     topicId,
     timeoutMs: TIMER_REQUEST_TIMEOUT_MS,
@@ -101,7 +104,10 @@ function delayedJob({ state, dueMs, sendId }: JobTimer): Job {
     : { ...UNKNOWN, state: 'delayed', attempt: 1, dueMs, sendId }
 }
 
-/** null if the queue does not exist yet. Once the topic has a regular queue, a missing or provisional one is more likely a typo. */
+/**
+ * The queue's state in the partition; null if the queue does not exist yet. If the topic has another regular queue, a missing or
+ * provisional queue is probably a typo, so this throws GROUP_ID_NOT_FOUND.
+ */
 async function viewQueue(
   context: JobsContext,
   role: LeaderRole,
@@ -136,7 +142,7 @@ async function describeOffsets(
   { role, view, key, offsets, showsContent }: OffsetsQuery,
 ): Promise<Job[]> {
   const { current = NOT_STARTED, isolation: bound = 'lastStableOffset' } = view ?? {}
-  // Until it is stored, a failover would deliver a finished job again.
+  // Report a job as finished only once that state is stored. Until then, a failover would deliver the job again.
   if (offsets.some((offset) => hasEnded(current, offset))) {
     const error = await view?.loaded?.stateWriter.whenStored()
     if (error) throw new VltavaError('COORDINATOR_NOT_AVAILABLE', error.message)

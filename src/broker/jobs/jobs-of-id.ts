@@ -1,4 +1,5 @@
-// Chooses among the jobs that have had one id. Each is a record in the log, except that the latest delayed one is a timer.
+// An application can reuse the id of a job, so a lookup must choose among the jobs that have had that id. Each is a record in the log,
+// except that the latest delayed one is a timer. A send id is a random id that tells one send of the job id from the others.
 import { equalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { type KeyEntry, type KeyHash, sliceOf } from '../../core/keys/key-entry.ts'
@@ -10,7 +11,7 @@ import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
 import type { IndexedReplica, KeyLookup } from '../keys/key-lookup.ts'
 import type { JobTimer } from '../timers/job-timer-client.ts'
 
-/** A search by the due time reads each record of the id, from the latest one. Earlier jobs are unknown. */
+/** A search by due time reads the records of the id one by one, newest first. Jobs beyond this limit are reported as unknown. */
 const RECORDS_BY_DUE_TIME_MAX = 100
 
 type Send = NonNullable<RequestOf<typeof findJobs>['send']>
@@ -25,6 +26,7 @@ export interface JobsOfId {
   readonly timer: JobTimer | null
 }
 
+/** The timer is the latest job, unless the id has a record at or after `freeBelow`, the offset below which the id was free. */
 export async function findLatestJob(jobs: JobsOfId): Promise<Found> {
   const entry = await latestRecord(jobs, jobs.source.replica.bounds.highWatermark)
   return entry !== null && entry.offset >= (jobs.timer?.freeBelow ?? 0) ? entry.offset : jobs.timer

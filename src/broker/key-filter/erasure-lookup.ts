@@ -1,7 +1,8 @@
-// Finds the erasures that a read by key must respect, until the cleaner has removed their records (ADR 100).
+// Erased records stay in the log until the cleaner removes them. Meanwhile a read by key must skip them, so this file finds the erasure
+// markers of the read's keys in the key index (ADR 100).
 //
-// It looks up to the log end, not the high watermark: a follower or a new leader may not know yet that an erasure was acknowledged.
-// Such a marker could also still be truncated, so the read can neither return nor skip the records, and is retried.
+// It looks up to the log end, not the high watermark: a follower or a new leader may not know yet that an erasure was acknowledged. Such a
+// marker could also still be truncated, so the read can neither return nor skip the records, and is retried.
 import { toByteString } from '../../base/byte-string.ts'
 import type { OffsetRange } from '../../core/keys/key-entry.ts'
 import { batchSizeOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
@@ -28,7 +29,7 @@ interface ScannedRange {
   readonly truncations: number
   readonly startOffset: Offset
   endOffset: Offset
-  /** Readers share one scan. */
+  /** The scan in progress that extends this range. Concurrent readers share it. */
   scanning: Promise<void> | null
 }
 
@@ -61,7 +62,10 @@ export class ErasureLookup {
     return erasures
   }
 
-  /** Lets reads go on while the index is behind, unless it has yet to reach a marker. Only batch headers are examined. */
+  /**
+   * Throws if a range that the index does not cover yet may have an erasure marker. So reads can go on while the index is behind, unless it
+   * has yet to reach a marker. Only batch headers are examined.
+   */
   async #requireNoMarker(query: ErasureQuery, { startOffset, endOffset }: OffsetRange): Promise<void> {
     if (startOffset >= endOffset) return
     const { replica } = query
@@ -106,7 +110,7 @@ async function extendRange(
   }
 }
 
-/** A consumer knows no errors of the index, and would reset its position after one about an offset. */
+/** Makes errors retriable for a consumer, which does not know KEY_INDEX_LOADING, and would reset its position on OFFSET_OUT_OF_RANGE. */
 function asReadError(thrown: unknown): never {
   const code = thrown instanceof VltavaError ? thrown.code : null
   throw code === 'KEY_INDEX_LOADING' || code === 'OFFSET_OUT_OF_RANGE' ? indexBehindError() : thrown

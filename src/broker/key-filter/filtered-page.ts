@@ -1,5 +1,7 @@
-// The result of a filtered read in one partition: the matching records, in batches that cover every offset that was searched. To a
-// client it looks like a compacted log, so positions advance and divergence is detected as without a filter.
+// The result of a read that is filtered by key, in one partition: the matching records, in batches that cover every offset that was
+// searched. To a client it looks like a compacted log, so positions advance and divergence is detected as without a filter.
+//
+// A cut, in this directory, is a copy of a batch that has only the matching records.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { ReadonlyEpochHistory } from '../../core/log/epoch-history.ts'
 import {
@@ -49,7 +51,7 @@ export class FilteredPage {
     this.isFull ||= this.#cutBytes + cut.length > maxBytes && !(atLeastOneBatch && this.#cutBytes === 0)
     if (this.isFull) return
     const baseOffset = baseOffsetOf(cut, 0)
-    // The index names records, so a skip may have ended inside this batch.
+    // The key index gives the offsets of records, not of batches, so an earlier skip may have ended inside this batch.
     while (this.#batches.length > 0 && this.#batches.at(-1)!.baseOffset >= baseOffset) this.#batches.pop()
     const previous = this.#batches.at(-1)
     if (previous !== undefined) previous.nextOffset = baseOffset

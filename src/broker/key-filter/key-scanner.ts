@@ -1,4 +1,6 @@
-// Finds the older records of a filter's keys, one bounded step at a time: through the key index if there is one, else by a scan.
+// Serves a read that is filtered by key, when it starts before the end of the log. It finds the records of the keys one bounded step at a
+// time: through the key index if the topic has one, else by a scan. The matches are added to the read's `FilteredPage` as cuts, which here
+// means copies of batches with only the matching records.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { AbortedBatches } from '../../core/log/aborted-batches.ts'
@@ -27,7 +29,7 @@ import type { KeyFilter } from './key-filter.ts'
 /** A step ends with the batch that reaches this size after decompression. Then the event loop gets a turn (SEC-14). */
 export const SCAN_STEP_MAX_BYTES = 1024 * 1024
 const INDEX_CANDIDATES_MAX = 4_096
-/** Each is a seek, so this keeps a step below a second on a spinning disk. */
+/** Each read of an offset from the index is a seek, so this limit keeps a step below a second on a spinning disk. */
 const INDEXED_READS_MAX = 64
 
 export interface KeyFilterServices {
@@ -172,7 +174,7 @@ function nextCandidate({ candidates, candidatesEnd, page }: ScanStep): Offset {
   return candidates.at(-1) ?? candidatesEnd
 }
 
-/** The index forgets deleted records, so skipping their offsets would hide that the reader has missed some. */
+/** Also throws if retention has passed the page. The index forgets deleted records, so the page would skip them without an error. */
 function requireUnchangedLog(step: ScanStep): void {
   requireSameLog(step.replica, step)
   if (step.replica.log.logStartOffset > step.page.nextOffset)

@@ -1,8 +1,9 @@
-// Follows the end of one partition for all filtered fetches of one isolation level. It opens each new batch once, keeps the records
-// of the watched keys, and wakes only their readers (KEY-18). A fetch that it covers never reads the log.
+// Follows the end of one partition for all fetches of one isolation level that filter by key. It decompresses each new batch once, keeps
+// the records of the watched keys, and wakes only their readers (KEY-18). A fetch that it covers never reads the log. The records are kept
+// as cuts, which here means copies of a batch with only the records of one key.
 //
-// It is only a cache. After a change of role or a failed read it forgets what it knew and wakes every reader, which then reads the
-// log itself and gets any error from there.
+// It is only a cache. After a change of role or a failed read it forgets what it knew and wakes every reader, which then reads the log
+// itself and gets any error from there.
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { AbortedBatches } from '../../core/log/aborted-batches.ts'
@@ -18,7 +19,7 @@ import type { KeyFilter } from './key-filter.ts'
 import { eachBatch, type KeyFilterServices, SCAN_STEP_MAX_BYTES } from './key-scanner.ts'
 import type { WatchedKey, WatchedKeys } from './watched-keys.ts'
 
-/** A key without a fetch, and a record, are kept for one to two of these intervals: enough for a reader's next request. */
+/** Records, and keys that no fetch uses, are kept for one to two of these intervals. That is enough for a reader's next request. */
 export const KEY_SWEEP_INTERVAL_MS = 5_000
 
 export interface KeyWatchOptions extends KeyFilterServices {
@@ -28,7 +29,7 @@ export interface KeyWatchOptions extends KeyFilterServices {
   readonly onClosed: () => void
 }
 
-/** Replaced by each reset, which invalidates the read in flight. */
+/** How far the watch has read. Each reset replaces this object, which invalidates the read in flight. */
 interface WatchPosition {
   readonly replica: Replica
   readonly truncations: number

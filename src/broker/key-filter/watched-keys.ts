@@ -1,4 +1,5 @@
-// The keys that filtered fetches follow, each with its newest records, within the memory budget `key_filters`.
+// The keys that filtered fetches wait for, each with its newest records, within the memory budget `key_filters`. The records are kept as
+// cuts, which here means copies of a batch with only the records of one key. When the budget is full, the oldest cuts are dropped.
 import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
 import { nextOffsetOf } from '../../formats/record/batch-format.ts'
 import type { Offset } from '../../model/ids.ts'

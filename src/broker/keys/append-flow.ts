@@ -1,4 +1,5 @@
-// Handles the `append` API: hands the items of each partition to its leader.
+// Handles the `append` API, which writes records with an id and an optional condition. An item is one such write: one batch with one key.
+// This file splits the request by partition; `PartitionAppend` then decides and appends the items of each.
 
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys/key-apis.ts'

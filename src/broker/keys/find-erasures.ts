@@ -1,5 +1,6 @@
-// Handles the `find-erasures` API. Its callers hold copies of this partition's records, such as dead letters, and act on the response
-// for good: they deliver a copy, or remove it. So it covers every acknowledged erasure, and none that could still be truncated.
+// Handles the `find-erasures` API, which tells whether keys or single records of this partition have been erased. Its callers hold copies
+// of those records, such as dead letters, and act on the response for good: they deliver a copy, or remove it. So the response covers every
+// acknowledged erasure, and none that could still be truncated.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -61,7 +62,8 @@ async function findMarkers(
     if (known !== null) {
       const marker = await markerOf(known)
       if (marker === null || marker > offset) return marker !== null
-      // A restore or an unclean election can also lose a record that followed the marker, and its letter must stay.
+      // The offset is after the marker. The record counts as erased only if it is older than the marker, and from an earlier topic of this
+      // name. A restore or an unclean election can also lose a record that followed the marker, and its dead letter must stay.
       if (timestampMs > (await readErasureMarker(index, marker)).timestampMs) return false
       return await isOfAnotherLog(lookup, role, { offset, timestampMs, key: known })
     }

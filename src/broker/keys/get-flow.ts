@@ -31,9 +31,10 @@ type Response = Required<OutgoingMessage<ResponseOf<typeof getKeys>>>
 type PartitionResponse = ResponseOf<typeof getKeys>['partitions'][number]
 type KeyResult = PartitionResponse['keys'][number]
 
-/** A larger first record is still returned. */
+/** The size limit of a response. The first record is returned even if it is larger. */
 const RESPONSE_MAX_BYTES = 1024 * 1024
 const RESERVED_BYTES_PER_KEY = 32 * 1024
+/** The result for a key that did not fit into the response. */
 const DEFERRED: KeyResult = { error: null, batchBytes: -1 }
 
 /** A replica at the high watermark at which its keys are read. */
@@ -91,7 +92,7 @@ export class GetHandler {
     const { registry, indexes, environment, leadership } = this.#services
     const { currentLeaderEpoch, after } = target
     const partition = registry.require(registry.keyOf(target.topicId, target.partition))
-    // As a read of the last record, it waits until a new leader knows how much is committed.
+    // Pose as a read of the last record, because such a read waits until a new leader knows how much is committed.
     const request = {
       currentLeaderEpoch,
       after,

@@ -1,5 +1,8 @@
-// What the key index holds for one item: the latest record of its key, and the record with its id. Most of the search needs files.
-// Its last part, the records that arrived meanwhile, is synchronous, so that nothing comes between it and the append (KEY-02).
+// Searches the key index for what decides one item of an append (one batch with a key, an id and at most one condition). A condition needs
+// the latest record of the key. Deduplication needs the original, which is an earlier record with the same id.
+//
+// `advance` does most of the search, which needs files. `finish` covers the records that arrived meanwhile, from the index's tail in
+// memory. It is synchronous, so that nothing comes between it and the append (KEY-02).
 import {
   ANY_ERASURE,
   type KeyEntry,
@@ -27,13 +30,13 @@ interface SearchedItem {
 }
 
 export class ItemSearch {
-  /** Searched only for a condition on the version. It may be a tombstone. */
+  /** The latest record of the key, which may be a tombstone. It is searched only for a condition on the version. */
   latest: LatestEntry | null = null
   /** The latest record with the id. An erasure and a write are never repeats of each other, so each finds only its own kind. */
   original: KeyEntry | null = null
-  /** The record with the id and the send id, which an earlier attempt has stored. */
+  /** The record that an earlier attempt of this very send has stored. It has the same id and the same random send id. */
   own: KeyEntry | null = null
-  /** Items that can affect each other have the same one. */
+  /** A hash of the key, or of the id if there is no key. Items that can affect each other have the same scope. */
   readonly scope: number
   readonly #source: IndexedReplica
   readonly #request: ItemRequest
@@ -113,7 +116,10 @@ export class ItemSearch {
     )
   }
 
-  /** An original has the item's key. With a generated id, it also follows the expected version. */
+  /**
+   * Whether the search for an original is needed. An original has the item's key, so there is none if the key has no record. With a
+   * generated id, an original also follows the expected version, so there is none if that version is still the latest.
+   */
   #mayHaveOriginal(): boolean {
     const { condition, expectedOffset, isIdGenerated } = this.#request
     if (this.#keyHash === null) return true

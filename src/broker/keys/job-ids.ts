@@ -1,5 +1,9 @@
-// What decides the id of a job besides the key index (ADR 107): whether a delayed job has it, and whether every queue has finished
-// its record. Timers are looked up before the index, because a job is in the log before its timer ends.
+// Decides whether the id of a job is taken, where the key index alone cannot tell (ADR 107). A delayed job holds its id while it is a
+// timer, outside the log. An id that is unique only until its job is finished becomes free once every queue has finished the record. Timers
+// are looked up before the index, because a job is in the log before its timer ends.
+//
+// A plain id has neither `unique` nor a delay. Any other job has a random send id, which tells a retry of the same send from another send.
+// A timer's `freeBelow` is the offset below which its id was free; a later record with that id makes the timer obsolete.
 import { toByteString } from '../../base/byte-string.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
@@ -15,9 +19,15 @@ import { blankResult, errorResult, type ItemRequest, type ItemResult } from './a
 import type { ItemSearch } from './item-search.ts'
 import type { JobIdServices, PartitionJobs, TimerResult } from './job-id-services.ts'
 
-/** Only the leader of a partition adds its delayed jobs, but a request of its predecessor or a restore can arrive late. */
+/**
+ * How long a partition of the timer topic is assumed to stay without delayed jobs for this topic. Only this leader adds the jobs of its
+ * partition, but a request of its predecessor or a restore can arrive late.
+ */
 const EMPTY_TIMERS_TRUST_MS = 10_000
-/** A plain id does not wait for unavailable timers. Its record makes a delayed job with that id obsolete, so only one of them runs. */
+/**
+ * How long a plain id waits for the lookup of timers, before it is stored anyway. Its record makes a delayed job with the same id obsolete,
+ * so only one of the two runs.
+ */
 const PLAIN_ID_LOOKUP_MS = 1_000
 
 export interface JobItem {
@@ -29,7 +39,7 @@ export interface JobItem {
   search: ItemSearch | null
 }
 
-/** For the jobs of one request and partition. */
+/** The state of the decisions for the jobs of one append request in one partition. */
 export class JobIds {
   readonly #services: JobIdServices
   readonly #role: LeaderRole
@@ -38,7 +48,7 @@ export class JobIds {
   readonly #overlapping: Map<string, Promise<TimerResult>>
   readonly #timers = new Map<JobItem, JobTimer>()
   readonly #finished = new Set<Offset>()
-  /** For unfinished records: a queue without workers that has yet to finish it. */
+  /** By the offset of an unfinished job: a queue that has yet to finish it, and has no workers. */
   readonly #idleQueues = new Map<Offset, string>()
   readonly #errors = new Map<JobItem, VltavaError>()
   #unsent: {
@@ -71,7 +81,7 @@ export class JobIds {
     return this.#errors.get(item)
   }
 
-  /** Call before the index is searched. */
+  /** Looks up the delayed jobs that have the ids of these items. Call before the index is searched. */
   async findTimers(all: readonly JobItem[]): Promise<void> {
     const { image, environment } = this.#services
     const shared = this.#shared
@@ -112,7 +122,10 @@ export class JobIds {
     }
   }
 
-  /** Call after each search. A record that arrives later was unfinished during the request, so it needs no check. */
+  /**
+   * Asks the queues whether they have finished the records that hold the items' ids. Call after each search of the index. A record that
+   * arrives later was unfinished during the request, so it needs no check.
+   */
   async findFinished(all: readonly JobItem[]): Promise<void> {
     const isTaken = (item: JobItem): boolean =>
       item.request.job?.isUntilFinished === true &&
@@ -145,7 +158,7 @@ export class JobIds {
     return job?.isUntilFinished === true && this.#finished.has(original.offset)
   }
 
-  /** For an item that is not free. Such a queue may never free the id, so the sender must learn of it. */
+  /** The queue without workers that keeps the item's id taken, if any. It may never free the id, so the sender must learn of it. */
   idleQueueOf({ request: { job }, search }: JobItem): ItemResult['idleQueue'] {
     const groupId = job?.isUntilFinished ? this.#idleQueues.get(search!.original!.offset) : undefined
     return groupId === undefined ? undefined : { groupId }
@@ -157,7 +170,10 @@ export class JobIds {
     return timer !== undefined && isOwn(item, timer)
   }
 
-  /** For an item that is free or has its own timer. Returns null if it is to be appended now. The promise never rejects. */
+  /**
+   * Decides an item whose id is free in the log, or that has stored its timer before. The result is that of a pending timer with the id, or
+   * of storing a new timer for a delayed job. Returns null if the item is to be appended now. The promise never rejects.
+   */
   decideByTimer(item: JobItem): Promise<ItemResult> | null {
     const { job, key } = item.request
     if (job?.freeBelow !== null) return null
@@ -168,7 +184,7 @@ export class JobIds {
     if (job.delay === null && this.#overlapping.size === 0) return null
     const name = JSON.stringify([key && toByteString(key), toByteString(item.id)])
     const add = job.delay && { delay: job.delay, freeBelow, batchBytes: item.batch.length }
-    // The error of another send is not this one's.
+    // A concurrent send of this id decides the result. If that send failed, this one gets a retriable error of its own.
     const other = this.#overlapping
       .get(name)
       ?.then((result) => (result instanceof VltavaError ? null : result))
@@ -194,7 +210,7 @@ export class JobIds {
     return Math.max(1, Math.ceil(this.#deadlineMs - this.#services.environment.clock.monotonicMs()))
   }
 
-  /** The additions of one turn of the event loop share their requests. */
+  /** Stores the timer of a delayed job. Timers that are added without an `await` between them share their requests. */
   #add(name: string, request: JobTimerRequest): Promise<TimerResult> {
     const shared = this.#shared
     this.#unsent ??= { requests: [], results: Promise.resolve().then(() => this.#sendAdditions()) }

@@ -1,5 +1,7 @@
-// Reads the partitions that this broker leads of a topic that is to get the key index, and reports to the controller whether their
-// keys are in the right partitions (ADR 102). It reads one partition at a time.
+// An existing topic can get a key index only if each key is in the partition that its hash selects (ADR 102). This file scans the
+// partitions of such a topic that this broker leads, one at a time, and reports the result to the controller.
+//
+// In the check's phase `enforcing`, leaders refuse misplaced keys, so the scan need only reach the offset at which that began.
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { findMisplacedKey } from '../../core/keys/find-misplaced-key.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
@@ -22,7 +24,7 @@ const POLL_MS = 200
 const RETRY_MS = 1_000
 const REPORT_TIMEOUT_MS = 30_000
 
-/** It belongs to one leadership, in which the log is never truncated. */
+/** How far the scan of a partition has come. It is valid for one leadership, in which the log is never truncated. */
 interface Progress {
   readonly checkId: MetadataOffset
   nextOffset: Offset

@@ -31,7 +31,7 @@ export interface FoundRecord {
   readonly cursor: RecordCursor
 }
 
-/** A number means that no record counts from that offset up to the requested one. */
+/** The record, or else an offset. An offset means that no record counts from there up to the requested offset. */
 type RecordRead = FoundRecord | Offset
 
 export interface IndexedReplica {
@@ -56,7 +56,10 @@ export class KeyLookup {
     this.#environment = environment
   }
 
-  /** The newest entry whose record counts. It trusts the hash, and reads the log only where the entry may be obsolete. */
+  /**
+   * The newest entry whose record counts. It does not check for a hash collision, and reads the log only if the record may have been
+   * aborted or compacted away.
+   */
   async latestEntry(source: IndexedReplica, hash: KeyHash, range: OffsetRange): Promise<LatestEntry | null> {
     const { replica, index } = source
     for (let { endOffset } = range; ; ) {

@@ -61,7 +61,7 @@ export function indexRequiredError(
   )
 }
 
-/** In any other partition, the key would look absent. */
+/** Throws unless the key belongs to this partition. In any other partition, the key would look absent. */
 export function requireKeyPartition(
   { registry }: Pick<KeyServices, 'registry'>,
   target: TopicPartition,

@@ -1,3 +1,4 @@
+// Wires up the requests that work by key (append, get and erase), and reports key indexes that are stalled or far behind.
 import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
 import { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
 import { eraseKeys, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -21,7 +22,7 @@ import type { KeyServices } from './key-requests.ts'
 import { LeadershipConfirmer } from './leadership-confirmer.ts'
 import { TimerErasure } from './timer-erasure.ts'
 
-/** An index that is further behind takes noticeable time to catch up. */
+/** An index is reported as behind from this lag on, because it then takes noticeable time to catch up. */
 const LAG_REPORTED_MIN_RECORDS = 500_000
 
 export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup' | 'leadership' | 'jobs'>

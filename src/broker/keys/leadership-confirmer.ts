@@ -1,5 +1,6 @@
-// Proves that a leader had no successor when a request arrived, like Raft's ReadIndex (ADR 96). Either all possible successors still
-// follow it, or a linearizable read of the metadata still names it. Timers only decide when to give up, never the result.
+// A leader may have been replaced without knowing it, and would then serve stale results. This file proves that a leader had no successor
+// when a request arrived, like Raft's ReadIndex (ADR 96). Either all possible successors still follow it, or a linearizable read of the
+// metadata still names it. A witness is one of those followers, or the controller. Timeouts only decide when to give up, never the result.
 import { deferred } from '../../base/async/deferred.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { coversEarlierEpochs, possibleSuccessors } from '../../core/replication/possible-successors.ts'
@@ -24,7 +25,10 @@ export class LeadershipConfirmer {
   readonly counts: Record<Outcome, number> = { replicas: 0, controller: 0, failed: 0 }
   readonly #context: BrokerContext
   readonly #batcher: PeerRequestBatcher<LeaderRole, boolean, Witness>
-  /** Only these queries may be shared: the response to one in flight can predate the caller's request (KEY-22). */
+  /**
+   * The queries that are not sent yet. A caller may join only such a query, because the response to one in flight can predate the caller's
+   * request (KEY-22).
+   */
   readonly #unsentQueries = new Map<Witness, Map<LeaderRole, Promise<boolean>>>()
 
   constructor(context: BrokerContext) {

@@ -1,5 +1,5 @@
-// A leader of the timer topic that runs 0.5.0 cannot end the timers of a key. It can list them, so an erasure is refused only if
-// it would leave one.
+// An erasure must first end the timers of its key. During a rolling upgrade, a partition of the timer topic may have a leader that runs
+// 0.5.0, which cannot do that. Such a leader can list its timers, so an erasure is refused only if its key has one there.
 import { toByteString } from '../../base/byte-string.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { listTimers } from '../../formats/protocol/timers/timers.ts'

@@ -1,6 +1,10 @@
-// Decides and appends the items of one request for one partition. The id is checked before the condition, so that a retry finds its
-// original. No result is reported before the record that caused it is committed, because a failover could still lose it (KEY-04).
-// A failed condition also waits until the leadership is confirmed, because it may hold at a successor (KEY-23).
+// Decides and appends the items of one append request for one partition. An item is one batch with one key, an id and at most one
+// condition. It is a duplicate if the log has its original, which is a record with the same id. Items with the same key (or id, if they
+// have no key) share a scope, and are decided in order.
+//
+// The id is checked before the condition, so that a retry finds its original. No result is reported before the record that caused it is
+// committed, because a failover could still lose it (KEY-04). A failed condition also waits until the leadership is confirmed, because the
+// condition may be true at a successor (KEY-23).
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { concatBytes, equalBytes } from '../../base/bytes.ts'
 import { isJobBatch, itemIdOf } from '../../core/keys/index-batches.ts'
@@ -32,7 +36,7 @@ import {
 } from './key-requests.ts'
 
 interface Item extends JobItem {
-  /** In the request. */
+  /** The index of the item in the request. */
   readonly position: number
 }
 
@@ -71,7 +75,7 @@ export class PartitionAppend {
     return this.#jobIds.findTimers(this.#undecided).then(() => this.#searchUndecided())
   }
 
-  /** Appends before it returns, unless the index has changed too much since `prepare`. */
+  /** Decides and appends the items. The append happens before the first `await`, unless the index has changed too much since `prepare`. */
   async finish(): Promise<readonly ItemResult[]> {
     for (this.#decideSearched(); this.#undecided.length > 0; this.#decideSearched()) {
       if (this.#remainingMs > 0) await this.#searchUndecided()
@@ -85,8 +89,8 @@ export class PartitionAppend {
   }
 
   /**
-   * The commit of any item of this request confirms the leadership too. So a stored item waits for no extra round, and never
-   * overtakes the retry of an earlier item of its key.
+   * Refuses the items with a failed condition unless the leadership is confirmed. The commit of any item of this request confirms it too.
+   * So a stored item waits for no extra round trip, and never overtakes the retry of an earlier item of its key.
    */
   async #confirmFailedConditions(settled: Promise<unknown>): Promise<void> {
     try {
@@ -148,7 +152,7 @@ export class PartitionAppend {
     if (this.#jobIds !== null) await this.#jobIds.findFinished(items)
   }
 
-  /** Stops at the first item that needs another search. */
+  /** Decides the items in order, and appends the accepted ones. Stops at the first item that needs another search. */
   #decideSearched(): void {
     if (this.#role.hasEnded)
       this.#refuse(this.#undecided.splice(0), new VltavaError('NOT_LEADER_OR_FOLLOWER'))
@@ -250,7 +254,9 @@ export class PartitionAppend {
     }
   }
 
-  /** An earlier attempt can only be at the expected offset, so this needs no index. */
+  /**
+   * Tells a retry from a real conflict on the end offset. An earlier attempt can only be at the expected offset, so this needs no index.
+   */
   async #endOffsetConflict(item: Item, endOffset: Offset): Promise<ItemResult> {
     const { expectedOffset } = item.request
     const isReadable = expectedOffset < endOffset && expectedOffset >= this.#role.log.firstReadableOffset

@@ -26,9 +26,12 @@ import {
 } from './key-requests.ts'
 import { refuseKeysWithTimers } from './older-timer-leader.ts'
 
-/** The other keys of a request wait too, so the client retries after this long, or after half of its timeout. */
+/**
+ * The longest wait for a key's timers to end, unless half of the request's timeout is less. The other keys of the request wait too, so the
+ * key is then refused and the client retries.
+ */
 const WAIT_MAX_MS = 5_000
-/** Between two rounds that wait for a publication. */
+/** The pause between further rounds, which are needed while a timer of the key is being published. */
 const PAUSE_MS = 20
 /** How long an erasure waits for the controller to confirm that the cluster has no timer topic. */
 const METADATA_WAIT_MAX_MS = 500
@@ -38,7 +41,7 @@ const REQUESTS_IN_FLIGHT_MAX = 2
 const KEYS_MAX_BYTES = 256 * 1024
 
 type Query = RequestOf<typeof eraseTimers>['items'][number] & { readonly deadlineMs: number }
-/** The `endBelow` of the next round; null if the key needs no further round. */
+/** The offset in the timer topic below which the next round ends the key's timers; null if the key needs no further round. */
 type Answer = Offset | null | VltavaError
 
 interface Erasure {
@@ -100,7 +103,10 @@ export class TimerErasure {
     }
   }
 
-  /** The first delayed send creates the topic, and can be acknowledged before this broker has heard of it. */
+  /**
+   * If the timer topic seems to be missing, asks the controller. The first delayed send creates the topic, and can be acknowledged before
+   * this broker has heard of it.
+   */
   async #findTimerTopic(deadlineMs: number): Promise<TopicImage | null> {
     const { clock } = this.#context.environment
     if (this.#timerTopic === null) {

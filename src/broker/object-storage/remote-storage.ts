@@ -37,7 +37,7 @@ export interface RemoteReaders {
 
 export interface ReaderHooks {
   readonly onLoaded: (key: PartitionKey) => void
-  /** Exists only after the partitions, but before the first read. */
+  /** A function, because the storage is constructed after the partitions. It exists before the first read. */
   readonly storage: () => Pick<RemoteStorage, 'damage' | 'guard'>
 }
 

@@ -14,7 +14,7 @@ export class BlockageTracker {
     this.#clock = clock
   }
 
-  /** Its duration ends with the latest fetch that met it, because the cause may have gone since. */
+  /** The current blockage. Its duration counts only up to the latest fetch that met it, because the cause may have gone since. */
   get current(): ShareBlockage | null {
     if (this.#latest === null) return null
     const { detail, sinceMs, atMs } = this.#latest

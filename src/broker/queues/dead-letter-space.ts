@@ -7,7 +7,7 @@ import { expectDeadLetters } from '../../formats/protocol/queues/queue-retention
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 
-/** Every attempt to write renews it, so it only has to outlast one slow write. */
+/** How long the log may use the disk reserve. Every attempt to write renews the grant, so it only has to outlast one slow write. */
 const GRANT_MS = 60_000
 
 /** A notification that is lost is repeated with the next attempt. */

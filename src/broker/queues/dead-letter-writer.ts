@@ -1,6 +1,6 @@
-// Writes the dead letters of one share partition, with the broker's own rights (KIP-1191). The order is: store the records as
-// archiving, write their letters, store them as finished. So a failover can repeat a letter, but not lose one. Unlike Kafka, the
-// writer never gives up.
+// Writes the dead letters of one share partition, with the broker's own permissions (KIP-1191). The order is: store the failed records in
+// the state "archiving", write their letters, store them as finished. So a failover can repeat a letter, but not lose one. Unlike Kafka,
+// the writer never gives up.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
@@ -25,7 +25,7 @@ import type { ShareLogReader } from './share-log-reader.ts'
 import type { SharePartitionId } from './share-state-client.ts'
 import type { ShareStateWriter } from './share-state-writer.ts'
 
-/** At least. Each write that times out may leave another copy of its letters. */
+/** The timeout grows from this value while writes are slow, because each write that times out may leave another copy of its letters. */
 const PRODUCE_TIMEOUT_MS = 10_000
 const BACKOFF: Backoff = { baseMs: 100, maxMs: 2_000 }
 const READ_POLL_MS = 100
@@ -56,7 +56,7 @@ export class DeadLetterWriter {
     const { core, id, warnings } = options
     this.#options = options
     this.#timeout = new AdaptiveTimeout(options.environment.clock)
-    // A scope of its own, because waking the partition's would end the wait for the lease of the previous leader.
+    // Use a task scope of its own. Waking the share partition's scope would cut short its wait for the lease of the previous leader.
     this.#tasks = options.tasks.child()
     const onFailure = (error: VltavaError): void => {
       this.lastError = error.message.slice(0, DETAIL_MAX_CHARACTERS)

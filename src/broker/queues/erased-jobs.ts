@@ -1,4 +1,5 @@
-// Ends the jobs of erased keys that a queue has delivered already (ADR 117). The others need nothing, because `UnerasedLog` hides them.
+// When a key is erased, this file cancels those of its jobs that a queue has delivered already: they run, wait for a retry or wait for
+// their dead letter (ADR 117). Undelivered jobs need nothing, because queues read the log through `UnerasedLog`, which hides them.
 import type { RecordState } from '../../core/queues/record-ranges.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -98,7 +99,7 @@ function cancelIfDelivered(host: SharePartitionHost, offset: Offset): void {
   try {
     if (!host.loaded?.core.cancel(offset, offset, DELIVERED_STATES)) return
   } catch (error) {
-    // At the limit of ranges, the job is not running. It is skipped when its turn comes.
+    // The share partition is at its limit of ranges. That happens only to a job that is not running, which is skipped when it is due.
     if (error instanceof VltavaError) return
     throw error
   }

@@ -1,16 +1,20 @@
-// The fetches that are parked at one share partition. They are served in the order of their arrival, and only as many are woken as
-// there are records, so one new record does not wake a hundred members (Q-17).
+// The fetches that are parked at one share partition. They are served in the order of their arrival, and only as many are woken as there
+// are records, so one new record does not wake a hundred members (Q-17).
+//
+// A watching fetch acquires nothing. Its response only notifies the member that there are records, which the member then fetches. A slot is
+// a member's capacity to start one more job. Under a concurrency or rate limit, the free slots decide how many permits the partition
+// requests.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { MemberDemand } from './fair-share.ts'
 
-/** A member that has heard of a record may have become busy, or gone. After this long, the next one hears of it. */
+/** A notified member may have become busy, or gone. If it has not acquired a record after this long, the next member is notified. */
 const NOTIFICATION_TIMEOUT_MS = 50
 
 export interface ParkedShareFetch {
   /** Whether it acquires nothing, and only waits until there are records. */
   readonly isWatching: boolean
-  /** Whether it leaves the records that other members have heard of. Otherwise watching members would never get one. */
+  /** Whether it leaves the records of which other members have been notified. Otherwise watching members would never get one. */
   readonly yieldsToNotified: boolean
   /** Whether its `maxWaitMs` is over, so that it only waits for a load, a lease or a read. */
   readonly isExpired: boolean
@@ -78,7 +82,7 @@ export class FetchTurns {
 
   onAcquired(rangeCount: number): void {
     if (this.#notifiedCount === 0) return
-    // Also without a record: those that the member had heard of may have turned out to wait for their keys.
+    // Check this even if nothing was acquired: the announced records may have turned out to wait for earlier jobs of their keys.
     if (this.#deliverableCount() === 0) this.#notifiedCount = 0
     else if (rangeCount > 0) this.#notifiedCount--
   }

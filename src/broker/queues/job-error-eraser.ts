@@ -1,7 +1,8 @@
-// Removes the error texts of erased jobs from the stored states of their queues, whether or not a worker runs (ADR 117).
+// A queue's stored state has the error texts of failed jobs, which may quote their records. This file removes the texts of erased jobs,
+// whether or not a worker runs (ADR 117).
 //
-// The rule needs no memory of what was erased: an error goes if the log no longer shows a record of it. So a new leader, or one
-// that was upgraded, finishes the work of any earlier one.
+// The rule needs no memory of what was erased: an error goes if the log no longer shows a record that failed with it. So a new leader, or
+// one that was upgraded, finishes the work of any earlier one.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskLoop } from '../../base/async/task-scope.ts'
 import { offsetsWithErrors } from '../../core/queues/job-errors.ts'
@@ -123,7 +124,7 @@ export class JobErrorEraser {
     }
   }
 
-  /** The ranges without any record. In the others, the text is also the error of a job that is not erased. */
+  /** The ranges that have no record left. In any other range, the text is also the error of a job that is not erased. */
   async #findGone(role: LeaderRole, ranges: readonly OffsetRange[]): Promise<OffsetRange[]> {
     const firstOffsets = [...new Set(ranges.map(({ firstOffset }) => firstOffset))].sort((a, b) => a - b)
     const singles = firstOffsets.map((offset) => ({ firstOffset: offset, lastOffset: offset }))
@@ -168,7 +169,10 @@ function versionOf(partition: Partition): string | undefined {
   return hasLost ? `${markersBelow} ${log.compaction.erasureCount} ${log.logStartOffset}` : `${markersBelow}`
 }
 
-/** An erased letter goes without a marker. The error of an expired one must go with it, because no erasure finds it later. */
+/**
+ * Whether dead letters have been removed from this log. An erased letter is removed without a marker. The error of an expired letter must
+ * go with it too, because no erasure finds it later.
+ */
 function hasLostLetters({ leader, log }: Partition): boolean {
   const topic = leader?.limits.topicName ?? ''
   return mayHaveLostLetters(topic, log) || (hasWorkerTopicPrefix(topic) && log.logStartOffset > 0)

@@ -12,7 +12,7 @@ import { type JobRecord, type JobScan, type ScannedJobs, scanJobRecords } from '
 import { type JobsContext, viewSharePartition } from './share-partition-view.ts'
 import { UnerasedLog } from './unerased-log.ts'
 
-/** Each holds a decoded state of up to a few megabytes. Clients retry the others. */
+/** Each request holds a decoded state of up to a few megabytes. Further ones get SERVER_BUSY, which clients retry. */
 const REQUESTS_IN_FLIGHT_MAX = 32
 
 type Job = ResponseOf<typeof describeQueueJob>

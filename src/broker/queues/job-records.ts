@@ -21,7 +21,7 @@ import type { ConsumerBound, ReadResult, Replica } from '../partition/replica-re
 /** What one request reads and decompresses before it responds with what it has. The last batch may exceed it. */
 const SCAN_MAX_BYTES = 4 * 1024 * 1024
 
-/** A job without another one this close costs only the read of its batch. */
+/** If no other wanted job follows within this number of offsets, only the job's own batch is read. */
 const NEARBY_OFFSETS = 100
 
 export type JobRecord = Pick<ResponseOf<typeof describeQueueJob>, 'timestampMs' | 'preview'> & {

@@ -1,4 +1,7 @@
-// One member of one share group at this broker: its parked fetches, and the share partitions in which it may hold locks.
+// One member of one queue (share group) at this broker: its parked fetches, and the share partitions in which it may hold locks.
+//
+// When a session ends, its locks end in one of two ways. With `release`, as after a lost connection, each delivery counts as an attempt.
+// With `return`, as after an orderly close, it does not.
 import type { Clock } from '../../base/clock.ts'
 import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
@@ -46,7 +49,7 @@ export class MemberSession implements ShareSession {
   readonly #hosts = new Set<SharePartitionHost>()
   readonly #fetches = new Set<ShareFetch>()
   readonly #demand = new MemberDemand()
-  /** By priority, since each has its own fetches. */
+  /** One rotation of the partitions for each priority, since the member sends separate fetches for each. */
   readonly #rotations: PartitionRotation[] = []
   #removeCloseListener: () => void = () => {}
   #isClosed = false
@@ -146,7 +149,7 @@ export class MemberSession implements ShareSession {
     this.#options.onClosed()
   }
 
-  /** null leaves the locks to the member's next session. */
+  /** If `how` is null, the locks stay for the member's next session. */
   #end(how: 'release' | 'return' | null): void {
     this.#isClosed = true
     this.window.close()

@@ -1,5 +1,5 @@
-// Serves a share fetch of the native protocol, and the pushes within its window (ADR 105).
-
+// Serves a share fetch of the native protocol. A distant worker's fetch can grant a window, which is a number of records that the broker
+// may deliver in further responses (pushes) until the next fetch arrives. That saves round trips (ADR 105).
 import { totalBytes } from '../../base/bytes.ts'
 import { lengthOf } from '../../core/queues/record-ranges.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

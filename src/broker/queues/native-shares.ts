@@ -68,7 +68,7 @@ export function addJobHandlers(
   }))
 }
 
-/** `checkById` would log a denial, though the request is allowed. */
+/** Whether the caller may see the contents of jobs. It avoids `checkById`, which would log a denial although the request is allowed. */
 export function mayRead({ image }: JobsContext, permissions: Permissions, topicId: TopicId): boolean {
   const name = image().topics.get(topicId)?.name
   return name !== undefined && permissions.may('read', 'topic', name)

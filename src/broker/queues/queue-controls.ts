@@ -1,5 +1,10 @@
-// Applies the pause, the order and the limits of a queue to one share partition. They all depend on the coordinator's responses, so
-// this decides when the partition needs a write although its state has not changed.
+// Applies a queue's pause, its order by key, and its concurrency and rate limits to one share partition.
+//
+// The limits hold across all partitions, so the leader needs a permit from the coordinator for each delivery. Permits and the current
+// policy travel with the writes that store the partition's state: each write reports what the partition needs, and its response grants
+// permits. So this class also decides when the partition needs a write although its state has not changed.
+//
+// A slot is a member's capacity to start one more job. Spare permits are those beyond the free slots, which save quick jobs a write.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { ConfigMap } from '../../core/metadata/settings/topic-configs.ts'
 import { HeldPermits, type PermitDemand } from '../../core/queues/held-permits.ts'
@@ -14,7 +19,7 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { FetchTurns } from './fetch-turns.ts'
 import type { ShareStateWriter } from './share-state-writer.ts'
 
-/** While this broker's metadata and the coordinator's disagree about a pause. */
+/** The interval of writes while this broker's metadata and the coordinator disagree about whether the queue is paused. */
 const PAUSE_POLL_MS = 250
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -49,7 +54,10 @@ export class QueueControls {
     this.#followPolicy()
   }
 
-  /** Whether other records wait until an accept is stored, or a crash before then would cost the finished job an attempt. */
+  /**
+   * Whether an accept must be stored without delay. Under key order or a concurrency limit, other records wait for that write. If
+   * deliveries are stored, a crash before the write would cost the finished job an attempt.
+   */
   get needsPromptWrites(): boolean {
     const { policy, persistsDeliveries } = this.#options.core
     const { ordersByKey, concurrencyLimit } = policy
@@ -65,18 +73,22 @@ export class QueueControls {
     return this.#permits !== null
   }
 
-  /** The records that lack at most a permit. */
+  /** The number of records that could be delivered now, given enough permits. */
   get readyCount(): number {
     const { core, readableEndOffset, hasSessions } = this.#options
     return hasSessions() ? core.readyCount(readableEndOffset()) : 0
   }
 
-  /** What ready records without a permit wait for: only a request to the coordinator, or their turn at a limit that is reached. */
+  /**
+   * What ready records without a permit wait for. `request`: the coordinator has yet to be asked. `turn`: it has granted less than the
+   * partition wanted, because a limit is reached. null if no record waits for a permit.
+   */
   get permitWait(): 'request' | 'turn' | null {
     if (this.#permits?.count !== 0 || this.readyCount === 0) return null
     return this.#permits.awaitsTurn ? 'turn' : 'request'
   }
 
+  /** Which policy of the queue keeps the waiting records back on purpose, if any. Operators see it in the queue's description. */
   get hold(): ShareHold | undefined {
     const { core, readableEndOffset } = this.#options
     if (core.policy.isPaused) return { reason: 'paused' }
@@ -144,18 +156,19 @@ export class QueueControls {
   }
 
   /**
-   * Call before a fetch is parked. Returns the slots that this partition's records leave to the next ones of the fetch.
-   * @param slotCount what the earlier partitions have left
+   * Requests permits for the free slots of a fetch. Call it for each of the fetch's partitions in order, before the fetch is parked.
+   * @param slotCount the slots that the earlier partitions of the fetch cannot fill
+   * @returns the slots that are left for the later partitions
    */
   onSlotsOffered(slotCount: number): number {
     if (this.#permits === null) return slotCount
     if (slotCount > 0) this.#permits.requestNow()
     else if (this.#options.turns.freeSlots(1).count === 0) this.#permits.requestAfterOthers(this.#nowMs)
-    // At a limit that is reached, all join the line, and the coordinator keeps the turns.
+    // If a limit is reached, every partition of the fetch requests permits, and the coordinator decides whose turn it is.
     return this.permitWait === 'turn' ? Number.POSITIVE_INFINITY : slotCount - this.readyCount
   }
 
-  /** A fetch has used the spare permits of a later partition. */
+  /** Call when a fetch has skipped this partition for lack of permits, and used the spare ones of a later partition. */
   onPassedOver(): void {
     this.#permits?.requestSpares()
   }

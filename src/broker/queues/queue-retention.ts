@@ -1,5 +1,6 @@
-// Stops the retention of a topic with `retention.wait.for.queues` at its first unfinished job, and remembers what it has held
-// back (ADR 84). Nothing is stored: a new leader polls again.
+// Stops the retention of a topic with `retention.wait.for.queues` at its first unfinished job (ADR 84). To find that job, it polls the
+// group coordinators for the topic's slowest queue. It remembers the expired records that it has kept as holds, for the health check.
+// Nothing is stored: a new leader polls again.
 
 import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -11,7 +12,10 @@ import { pollSlowestQueues } from './queue-progress-poll.ts'
 import type { HoldCause, RetentionHold } from './retention-holds.ts'
 import type { ShareManager } from './share-manager.ts'
 
-/** A reset or a new queue moves the limit back, so a deletion that had to wait, as for the object store, polls again. */
+/**
+ * How long a poll's result allows a deletion. A reset or a new queue moves the limit back, so a deletion that had to wait, as for the
+ * object store, polls again.
+ */
 const POLL_VALID_MS = 1_000
 
 interface Poll {

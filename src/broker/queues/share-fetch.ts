@@ -1,4 +1,13 @@
-// One share fetch, in either protocol. It completes with the first records that it can acquire, or with the first error.
+// One share fetch, in either protocol: a member's request for jobs from several share partitions, its targets. It completes with the first
+// records that it can acquire, or with the first error, and is parked until then.
+//
+// A partition delivers only after the coordinator has confirmed a recent write of its state, which is the partition's lease. Under a
+// concurrency or rate limit it also needs permits from the coordinator, which it requests according to the members' free slots. A slot is a
+// member's capacity to start one more job.
+//
+// A watching fetch (`maxRecords` 0) acquires nothing, and only waits until there are records. A push is a fetch that the broker repeats on
+// the member's behalf. A last attempt is the final allowed delivery of a record whose previous worker was lost. A native client makes way
+// for it by pausing its other work.
 import type { Clock, Timer } from '../../base/clock.ts'
 import { lengthOf } from '../../core/queues/record-ranges.ts'
 import { toWireError, type WireError, wireError } from '../../formats/protocol/error-schema.ts'
@@ -23,17 +32,20 @@ import type {
 
 /** However short its `maxWaitMs`, a fetch waits this long for a load, a lease, permits or a read. An empty response would only bring it back. */
 const PREPARATION_WAIT_MS = 1_000
-/** How long the slots count that a response leaves free. The member reports when it fills them elsewhere, so this only covers silence. */
+/**
+ * How long the slots that a response leaves free still count toward the demand for permits. The member reports when it fills them
+ * elsewhere, so this limit only matters if it falls silent.
+ */
 const EXPECTED_MS = 8_000
-/** Likewise after an empty response to a member that does not report its slots, such as Kafka's consumers. */
+/** The same limit after an empty response to a member that does not report its slots, such as Kafka's consumers. */
 const EXPECTED_UNREPORTED_MS = 250
 
 export interface FetchTarget {
   readonly request: ShareFetchPartition
   readonly host: SharePartitionHost
-  /** From the host's `attachSession`. */
+  /** The number of the state write that must be confirmed before this session gets records. From the host's `attachSession`. */
   readonly sessionWrite: number
-  /** From the host's `onFetch`. */
+  /** The number of the first state write that begins after this fetch arrived. From the host's `onFetch`. */
   readonly fetchWrite: number
 }
 
@@ -46,7 +58,7 @@ export interface ShareFetchOptions {
   readonly demand: MemberDemand
   readonly request: ShareFetchRequest
   readonly targets: readonly FetchTarget[]
-  /** Has put the targets in order. */
+  /** The rotation that chose the first target. A delivery moves it on. */
   readonly rotation: PartitionRotation
   /** The partitions that have no host. */
   readonly failed: ShareFetchPartitionResult[]
@@ -64,7 +76,7 @@ export class ShareFetch implements ParkedShareFetch {
   readonly #options: ShareFetchOptions
   readonly #results: ShareFetchPartitionResult[]
   readonly #failedTargets = new Set<FetchTarget>()
-  /** The response waits for them. Each replaces its result if it fails. */
+  /** The writes that store this fetch's deliveries. The response waits for them, and a failed write turns its result into an error. */
   readonly #deliveryWrites: Promise<void>[] = []
   readonly #arrivedAtMs: number
   readonly #firstPosition: number
@@ -161,7 +173,7 @@ export class ShareFetch implements ParkedShareFetch {
     const expectsFetch = this.#expectMember()
     for (const { host } of targets) host.turns.remove(this)
     if (this.#isParked) demand.onUnparked(clock.monotonicMs())
-    // After a wait in vain, the member watches instead, which reserves none of its slots.
+    // After a fetch that got nothing, the member should send a watching fetch instead, which reserves none of its slots.
     const mayRequestMore = this.#acquiredCount > 0 || this.slotCount === 0
     onComplete(
       {
@@ -178,7 +190,7 @@ export class ShareFetch implements ParkedShareFetch {
 
   #rotate(served: FetchTarget, passedOver: SharePartitionHost | null): void {
     const { clock, rotation, targets } = this.#options
-    // A partition that awaits its turn stays first, because it leaves the line whenever the member is busy.
+    // A partition that waits for permits at a reached limit stays first, since it loses its place whenever the member is busy.
     const index = targets.findIndex((one) => one === served || one.host.controls?.permitWait === 'turn')
     if (passedOver === null)
       rotation.moveTo(this.#firstPosition + index + (targets[index] === served ? 1 : 0))
@@ -195,7 +207,7 @@ export class ShareFetch implements ParkedShareFetch {
     )
   }
 
-  /** Replaces the slots that the member's last response has left. */
+  /** Tells the limited targets of the member's free slots, in place of those left by its last response. Calls `addTo` for each target. */
   #offerSlots(slotCount: number, addTo: (host: SharePartitionHost) => void): void {
     const { targets, demand } = this.#options
     let leftCount = slotCount
@@ -209,7 +221,7 @@ export class ShareFetch implements ParkedShareFetch {
     }
   }
 
-  /** Keeps the slots that this fetch leaves free in the count until the member's next fetch. Returns whether any partition does. */
+  /** Lets the targets count the slots that this fetch leaves free until the member's next fetch. Returns whether any target does. */
   #expectMember(): boolean {
     const { clock, demand, request } = this.#options
     const isReported = request.freeSlots !== undefined
@@ -346,7 +358,8 @@ export class ShareFetch implements ParkedShareFetch {
     this.isExpired = true
     this.#keepsOrder = false
     if (this.tryComplete()) return
-    // A write that is slower than the lease serves only the fetches that arrived before it, so the next fetch would start over.
+    // Keep waiting if records are there. A state write that is slower than the lease serves only the fetches that arrived before it began,
+    // so the member's next fetch would have to start over.
     const extendedMs = this.#expectsRecords() ? request.maxWaitMs + request.extraWaitMs : 0
     const leftMs = this.#arrivedAtMs + Math.max(PREPARATION_WAIT_MS, extendedMs) - clock.monotonicMs()
     if (leftMs >= 1) {
@@ -387,7 +400,10 @@ export class ShareFetch implements ParkedShareFetch {
   }
 }
 
-/** A client pauses all of its workers for one, which must not happen in vain throughout an outage of the coordinator. */
+/**
+ * Whether the partition can deliver a last attempt now. A client pauses all of its workers for a last attempt, which must not happen in
+ * vain throughout an outage of the coordinator.
+ */
 function offersLastAttempt({ host, sessionWrite }: FetchTarget): boolean {
   return host.hasLastAttempts && host.stateError === null && host.isConfirmed(sessionWrite)
 }

@@ -13,11 +13,11 @@ import { consumerBound } from '../partition/replica-read.ts'
 import { UnerasedLog, type UnerasedRead } from './unerased-log.ts'
 
 const READ_MAX_BYTES = 256 * 1024
-/** One for new records, and the others for redeliveries and dead letters. */
+/** The cached reads of one partition: one for new records, and the others for redeliveries and dead letters. */
 const READS_PER_PARTITION_MAX = 3
 /** An older read is repeated, because compaction may have removed its records. */
 const READ_MAX_AGE_MS = 2_000
-/** Each may return a batch of the largest size, which no budget covers until it has arrived. */
+/** Each file read may return a batch of the largest size, which no budget covers until it has arrived. */
 const FILE_READS_IN_FLIGHT_MAX = 8
 const HEAP_BYTES_PER_BATCH = 256
 /** The pause after a read that must wait, for example for the key index or for the commit of an erasure. */

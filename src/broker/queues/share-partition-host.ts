@@ -1,5 +1,10 @@
-// A share partition at its leader, from its load until the leadership ends, it is fenced, or nobody has used it for a while. It passes
-// each event to the pure `SharePartition`, and then stores the changes, writes dead letters and wakes fetches.
+// Runs one share partition at the leader of its partition. The rules are in the pure `SharePartition`, called the core here. This host
+// loads the core's state from the group coordinator and passes each event to it. After a change, it stores the state, writes dead letters
+// and wakes parked fetches. It ends when the leadership ends, the coordinator fences it, or nobody has used it for a while.
+//
+// Deliveries are normally not stored, so a deposed leader would not notice its successor. Each state write that the coordinator confirms is
+// therefore a short lease, and records go out only within it. A new leader confirms no acknowledgement until the lease of its predecessor
+// has run out. Writes are numbered, so that a session or a fetch can wait for one that began after it arrived.
 
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
@@ -51,11 +56,20 @@ import type { SharedWrites } from './shared-writes.ts'
 import { findStartOffset } from './start-offset.ts'
 
 const LOAD_RETRY_MS = 100
-/** Longer than a predecessor's lease, which a reload in the same leader epoch would not wait for. */
+/**
+ * How long a share partition stays loaded without sessions. It must exceed `PREDECESSOR_LEASE_MS`: after a reload in the same leader epoch,
+ * the stored state names this leader, so the host would not wait for the previous leader's lease again.
+ */
 const UNLOAD_AFTER_MS = 2_000
-/** While the broker's share partitions exceed their memory budget, each pauses at this many ranges. */
+/**
+ * While the broker's share partitions exceed their memory budget, each stops delivering new records at this number of ranges. A range is a
+ * run of unfinished offsets in the same state.
+ */
 const RANGES_MAX_UNDER_PRESSURE = 100
-/** Keys may fill half of that budget, so that workers can still join. Each partition may always keep this many. */
+/**
+ * A queue that is ordered by key reads the keys of undelivered records ahead. They may fill only half of the memory budget, so that workers
+ * can still join, but each partition may always keep this number of keys.
+ */
 const LOOKAHEAD_MIN = 100
 
 /** What all share partitions of a broker have in common. */
@@ -76,11 +90,16 @@ export interface ShareContext extends BrokerContext {
 export interface SharePartitionHostOptions {
   readonly id: SharePartitionId
   readonly role: LeaderRole
+  /**
+   * `isCutOff`: the partition leader's own lease has expired, so another broker may lead by now. `hasSteppedAside`: a periodic check has
+   * confirmed that, which rules out a mere stall of the process. The host then ends.
+   */
   readonly hosted: Pick<Partition, 'isCutOff' | 'hasSteppedAside'>
   readonly highWatermarkWaiters: ParkedFetches
   readonly onEnded: () => void
 }
 
+/** What keeps a fetch from records that are otherwise ready: a state write, memory for the response, or a read of the log. */
 export type FetchWait = 'coordinator' | 'memory' | 'read'
 
 interface Loaded {
@@ -95,6 +114,7 @@ interface Loaded {
 
 export class SharePartitionHost implements PartitionWatcher {
   readonly id: SharePartitionId
+  /** The fetches that are parked at this partition, in the order in which they are served. */
   readonly turns: FetchTurns
   /** Why the host has ended; null while it serves. */
   endError: VltavaError | null = null
@@ -136,7 +156,7 @@ export class SharePartitionHost implements PartitionWatcher {
       clock,
       () => this.#loaded?.core.deliverableCount(this.#readableEndOffset) ?? 0,
     )
-    // Process pending I/O first: after an event loop stall, renewals are still unread.
+    // Process pending I/O before locks expire: after an event loop stall, the renewals of those locks are still unread.
     this.#dueTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#onDue()))
     this.#unloadTimer = new WakeTimer(clock, () => this.#unloadIfUnused())
     this.#setMemoryBytes(MEMORY_BYTES_PER_ITEM.sharePartition)
@@ -188,10 +208,12 @@ export class SharePartitionHost implements PartitionWatcher {
     return count + core.summary.acquiredCount < core.policy.locksMax ? count : Number.POSITIVE_INFINITY
   }
 
+  /** Whether a record whose previous worker was lost can be acquired for its last allowed delivery. */
   get hasLastAttempts(): boolean {
     return this.endError === null && this.#loaded?.core.hasLastAttempts === true
   }
 
+  /** Why fetches have recently got none of the waiting records, as recorded by `explain`. */
   get blockage(): PartitionBlockage | null {
     const { current } = this.#blockage
     return current && { topicId: this.id.topicId, partition: this.id.partition, ...current }
@@ -211,6 +233,10 @@ export class SharePartitionHost implements PartitionWatcher {
     else if (!hasBacklog) this.#blockage.clear()
   }
 
+  /**
+   * The status for operators. `pauseReason` is an internal limit that is reached. `hold` is a policy of the queue that keeps records back
+   * on purpose: a pause, a concurrency or rate limit, or the order by key.
+   */
   describe(): Pick<LoadedSharePartition, 'stateEpoch' | 'status' | 'idleMs'> | null {
     if (this.#loaded === null) return null
     const { stateEpoch, core, deadLetters, controls } = this.#loaded
@@ -226,9 +252,9 @@ export class SharePartitionHost implements PartitionWatcher {
   }
 
   /**
-   * The group may have been reset since the last write, so a new session waits for another (Q-24). The first one also stores the
-   * start offset, so that no later leader chooses a different one (Q-20).
-   * @returns the number of that write, for `isConfirmed`
+   * Registers a member's session. The group may have been reset since the last state write, so the session gets no records until a new
+   * write is confirmed (Q-24). The first write also stores the start offset, so that no later leader chooses a different one (Q-20).
+   * @returns the number of the write that the session waits for, for `isConfirmed`
    */
   attachSession(): number {
     this.#sessionCount++
@@ -248,7 +274,10 @@ export class SharePartitionHost implements PartitionWatcher {
     return this.#loaded?.stateWriter.isConfirmed(write) ?? false
   }
 
-  /** With null, the member keeps its locks. */
+  /**
+   * Unregisters a session, and ends the member's locks. With `release` their deliveries count as attempts, and with `return` they do not.
+   * With null, the member keeps its locks.
+   */
   detachSession(memberId: string, how: 'release' | 'return' | null): void {
     this.#sessionCount--
     if (this.endError !== null) return
@@ -257,7 +286,7 @@ export class SharePartitionHost implements PartitionWatcher {
     this.onChange()
   }
 
-  /** Whether the log has an offset that the member could acquire. One that is being loaded from the store counts afterwards. */
+  /** Whether the log has a record that the member could acquire. A record that is still loading from the object store does not count. */
   hasRecordsFor(memberId: string, filter?: AbandonedFilter): boolean {
     const core = this.#loaded?.core
     if (core === undefined || this.endError !== null) return false
@@ -276,12 +305,13 @@ export class SharePartitionHost implements PartitionWatcher {
     return offset !== null && remoteReads.isLoading(log, offset)
   }
 
+  /** Whether a recent state write allows this fetch to get records now. If not, it starts a write that will. */
   checkLease(fetchWrite: number): boolean {
     return this.#loaded?.stateWriter.checkLease(fetchWrite) ?? false
   }
 
   /**
-   * Call only after `hasRecordsFor` and `checkLease`.
+   * Locks records for a member, and returns them with their batches. Call only after `hasRecordsFor` and `checkLease`.
    * @throws VltavaError if the first record cannot be read
    */
   acquire(
@@ -346,13 +376,21 @@ export class SharePartitionHost implements PartitionWatcher {
     })
   }
 
-  /** A planned stop must cost the workers in other processes no attempt. Returns the write that ensures it, if one is needed. */
+  /**
+   * Call before a shutdown. A stored delivery counts as an attempt at the next leader, but a planned stop must cost the workers in other
+   * processes no attempt. Returns the write that ensures this, if one is needed.
+   */
   stopPersistingDeliveries(): Promise<unknown> | null {
     if (this.#loaded?.core.persistsDeliveries !== true) return null
     this.#loaded.core.stopPersistingDeliveries()
     return this.#loaded.stateWriter.whenStored()
   }
 
+  /**
+   * Applies a member's acknowledgements. Resolves to null once they are stored and no earlier leader can deliver those records again, or to
+   * an error. Renewals of locks are not stored.
+   * @param mayWait whether accepts may be delayed, to share a write with others
+   */
   async acknowledge(
     memberId: string,
     acknowledgements: readonly ShareAcknowledgement[],
@@ -361,7 +399,8 @@ export class SharePartitionHost implements PartitionWatcher {
     this.#endUnlessLeading()
     if (this.endError !== null || this.#loaded === null) return this.endError ?? noLocksError()
     const isRenewal = acknowledgements.every(({ type }) => type === 'renew')
-    // The coordinator fences every other acknowledgement. This error leaves the lock to the worker until it expires.
+    // A deposed leader must not renew locks. Other acknowledgements need no such check, because the coordinator fences their writes. This
+    // error leaves the lock to the worker until it expires.
     if (isRenewal && this.#options.hosted.isCutOff)
       return new VltavaError(
         'REQUEST_TIMED_OUT',
@@ -381,6 +420,7 @@ export class SharePartitionHost implements PartitionWatcher {
     return storeError ?? ((await predecessorStopped) ? null : this.endError)
   }
 
+  /** Notifies the members that are still running cancelled jobs in this range. */
   notifyOfCancellations(offsets: OffsetRange): void {
     const { groupId, topicId, partition } = this.id
     const ranges = this.loaded?.core.cancelledLocks(offsets.firstOffset, offsets.lastOffset) ?? []
@@ -431,6 +471,7 @@ export class SharePartitionHost implements PartitionWatcher {
     return Math.min(...backoffs.map(({ dueMs }) => dueMs))
   }
 
+  /** The work in progress that a test cluster waits for before it counts as idle or skips time. */
   #activity(): Activity | null {
     const { groupId, topicId, partition } = this.id
     if (this.#loaded === null || !this.#loaded.stateWriter.isIdle)
@@ -600,7 +641,13 @@ export class SharePartitionHost implements PartitionWatcher {
     if (core.order?.turns.isSlow && core.order.readyCount > 0) this.#scanAhead(core)
   }
 
-  /** No delivery depends on this, so it leaves the reader and most of the memory to those that need them. */
+  /**
+   * In a queue that is ordered by key, one key with a long backlog could starve the others. So a partition that delivers few records per
+   * second (`turns.isSlow`) now and then serves the record that has waited longest. This reads the keys of later records, so that they
+   * become candidates for that.
+   *
+   * No delivery depends on it, so it is skipped while dead letters need the reader, after a read error, and when memory is scarce.
+   */
   #scanAhead(core: SharePartition): void {
     const { usedBytes, limitBytes } = this.#context.memory
     if (
@@ -640,7 +687,7 @@ export class SharePartitionHost implements PartitionWatcher {
     )
     const { usedBytes, limitBytes } = this.#context.memory
     const affordableCount = keyCount + Math.floor((limitBytes / 2 - usedBytes) / orderedRecord)
-    // Like keys, long histories may fill only half of the budget.
+    // The history lists how jobs ended, and is longer on a topic with a key index. Like keys, it may fill only half of the budget.
     const hasLongHistory = this.#options.role.limits.keyPartition && usedBytes < limitBytes / 2
     core.history.entriesMax = JOB_HISTORY_ENTRIES[hasLongHistory ? 'indexed' : 'plain']
     core.lookaheadMax = Math.max(LOOKAHEAD_MIN, Math.min(affordableCount, SHARE_ORDERED_RECORDS_MAX))

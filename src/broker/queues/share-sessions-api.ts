@@ -29,9 +29,9 @@ export interface ShareFetchRequest {
   readonly maxWaitMs: number
   /** How much longer to wait for records that only lack a lease or a read. Records acquired after the client's timeout lose an attempt. */
   readonly extraWaitMs: number
-  /** Under a limit of the group, the partitions with the lowest get permits first. Default 0. */
+  /** Under a concurrency or rate limit, the partitions with the lowest value get permits first. Default 0. */
   readonly priority?: number | undefined
-  /** The records that the member could start. Only native members from 0.5.0 on send it. */
+  /** How many more jobs the member could start. Only native members from 0.5.0 on send it. */
   readonly freeSlots?: number | undefined
   readonly mode: AcquireMode
   /** Default: all. */
@@ -61,7 +61,7 @@ export interface ShareFetchResult {
   readonly hasLastAttempts?: boolean
   /** Whether permits are set aside for the member's remaining slots. */
   readonly expectsFetch?: boolean | undefined
-  /** The one that has lasted longest. */
+  /** Why a partition delivers none of its waiting records. Of several such causes, this is the one that has lasted longest. */
   readonly blockage?: PartitionBlockage | undefined
 }
 

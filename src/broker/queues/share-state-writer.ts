@@ -1,8 +1,9 @@
-// Stores one share partition at its coordinator, for one state epoch. One write is in flight, and the next takes every change since.
+// Stores the state of one share partition at its coordinator. It serves one state epoch, which lasts until the next load or reset. One
+// write is in flight, and the next takes every change since. Writes have sequence numbers, and a revision counts the changes in memory.
 //
-// Handing out records writes nothing, so a deposed leader would not notice its successor, and could deliver records that are
-// accepted there. Therefore a confirmed write is also a lease: records go out only shortly after one, and a new leader confirms no
-// acknowledgement until the last lease of its predecessor has run out.
+// Handing out records writes nothing, so a deposed leader would not notice its successor, and could deliver records that are accepted
+// there. Therefore a confirmed write is also a lease: records go out only shortly after one, and a new leader confirms no acknowledgement
+// until the last lease of its predecessor has run out.
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { NEVER } from '../../base/async/task-scope.ts'
@@ -28,7 +29,7 @@ const BACKOFF: Backoff = { baseMs: 20, maxMs: 500 }
 const CONFIRMATION_TIMEOUT_MS = 5_000
 /** Writes are spaced to stay below this rate, since a partition with many unfinished ranges has a large snapshot. */
 const WRITE_BYTES_PER_MS = 2_000
-/** A patch is small, but its whole snapshot is still encoded and compared. */
+/** A second rate, for writes that send only a patch. The patch is small, but its whole snapshot is still encoded and compared. */
 const PATCHED_BYTES_PER_MS = 10_000
 
 export interface ShareStateWriterOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
@@ -62,7 +63,7 @@ export class ShareStateWriter implements PartitionWriter {
   #sentRevision = -1
   /** The last revision whose write was allowed to wait. */
   #delayedRevision = -1
-  /** -1 makes the first write a whole state, which fixes the start offset and names this leader. */
+  /** It starts at -1, so that the first write sends the whole state, which fixes the start offset and names this leader. */
   #storedRevision = -1
   #confirmed = { sequence: 0, startedAtMs: Number.NEGATIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY }
   #stopError: VltavaError | null = null
@@ -157,7 +158,10 @@ export class ShareStateWriter implements PartitionWriter {
     if (revision !== this.#sentRevision && revision !== this.#delayedRevision) this.requestWrite()
   }
 
-  /** A delayed write gets one attempt, or a planned leader change would repeat its jobs. It is fenced if the successor loads first. */
+  /**
+   * Fails all waiters, except that a delayed write is still sent once. Otherwise a planned leader change would repeat its finished jobs.
+   * The coordinator fences that write if the successor has loaded the state first.
+   */
   stop(error: VltavaError): void {
     const { sharedWrites, send, snapshot } = this.#options
     this.#stopError = error

@@ -1,15 +1,18 @@
-// Lets the partitions that one share group has at this broker write together. Writes that begin together share one request to the
-// coordinator and one replicated append, which cost far more than their contents (docs/adr/0082-jobs-share-their-writes.md).
+// Lets the partitions that one queue (share group) has at this broker store their states together. Writes that begin together share one
+// request to the coordinator and one replicated append, which cost far more than their contents (docs/adr/0082-jobs-share-their-writes.md).
+//
+// So a write that is not urgent is delayed until another begins. A write is also a lease, without which a partition may not deliver
+// records, so idle partitions of a busy queue join in to renew theirs.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import { untilNextTickMs } from '../../base/ticks.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
 
-/** Counted from the start of a write. */
+/** How long a confirmed write allows a partition to deliver records, counted from the start of the write. */
 export const LEASE_MS = 1_000
 /** The longest delay of an accept that nobody waits for. */
 const WRITE_DELAY_MAX_MS = 100
-/** Leases of this age are renewed, at most this often. Twice this time, the delay and a write fit into a lease. */
+/** Leases of this age are renewed, at most once in this interval. Two intervals, the delay above and a write must fit into a lease. */
 const RENEWAL_INTERVAL_MS = 400
 /** With more partitions, renewing all leases would cost more than the writes that it saves. */
 const RENEWED_PARTITIONS_MAX = 64
@@ -78,7 +81,7 @@ export class SharedWrites {
     return [...this.#delayed].map((writer) => writer.whenStored())
   }
 
-  /** Call before the write is sent, so that those that come along get into its request. */
+  /** Call before a write is sent, so that the delayed writes and renewals that it triggers get into the same request. */
   onWrite(writer: PartitionWriter, hasChanges: boolean, nowMs: number): void {
     this.#delayed.delete(writer)
     this.startDelayed()

@@ -10,7 +10,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { ReadRequest, ReadResult, Replica } from '../partition/replica-read.ts'
 
 export interface UnerasedRead extends ReadResult {
-  /** The read respects every marker below this offset. */
+  /** The read respects every erasure marker below this offset. */
   readonly checkedBelow: Offset
 }
 

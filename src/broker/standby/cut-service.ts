@@ -1,4 +1,5 @@
-// Takes cuts for the standbys. It runs among the ordinary brokers, so that no marker is held across a slow link.
+// Takes cuts for the standbys. Transactions cannot end while a cut is taken, so this runs on an ordinary broker and not on the standby,
+// whose slow link would prolong that pause.
 import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
@@ -11,7 +12,7 @@ import { PolledCalls } from '../feature/polled-calls.ts'
 
 type Response = ResponseOf<typeof takeStandbyCut>
 
-/** Without one partition, a transaction could be torn. */
+/** A standby's cut never leaves out a partition, because that could split a transaction. */
 const OMIT_NOTHING: OutagePolicy = { noteUnavailable: () => false, noteAvailable: () => {} }
 
 export class CutService {

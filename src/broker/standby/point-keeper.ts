@@ -1,6 +1,8 @@
-// Moves a standby's point forward (ADR 111): requests a cut, waits until the logs and the metadata on this disk have it, and stores it.
-// Only one cut is pursued at a time, or a standby that lags would never reach any.
-
+// Moves a standby's point forward (ADR 111). It requests a cut from an ordinary broker, waits until the logs and the metadata on this disk
+// have reached the cut, and stores it as the new point. Only one cut is pursued at a time, or a standby that lags would never reach any.
+//
+// `PointGuard` stores the point, and keeps the records that it needs on the disk. An obstacle is the reason why the point does not advance,
+// which operators see in the standby's status.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { choreBrokerOf, isStandbyNode, partitionOf } from '../../core/metadata/cluster-image.ts'
@@ -41,7 +43,7 @@ export interface PointKeeperOptions extends BrokerContext {
 export class PointKeeper {
   readonly #options: PointKeeperOptions
   readonly #loop: TaskLoop
-  /** By the monotonic clock. Only a point from before a restart depends on the wall clock. */
+  /** The time of the point, by the monotonic clock. Only a point from before a restart depends on the wall clock. */
   #pointAtMs: number
   #obstacle: string | null = null
   #wasStandby: boolean | null = null
@@ -166,7 +168,10 @@ export class PointKeeper {
     }
   }
 
-  /** Each log is confirmed as soon as it has the cut, because its leader may compact beyond it while the others catch up. */
+  /**
+   * Returns what the cut still waits for, or null once it is reached. Each log is ticked off as soon as it has reached the cut, because its
+   * leader may compact beyond the cut while the other logs catch up.
+   */
   async #findAwaited(next: NextPoint, { metadataOffset }: StandbyCut): Promise<string | null> {
     const { image, registry, storedMetadataOffset } = this.#options
     if (Math.min(image().metadataOffset, storedMetadataOffset()!) < metadataOffset)
@@ -216,7 +221,10 @@ export class PointKeeper {
     })
   }
 
-  /** A full disk takes no records, so a point that keeps deleted ones on it would never be replaced. */
+  /**
+   * Throws if the disk is full. It first gives up a point that keeps deleted records on the disk: a full disk takes no new records, so that
+   * point would never be replaced.
+   */
   async #freeDiskIfFull(): Promise<void> {
     const { directory, registry, pointGuard } = this.#options
     if (directory.readOnlyReason === null) return

@@ -1,5 +1,5 @@
-// Dials the standbys that have fallen silent. One of them may have been recovered while the link was cut, and a node learns of a
-// recovery, and exits, only on a connection that it has opened itself (ADR 68).
+// Dials the standbys that have fallen silent. While the link was down, an operator may have recovered the cluster on one of them, and this
+// node must then exit. A node learns of a recovery only on a connection that it has opened itself (ADR 68).
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'

@@ -11,7 +11,7 @@ import { CutService } from './cut-service.ts'
 import { PointKeeper, type PointKeeperOptions } from './point-keeper.ts'
 import { StandbyDialer } from './standby-dialer.ts'
 
-/** In a disaster the standby's own status matters most, and no controller will respond. */
+/** A standby waits only briefly for the controller's view. In a disaster its own status matters most, and no controller will respond. */
 const CONTROLLER_WAIT_MS = 1_000
 const CONTROLLER_TIMEOUT_MS = 5_000
 
@@ -47,7 +47,10 @@ export function standbyFeature(options: StandbyFeatureOptions): StandbyFeature {
   }
 }
 
-/** A controller applies only what it knew to be committed before its restart, which may not yet name the standby. A point does. */
+/**
+ * After a restart, the standby's controller applies only the entries that it knew to be committed, which may not register this node yet. A
+ * stored point then shows that the node is a standby.
+ */
 function storedImageOf({
   nodeId,
   image,
@@ -85,7 +88,8 @@ async function describe(
       .map((id) => unreportedStatus(id, 'silent')),
     controllerId: null,
   }
-  // Only the wait is short. The search for a controller outlasts a timeout, and an expired one drops the route of the heartbeats.
+  // The wait is short, but the request's timeout is not. The search for a controller outlasts a short timeout, and a request that expires
+  // drops the route that the heartbeats use.
   const timeout = { timeoutMs: CONTROLLER_TIMEOUT_MS }
   const forwarded = controllerChannel.request(describeStandbys, timeout, timeout).then((response) => {
     description = response

@@ -1,6 +1,8 @@
-// A hanging transaction is open in a partition, and no coordinator will end it: an unclean election has lost its marker or its state.
-// A coordinator has a partition from before the first batch until the marker is committed. So a transaction hangs if it is open
-// both before and after every coordinator has denied having it.
+// Finds and aborts hanging transactions. Such a transaction is open in a partition, and no coordinator will end it: an unclean election has
+// lost its marker or its state.
+//
+// A coordinator lists a partition in a transaction from before the first batch until the marker is committed. So a transaction hangs if it
+// is open both before and after every coordinator has denied having it.
 
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { listHangingTransactions } from '../../formats/protocol/transactions/transaction-admin.ts'

@@ -1,4 +1,6 @@
-// Lets a backup hold the markers of new decisions. While every coordinator holds, each transaction has all of its markers or none.
+// A cut, for a backup or a standby, must not split a transaction. So during the cut every coordinator starts a hold: the markers of new
+// decisions (commits and aborts) wait, and those of earlier decisions are finished. While every coordinator holds, each transaction has all
+// of its markers or none. A hold ends by itself after a time limit, its lease.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -19,7 +21,7 @@ export class MarkerGate {
   #hold: Hold | null = null
   /** The decisions that may have some of their markers. */
   readonly #inFlight = new Set<object>()
-  /** Those that have outlasted a lease. Until they end, another hold would stop all other transactions in vain. */
+  /** The decisions that were still in flight when a hold expired. Until they end, another hold would stop all transactions in vain. */
   readonly #stuck = new Set<object>()
   readonly #unmarked = new Map<object, ReadonlySet<TopicPartition>>()
 

@@ -1,4 +1,5 @@
-// Carries out stored decisions: sends a marker to each partition's current leader until that has committed it.
+// Carries out the commits and aborts that the coordinator has stored. It sends a marker to the current leader of each of the transaction's
+// partitions, and retries until the marker is committed.
 
 import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import type { Task, TaskScope } from '../../base/async/task-scope.ts'
@@ -26,7 +27,7 @@ const TASK: Task<VltavaError> = {
 }
 /** Short, so that a hung leader is left soon. It doubles after each timeout, or a slow partition would never be fast enough. */
 const TIMEOUT: Backoff = { baseMs: 1_000, maxMs: ADAPTIVE_TIMEOUT_MAX_MS }
-/** Longer than an ordinary failover. */
+/** A delayed marker is logged only after this long, which is more than an ordinary failover takes. */
 const WARN_AFTER_MS = 10_000
 
 type MarkerSenderOptions = Omit<BrokerContext, 'settings'>
@@ -44,7 +45,7 @@ export class MarkerSender {
   })
   readonly #tasks: TaskScope
   readonly #warnings: RateLimitedLog
-  /** By leader, from the markers that it has stored. Without it, each transaction would start with attempts that must time out. */
+  /** The timeout for each leader, learned from its earlier markers. Otherwise each transaction would time out at a slow leader first. */
   readonly #timeouts = new Map<NodeId, AdaptiveTimeout>()
   #nextSequence = 0
 

@@ -1,8 +1,8 @@
 // Appends transaction markers to the partitions that this broker leads.
 //
-// A version 1 marker does not name its transaction, so a delayed copy would end the producer's next one (TX-05). The next one
-// begins only after another copy was committed. That copy came from a newer coordinator, went to a newer leader, or was in a
-// later request; the delayed one is refused in each case.
+// With transaction version 1 (before KIP-890), a producer's transactions share one epoch, so a delayed duplicate of a marker would end the
+// producer's next transaction (TX-05). That transaction begins only after another copy of the marker was committed. The committed copy came
+// from a newer coordinator, went to a newer leader, or was in a later request. This file checks all three, and so refuses the duplicate.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

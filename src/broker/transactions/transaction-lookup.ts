@@ -25,7 +25,10 @@ export function statePartitionsIn(image: ClusterImage): readonly PartitionImage[
   return findCoordinatorTopic(image, TRANSACTION_COORDINATOR_TOPIC)?.partitions ?? []
 }
 
-/** Searches this broker's coordinator. The epochs keep one that lags behind the caller's metadata from denying a transaction. */
+/**
+ * Returns the transactional id of each wanted transaction, or null if this broker's coordinator does not have it. It throws if this broker
+ * is behind the leader epochs of `statePartitions`, because it could then wrongly deny a transaction.
+ */
 export function identifyLocally(
   options: LookupOptions,
   wanted: Request['transactions'],

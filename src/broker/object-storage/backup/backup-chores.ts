@@ -1,5 +1,9 @@
-// On the active broker with the lowest id: starts scheduled backups, runs them, writes their manifests, and deletes backups. Each
-// chore follows from the metadata and can be repeated, so another broker takes over at any point.
+// The background work of backups: starts scheduled backups, runs them, writes their manifests, and deletes expired ones. One broker is on
+// duty for it, the active broker with the lowest id. Each chore follows from the metadata and can be repeated, so another broker can take
+// over at any point.
+//
+// A restore protects the backup that it reads with a pin, which is an object in the store. A deletion first writes a mark there, which
+// keeps new restores away.
 
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
@@ -35,7 +39,7 @@ import { BackupRun } from './backup-run.ts'
 const RETRY_MS = 2_000
 /** How long a scheduled backup may fail to start before that is a problem. */
 const START_GRACE_MS = 60_000
-/** A write that failed can land later, and a pin goes without a notification. So the store is checked again, ever less often. */
+/** The store is checked again and again, at growing intervals: a failed write can land later, and a pin is removed without notice. */
 const RECHECK: Backoff = { baseMs: 5_000, maxMs: 10 * 60_000 }
 
 export class BackupChores {
@@ -116,7 +120,7 @@ export class BackupChores {
     )
   }
 
-  /** As after a takeover of the store. */
+  /** Whether deletions in the store are suspended, as they are after this cluster has taken over the store from another. */
   get #deletionsWait(): boolean {
     return ownershipOf(this.#context.image()).waitingSince !== null
   }
@@ -239,7 +243,7 @@ export class BackupChores {
         for (const name of unusedFiles(image.backups.get(backupId), names))
           await catalog.delete({ clusterId, backupId }, name)
       } catch (error) {
-        // The files stay until a retention period has ended.
+        // A store may refuse the deletion until its own retention period has ended.
         if (!isRefusal(error)) throw error
         this.#warnings.warn('remote-cleanup-failed', { backupId, error })
       }
@@ -253,7 +257,7 @@ export class BackupChores {
   }
 }
 
-/** In the order of their deletion. The mark goes last, because it is what keeps restores away. */
+/** The files of a backup that can be deleted, in that order. The deletion mark goes last, because it keeps restores away. */
 function unusedFiles(backup: BackupState | undefined, names: readonly string[]): readonly string[] {
   const unmarked = names.filter((name) => name !== DELETION_MARK_NAME)
   if (backup !== undefined)

@@ -1,4 +1,6 @@
-// What a backup starts from, and what it stores about the cluster in the end.
+// The start and the end of a backup. It starts from the prefixes of an earlier backup: for each partition, the start of the log that is
+// already uploaded and can be reused. It ends by storing its contents (the metadata image and each partition's objects), and a manifest
+// that summarizes them.
 
 import { EMPTY_IMAGE } from '../../../core/metadata/cluster-image.ts'
 import { type BackupContents, CHECKPOINT_FILE } from '../../../io/object-storage/backups/backup-format.ts'
@@ -14,19 +16,19 @@ import { type BackupContext, readyCatalog } from './backup-context.ts'
 import { requestStoreCheck } from './damage-handling.ts'
 
 export interface UploadedPartition extends BackupPartition {
-  /** That of the last upload. */
+  /** The leader epoch in which the partition's last object was uploaded. */
   readonly leaderEpoch: LeaderEpoch
 }
 
 export interface EarlierUploads {
   readonly prefixes: Map<PartitionKey, StablePrefix>
-  /** They have no object whose damage was known at this offset. */
+  /** The prefixes include no object that was known to be damaged at this metadata offset. */
   readonly metadataOffset: MetadataOffset
 }
 
 /**
- * The uploads of the backup's checkpoint, or else of the latest complete backup. They stay even if that one is deleted now,
- * because nothing is collected while a backup is running.
+ * Loads the prefixes from this backup's checkpoint, or else from the latest complete backup. Their objects stay even if that backup is
+ * deleted now, because no garbage is collected while a backup is running.
  */
 export async function loadPrefixes(
   context: BackupContext,
@@ -60,7 +62,10 @@ export async function loadPrefixes(
   }
 }
 
-/** A restore starts above the leader epochs of this image, so they must cover the names of objects that later leaders wrote. */
+/**
+ * Builds the contents. Each partition gets the leader epoch of its last upload, which can be later than the cut. Object names contain the
+ * epoch, and a restore starts above the epochs of this image.
+ */
 export function contentsOf({ image }: ClusterCut, uploaded: readonly UploadedPartition[]): BackupContents {
   const byKey = new Map(uploaded.map((each) => [partitionKey(each.topicId, each.partition), each]))
   const topics = [...image.topics.values()]
@@ -100,7 +105,7 @@ export function manifestOf(
   const omitted = partitions.flatMap(({ topicId, partition, omitted: offsets }) =>
     offsets === undefined ? [] : [{ topicId, topic: image.topics.get(topicId)!.name, partition, ...offsets }],
   )
-  // The contents have no place for it, so it must be among the few that the manifest names.
+  // The contents leave out the transaction topic, so its omission goes first, to be among the few that the manifest names.
   const coordinator = unavailable.find(({ topic }) => topic.name === TRANSACTIONS_TOPIC)
   if (coordinator !== undefined)
     omitted.unshift({

@@ -1,3 +1,4 @@
+// What all parts of a backup share: access to the object store, and the requests that change a backup's state in the metadata.
 import { changeBackup } from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
 import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
@@ -40,7 +41,7 @@ export async function commitBackupChange(
   return response.backupId
 }
 
-/** Resolves to the id of the token's backup, or of another one that is running. */
+/** Begins a backup whose id contains the random `token`. Resolves to its id, or to that of another backup that is already running. */
 export async function beginBackup(
   context: BackupContext,
   {

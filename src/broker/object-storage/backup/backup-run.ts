@@ -1,5 +1,9 @@
-// Runs one backup: takes a cut, has the leaders upload their partitions up to it, and writes the contents. If a log has lost what
-// the cut needs, it takes another cut and keeps the uploads. A successor resumes in the same way, from the last checkpoint.
+// Runs one backup. It takes a cut, has the leaders upload their partitions up to it, and seals the backup: it writes the contents file, and
+// commits the manifest to the metadata.
+//
+// A cut is outdated if a log loses records that the cut needs before they are uploaded. The run then takes another cut, and keeps each
+// partition's prefix, which is the start of its log that is uploaded already. The prefixes are also saved in checkpoints, from which
+// another broker resumes in the same way.
 
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
@@ -33,7 +37,7 @@ import { DamageHandling, damagedInBackupsSince } from './damage-handling.ts'
 import { Outages } from './outages.ts'
 
 export const UPLOADS_PER_LEADER = 4
-/** Each cut leaves less to upload than the one before. A log that outruns this many will do so for ever. */
+/** Each cut leaves less to upload than the one before. A log that outdates this number of cuts would outdate all further ones too. */
 const CUTS_MAX = 10
 const BACKOFF: Backoff = { baseMs: 50, maxMs: 2_000 }
 /** Each report is a metadata record, so a long backup reports less often. */
@@ -52,11 +56,11 @@ export class BackupRun {
   readonly #ref: BackupRef
   readonly #tasks: TaskScope
   readonly #progress: { -readonly [Field in keyof BackupProgress]: BackupProgress[Field] }
-  /** The partitions that outdated an earlier cut. */
+  /** The partitions that outdated an earlier cut. They are uploaded first. */
   readonly #shortLived = new Set<PartitionKey>()
   readonly #damage: DamageHandling
   readonly #outages: Outages
-  /** Whether a partition has lost its leader since the cut, so that no other upload need wait for one. */
+  /** Whether the backup has given up waiting for a partition's leader since the cut. Other uploads then do not wait for a leader. */
   #hasOutage = false
   #prefixes = new Map<PartitionKey, StablePrefix>()
   /** The prefixes have no object whose damage was known at this offset. */
@@ -147,7 +151,7 @@ export class BackupRun {
   }
 
   async #uploadAll({ partitions }: ClusterCut): Promise<(UploadedPartition | string)[]> {
-    // An erasure rewrites an indexed topic as a compaction does.
+    // Compaction is paused until these partitions are uploaded. An erasure rewrites a topic with a key index as a compaction does.
     const compacted = new Set(
       partitions.filter(({ topic }) => {
         const { cleanupCompacts, hasKeyIndex } = topicConfigOf(topic.configs)
@@ -174,7 +178,7 @@ export class BackupRun {
     return results
   }
 
-  /** Resolves to a text if the partition needs another cut. */
+  /** Uploads one partition step by step. If the partition needs another cut, it resolves to the reason as a string. */
   async #upload(target: CutPartition): Promise<UploadedPartition | string> {
     const { topicId, partition, cut } = target
     const key = partitionKey(topicId, partition)
@@ -250,7 +254,7 @@ export class BackupRun {
 
   async #seal(cut: ClusterCut, partitions: readonly UploadedPartition[]): Promise<void> {
     const context = this.#context
-    // A restore creates these empty. They keep their earlier uploads, so that the next backup is still incremental.
+    // A restore creates the unavailable partitions empty. They keep their prefixes, so that the next backup is still incremental.
     const unavailable = cut.unavailable.map(({ key, topicId, partition, leaderEpoch }) => ({
       topicId,
       partition,

@@ -1,4 +1,5 @@
-// Verifies a backup in steps. The client keeps the cursor, so a verification survives the broker that began it.
+// Verifies a backup by reading all of its objects, in steps of bounded size. The client keeps the cursor between the steps, so a
+// verification survives the broker that began it. A partition's objects form a tree of manifests, whose leaves are the data objects.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
@@ -32,9 +33,9 @@ import { type BackupManifest, problemText } from '../../../model/object-storage/
 import { describeRanges, type OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
 import { type BackupContext, readyStore } from './backup-context.ts'
 
-/** Keeps the reports of progress a few seconds apart. */
+/** The bytes that one step reads. The client sees progress after each step, which is every few seconds. */
 const STEP_BYTES = 256 * 1024 * 1024
-/** Each has one chunk in memory. */
+/** Each object that is being read has one chunk in memory. */
 const CONCURRENT_OBJECTS = 4
 
 type Request = RequestOf<typeof verifyBackup>
@@ -47,7 +48,7 @@ interface OpenBackup {
 }
 
 interface PlacedLeaf extends OffsetRange {
-  /** A data object, the damage of a manifest that hides some, or offsets that the backup never had. */
+  /** A data object; or the error of a damaged manifest, which hides its objects; or `omitted` for offsets that the backup never had. */
   readonly found: Leaf['found'] | 'omitted'
   readonly source: ReadContext
   readonly partitionCount: number
@@ -109,7 +110,7 @@ export class BackupVerifier {
         })
       },
     )
-    // The objects of a backup that was deleted meanwhile are not lost.
+    // This throws if the backup was deleted meanwhile, in which case missing objects are no damage.
     if (damaged.length > 0) await this.#catalog(store).find(manifest)
     const intactSince = damaged.length === 0 ? since : undefined
     if (this.#isOwn(backup))
@@ -141,7 +142,10 @@ export class BackupVerifier {
     return store === stores.own && manifest.clusterId === image().clusterId
   }
 
-  /** @param wholeSince set if the verification has ended without finding damage */
+  /**
+   * Records the damage that was found in the metadata, or clears the backup's recorded damage.
+   * @param wholeSince the metadata offset at which the verification began; set only if it has ended without finding damage
+   */
   async #record(backupId: string, damaged: readonly Damage[], wholeSince: number | undefined): Promise<void> {
     const { damage: reporter, image } = this.#context
     if (damaged.length === 0) {
@@ -160,7 +164,7 @@ export class BackupVerifier {
     })
   }
 
-  /** A verification is of use without a controller too, and during an upgrade. */
+  /** A failure to record is only logged, because a verification is also useful without a controller, and during an upgrade. */
   async #tryToRecord(record: () => Promise<void>): Promise<void> {
     await record().catch((error: unknown) => {
       if (!(error instanceof VltavaError)) throw error

@@ -119,7 +119,10 @@ export class Backups {
     }
   }
 
-  /** The check for pins only gives an early refusal. What protects a restore is the check after the deletion mark. */
+  /**
+   * A pin is an object with which a restore keeps its backup from deletion. The check for pins here only gives an early refusal. What
+   * protects a restore is the second check, after the deletion mark has been written to the store.
+   */
   async #delete({ backupId, force }: RequestOf<typeof deleteBackup>): Promise<void> {
     const context = this.#options
     const backup = (await context.freshImage()).backups.get(backupId)

@@ -20,9 +20,9 @@ import type { CutPartition } from '../../cut/cluster-cut.ts'
 import { type BackupContext, readyStore } from './backup-context.ts'
 
 const POLL_MS = 100
-/** For a repair that reports no progress, of objects or of a corrupt local log. A full backup waits longer. */
+/** How long a backup waits for a repair, of objects or of a corrupt local log, that shows no progress. A full backup waits longer. */
 const PATIENCE_MS = 60_000
-/** Damage is no reason for more cuts than this, so that it cannot fail the whole backup. */
+/** After this number of cuts, a damaged partition is left out instead of causing another cut. So damage cannot fail the whole backup. */
 const CUTS_MAX = 4
 
 export interface DamageHandlingOptions {
@@ -33,7 +33,7 @@ export interface DamageHandlingOptions {
   readonly sleep: (delayMs: number) => Promise<void>
 }
 
-/** What to do about an upload step that failed. */
+/** What to do about an upload step that failed. `start-over` uploads the partition again without reusing earlier objects. */
 export type Reaction = 'retry' | 'start-over' | 'cut-again' | 'omit'
 
 export class DamageHandling {
@@ -121,7 +121,7 @@ export class DamageHandling {
   }
 }
 
-/** Whether objects of the partition that existed at this metadata offset may be among those of a backup that was found damaged later. */
+/** Returns a test for whether a partition's objects may be in a backup that was found damaged after this metadata offset. */
 export function damagedInBackupsSince(
   { backups }: ClusterImage,
   metadataOffset: MetadataOffset,
@@ -136,7 +136,7 @@ export function damagedInBackupsSince(
   return (key) => keys.has(key)
 }
 
-/** The check finds out which backups have an object that could not be read. The backup goes on even if it cannot be requested. */
+/** Requests a check of all objects, to learn which backups share an unreadable object. If the request fails, the backup goes on. */
 export async function requestStoreCheck({ damage, environment }: BackupContext): Promise<void> {
   await damage.report({ type: 'check-requested' }).catch((error: unknown) => {
     if (!(error instanceof VltavaError)) throw error

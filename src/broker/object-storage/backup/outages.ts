@@ -2,10 +2,10 @@ import type { PartitionKey } from '../../../model/ids.ts'
 import type { OutagePolicy } from '../../cut/cluster-cut.ts'
 import type { BackupContext } from './backup-context.ts'
 
-/** Longer than a failover or a quick restart, which should not make a backup partial. */
+/** How long a backup waits for a partition's leader. A failover or a quick restart takes less, and should not make a backup partial. */
 const PATIENCE_MS = 30_000
 
-/** How long one backup has found partitions without a leader that can serve it. */
+/** Tracks how long each partition has had no leader that can serve the backup, and decides when to leave it out. */
 export class Outages implements OutagePolicy {
   readonly #context: Pick<BackupContext, 'environment' | 'settings'>
   readonly #sinceMs = new Map<PartitionKey, number>()

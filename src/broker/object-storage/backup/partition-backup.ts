@@ -1,3 +1,7 @@
+// A leader's part in a backup: it uploads its partition up to the cut, one step for each request.
+//
+// The records below the cut's last stable offset form the stable prefix, whose objects the next backup can reuse. The rest, up to the cut's
+// high watermark, is the tail. It is uploaded for this backup alone, with added markers for the transactions that were open at the cut.
 import {
   type BackupLogView,
   planBackupStep,
@@ -79,12 +83,13 @@ export async function takeUploadStep(
 }
 
 /**
- * The first removal of an erased letter raises `compactedBelow`, which makes the next backup upload the partition again. The removal
- * of an earlier letter raises nothing, so from then on no backup may build on this one's objects.
+ * Whether an erasure could remove a dead letter from this log without the next backup noticing. The first such removal raises
+ * `compactedBelow`, which makes the next backup upload the partition again. The later removal of an earlier letter raises nothing, so from
+ * then on no backup may build on this one's objects.
  */
 async function mayLoseLettersUnnoticed({ image }: BackupContext, { log }: LeaderRole): Promise<boolean> {
   if (log.compaction.compactedBelow <= log.logStartOffset) return false
-  // The key index may have come after a removal.
+  // Ignore the key index, because the topic may have got it after a letter was removed.
   return await holdsLetters({ name: image().topics.get(log.topicId)?.name ?? '', hasKeyIndex: false }, log)
 }
 
@@ -104,7 +109,10 @@ async function uploadStable(
   ]
 }
 
-/** The log's own index of aborts is of no use here, because it has the outcomes after the cut. */
+/**
+ * Reads the tail twice: to find its aborted transactions, and to upload it. The log's own index of aborted transactions is of no use here,
+ * because it includes outcomes from after the cut.
+ */
 async function uploadTail(upload: Upload, fromOffset: Offset): Promise<WrittenObject[]> {
   const { uploader, role, objects, tag, cut, checkCancelled } = upload
   const { clock, cpu } = upload.environment

@@ -1,5 +1,6 @@
-// One pass over the objects of all tiered partitions and backups. It goes partition by partition, because a partition and its
-// backups share most of their objects, which are then checked once.
+// One pass of the background check that looks for missing or corrupt objects in all tiered partitions and backups, and records them in the
+// metadata. It goes partition by partition, because a partition and its backups share most of their objects, which are then checked once.
+// If one pass cannot read all records at the allowed rate, that reading is spread over several passes (`#rounds`).
 import { type ClusterImage, partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { isReadInPass, readingRounds } from '../../../core/object-storage/check-schedule.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
@@ -26,7 +27,7 @@ import type { BackupContext } from '../backup/backup-context.ts'
 const RANGES_MAX = 100_000
 
 export interface CheckPassOptions {
-  /** Paced. */
+  /** The store, behind the rate limits of the check. */
   readonly store: ObjectStore
   /** Has every change that was committed before the pass. */
   readonly image: ClusterImage
@@ -66,7 +67,7 @@ export class CheckPass {
   async run(): Promise<StoreCheckPass> {
     const { clock, random } = this.#context.environment
     const all = await this.#listPartitions()
-    // A pass is not resumed. Starting anywhere, passes cover everything in time, even if restarts let none of them end.
+    // An interrupted pass is not resumed. With a random start, passes cover everything in time, even if restarts let none of them end.
     const first = all.length === 0 ? 0 : random.below(all.length)
     const partitions = [...all.slice(first), ...all.slice(0, first)]
     const groupSize = Math.ceil(RANGES_MAX / Math.max(1, this.#backups.length))
@@ -125,7 +126,7 @@ export class CheckPass {
   async #checkPartition(target: TopicPartition, backedUp: readonly BackedUpRange[]): Promise<void> {
     const { image, damage: reporter } = this.#context
     const check = this.#rangeCheckOf(target)
-    // The newest range, because the objects of an older one may be garbage by now.
+    // Use the newest image, because the objects of an older range may be garbage by now.
     const remoteLog = partitionOf(image(), target)?.remoteLog
     if (remoteLog?.source === null) {
       const ranges = (await check.check(remoteLog.range))?.ranges ?? []
@@ -144,7 +145,7 @@ export class CheckPass {
   #rangeCheckOf({ topicId, partition }: TopicPartition): RangeCheck {
     const { store, image, onChecked } = this.#options
     const directory = partitionDirectory(image.clusterId!, topicId, partition)
-    // Only reading it again shows whether a corrupt object is back.
+    // Objects in ranges with recorded damage are always read in full, because only that shows whether they are intact again.
     const suspect = this.#backups
       .flatMap(({ damage }) => damage?.partitions ?? [])
       .filter((each) => each.topicId === topicId && each.partition === partition)
@@ -173,7 +174,7 @@ export class CheckPass {
     await this.#report({ type: 'backup-checked', backupId, findings, wholeSince: null })
   }
 
-  /** Drops the damage that is gone, if this pass has read every object that the record could mean. */
+  /** Replaces a backup's recorded damage by what this pass found, provided that it has read every object that may have been damaged. */
   async #concludeBackup({ backupId, damage }: BackupState): Promise<void> {
     if (damage === undefined || this.#totals.problem !== null) return
     if (this.#rounds > 1 && damage.hasMore && damage.partitions.length === AFFECTED_PARTITIONS_MAX) return

@@ -57,7 +57,8 @@ function* partitionProblems(
   const giveUp =
     `If there is none, you can give up offsets ${deleted}, including the intact records among them, so that consumers and backups go on: ` +
     `\`vltava ${deleteRecordsCommand(topic, partition, resumeOffset)}\`.`
-  // A deletion is advised only once every replica has been asked, or is being removed, which waits for the end of the loss.
+  // Advise deleting the records only if every replica has been searched for them, or is being removed from the partition. Such a removal
+  // waits until the loss is resolved.
   if (down.length > 0) {
     const start = `Start broker ${down.join(' and ')} with its disk, which may still have the records. Or put ${putBack}.`
     const areLeaving = down.every((brokerId) => reassignment?.target.includes(brokerId) === false)
@@ -67,7 +68,7 @@ function* partitionProblems(
   else yield { ...finding, advice: `Put ${putBack}, and run \`vltava backup check-store\`. ${giveUp}` }
 }
 
-/** Only the latest backup makes the cluster unhealthy, because a new one cannot heal the others. */
+/** Only the latest backup makes the cluster unhealthy, because making a new backup would not fix the earlier ones. */
 export function* backupProblems({ backups }: ClusterImage): Iterable<NodeFinding> {
   const all = [...backups.values()]
   const ended = all.findLast(({ status }) => status === 'complete' || status === 'failed')

@@ -1,5 +1,6 @@
-// On the active broker with the lowest id: checks all objects in the background, at a limited rate. The metadata says when a pass
-// is due, so another broker takes over at any point.
+// Schedules the background check that looks for missing or corrupt objects in the store, and limits its rate. A pass is one check of all
+// objects. One broker is on duty for it, the active broker with the lowest id. The metadata says when a pass is due, so another broker can
+// take over at any point.
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'

@@ -1,5 +1,6 @@
-// Records damage in the metadata. It checks a suspicion first: a response may have been garbled in transit, and an object of an
-// outdated range may be gone for a good reason.
+// Records in the metadata that objects in the store are damaged (missing or corrupt), which starts their repair. A failed read only raises
+// a suspicion, which is checked first: a response may have been garbled in transit, and an object that the partition no longer refers to
+// may be gone for a good reason.
 
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
@@ -19,7 +20,7 @@ import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 
-/** A reader that is stuck raises its suspicion again and again. */
+/** The pause between checks of suspicions, because a reader that is stuck raises the same one again and again. */
 const SUSPICIONS_PAUSE_MS = 1_000
 
 export interface DamageReporterOptions extends BrokerContext {
@@ -58,7 +59,7 @@ export class DamageReporter {
     return untrustedRanges(partitionOf(this.#options.image(), target)?.remoteLog?.damage)
   }
 
-  /** Checks the object of this offset in the background. Without an offset, it checks the manifests and indexes of all. */
+  /** Checks the object with this offset in the background. Without an offset, it checks all manifests and indexes of the partition. */
   suspect({ topicId, partition }: TopicPartition, offset: Offset | null): void {
     const isKnown = this.knownDamage({ topicId, partition }).some(
       ({ startOffset, endOffset }) => offset === null || (startOffset <= offset && offset < endOffset),
@@ -96,7 +97,7 @@ export class DamageReporter {
     await whenApplied(metadataOffset, timeoutMs)
   }
 
-  /** Call it after an object was found missing: a directory that is not mounted lacks them all. */
+  /** Throws unless the store has this cluster's marker. Call it before recording damage: an unmounted directory lacks every object. */
   async requireOwnStore(): Promise<void> {
     const { stores, image } = this.#options
     const { clusterId, objectStoreId } = image()

@@ -38,8 +38,8 @@ export class LocalCopyGuard {
   }
 
   /**
-   * For a replica that has fallen behind the objects, and must empty its log to start after them. It is refused until the
-   * damage has been repaired, perhaps from this very log, or an operator has given up those records.
+   * Called before a replica that has fallen behind the objects empties its log to start after them. It throws while objects of its records
+   * are damaged: until they are repaired, perhaps from this very log, or an operator has given up those records.
    * @throws VltavaError REMOTE_OBJECT_DAMAGED, and the errors of the store
    */
   async beforeDiscard(log: PartitionLog): Promise<void> {
@@ -52,7 +52,7 @@ export class LocalCopyGuard {
     )
   }
 
-  /** The records stay even if this fails, and the next attempt to delete them comes here again. */
+  /** Records the damage in the metadata. If that fails, the local records still stay, and the next attempt to delete them tries again. */
   async #record(log: PartitionLog, { ranges }: RangeDamage): Promise<void> {
     const { topicId, partition } = log
     await this.#damage.confirm(log, ranges).catch((error: unknown) => {

@@ -36,7 +36,7 @@ import type { Replica } from '../../partition/replica-read.ts'
 
 const REQUEST_TIMEOUT = { timeoutMs: 5_000 } as const
 const PIECE = { maxBytes: UPLOAD_READ_BYTES, atLeastOneBatch: true } as const
-/** These say that a source lacks the offset. After any other error that is unknown, and the repair is tried again. */
+/** These errors mean that a source lacks the offset. Any other error leaves that open, so the repair is tried again. */
 const LACKS_OFFSET: ReadonlySet<string> = new Set([
   'OFFSET_OUT_OF_RANGE',
   'CORRUPT_MESSAGE',
@@ -64,20 +64,21 @@ export interface RecordCopiesOptions
   readonly objects: PartitionObjects
   /** The objects that were unknown at a takeover or a recovery; null if there is no such list. */
   readonly keptObjects: () => Promise<{ has(name: string): boolean } | null>
-  /** Called for the bytes of a survey. It may throw to cancel. */
+  /** Called with the number of bytes after each read of `survey`. It may throw to cancel. */
   readonly throttle: (bytes: number) => Promise<void>
 }
 
+/** Which part of a damaged range can be rebuilt from copies. */
 export interface Survey {
   /** Every offset from here to the end of the range has a copy. */
   readonly readableFrom: Offset
-  /** Of those offsets. A transaction that began earlier starts with its first batch among them. */
+  /** The aborted transactions in the readable part. A transaction that began earlier starts with its first batch in that part. */
   readonly aborted: readonly AbortedTransaction[]
 }
 
 export class RecordCopies {
   readonly #options: RecordCopiesOptions
-  /** The last data object that was read without its index, or those of the last lost manifest. */
+  /** Caches the last data object that was read without its index, or the objects that the last lost manifest may have listed. */
   #unindexed: (OffsetRange & { readonly source: UnindexedObjects }) | null = null
   #epochAt: EpochAt | null = null
 
@@ -110,7 +111,10 @@ export class RecordCopies {
     return []
   }
 
-  /** Reads the range, and on until each of its transactions has ended: the indexes that list the aborted ones may be lost too. */
+  /**
+   * Finds out how much of the range has copies. It reads beyond the range until each of its transactions has ended, because the indexes
+   * that list the aborted ones may be lost too.
+   */
   async survey({ startOffset, endOffset }: OffsetRange): Promise<Survey> {
     for (let readableFrom = startOffset; readableFrom < endOffset; ) {
       const aborted: AbortedTransaction[] = []
@@ -229,7 +233,8 @@ export class RecordCopies {
     const epochAt = this.#epochAt ?? (await this.#loadEpochs())
     this.#epochAt = epochAt
     const { lastEpoch = -1, endOffset = 0 } = role.log.remoteRange ?? {}
-    // Without the epochs of the root, an object's name vouches for it. Of a replica, which may diverge, only the last epoch is certain.
+    // If the root manifest is lost, the leader epoch of an offset may be unknown. A batch from an object is then trusted because of the
+    // object's name. A replica may have diverged, so its batch is trusted only in the last epoch of the remote log.
     const isOwn: BatchTest = (first, next, epoch) => {
       if (epochAt(first) >= 0) return epoch === epochAt(first)
       return source === 'object' && next < endOffset ? epoch >= 0 && epoch <= lastEpoch : epoch === lastEpoch

@@ -1,5 +1,6 @@
-// A broker's part in the removal of replicas: it verifies a log that stays, or looks for last copies in one that goes. Damage that
-// either finds is recorded as usual, which starts its repair while all replicas are still there.
+// Before the controller removes a replica, it makes sure that the replica does not have the last intact copy of any record. This file is a
+// broker's part in that: it verifies a log that stays, or looks for last copies in a log that goes. Damage that either finds is recorded as
+// usual, which starts its repair while all replicas are still there.
 
 import { partitionOf } from '../../../core/metadata/cluster-image.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
@@ -31,7 +32,10 @@ const CALLS_MAX = 2 * CONCURRENT_REMOVAL_CHECKS_MAX
 export class RemovalChecks {
   readonly #context: BrokerContext
   readonly #guard: LocalCopyGuard
-  /** The change count of a log's corrupt ranges after it was read. A removal that waits for a repair asks again and again. */
+  /**
+   * Each log's `corruptRangeChangeCount` after its last verification. A removal that waits for a repair asks again and again, and the log
+   * is not read again until its corrupt ranges change.
+   */
   readonly #verifiedAt = new WeakMap<PartitionLog, number>()
 
   constructor(context: BrokerContext, guard: LocalCopyGuard) {

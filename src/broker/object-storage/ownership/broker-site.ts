@@ -1,3 +1,5 @@
+// A cluster that was started from copies of another's disks has the same id, and must not write to the original's objects (ADR 70). A
+// broker's site helps to tell the two apart. It identifies the data directory, the host and address, and the boot of the machine.
 import { isBrokerActive, ordinaryBrokers } from '../../../core/metadata/cluster-image.ts'
 import { describeBrokerSite } from '../../../formats/protocol/object-storage/store-ownership.ts'
 import { VltavaError } from '../../../model/errors.ts'

@@ -1,4 +1,8 @@
-// Reads and extends the chain of claims in the store. A claim takes four steps, whose order matters (ADR 70):
+// A cluster and a copy of it have the same id, and so the same prefix in the object store. To decide which may write there, a cluster
+// stores claims: objects whose names have a growing generation and a random token. Its metadata records them too, so a newer claim that the
+// metadata does not know is that of a rival (ADR 70).
+//
+// This file reads and extends the chain of claims. A claim takes four steps, whose order matters:
 //
 // 1. Commit its token, so that the object is recognized after a crash or a late write.
 // 2. Write its object.
@@ -53,7 +57,10 @@ export interface ClaimRequest extends Pick<ClaimConfirmation, 'site' | 'unknownO
 export class ClaimChain {
   readonly #context: ClaimContext
   readonly #store: ObjectStore
-  /** Kept after a failure, so that retries add no claim each. Never stored: a copy of this broker must not finish it too. */
+  /**
+   * The claim in progress. It is kept after a failure, so that a retry does not add another claim. It is never stored, because a copy of
+   * this broker must not finish it too.
+   */
   #unfinished: ClaimProposal | null = null
 
   constructor(context: ClaimContext, store: ObjectStore) {
@@ -80,7 +87,7 @@ export class ClaimChain {
   }
 
   /**
-   * Outbids the rivals of `before`. Resolves to the listing after the write, which has rivals only if the claim has failed.
+   * Writes a claim above all claims of `before`. Resolves to the listing after the write, which has rivals only if the claim has failed.
    * @throws VltavaError UNSUPPORTED_VERSION while a node is too old for claims, and the errors of the store and the controller
    */
   async claim(before: ClaimListing, { kind, ...request }: ClaimRequest): Promise<ClaimListing> {

@@ -1,4 +1,10 @@
-// Knows whether this broker's cluster owns its prefix in the store, and admits every write and deletion accordingly (ADR 70).
+// A cluster and a copy of it have the same id, and so the same prefix in the object store. Only one may write and delete there. This file
+// knows whether this broker's cluster is that owner, and is the gate that admits every write and deletion (ADR 70).
+//
+// A cluster shows its ownership with claims, which are objects with a growing generation. A rival is a newer claim that this cluster did
+// not make. A claim also records the broker's site (its data directory and address), which tells a restart from a copy. Where that leaves
+// doubt, the claim is tentative: deletions wait, so that another cluster has time to object, and then a firm claim follows.
+//
 // The store probe drives it: `inspect` before it writes anything, `establish` before it reports the store as ready, and then `renew`.
 
 import { isBrokerActive } from '../../../core/metadata/cluster-image.ts'
@@ -21,11 +27,14 @@ import type { StoreGate } from '../reads/object-stores.ts'
 import type { PeerSites } from './broker-site.ts'
 import { ClaimChain, type ClaimContext, type ClaimListing, type ClaimRequest } from './claim-chain.ts'
 
-/** How old the last listing may be. Both are well below the default of `remote.storage.claim.wait.ms`. */
+/** How old the last listing of claims may be at a write or deletion. Both are far below the default `remote.storage.claim.wait.ms`. */
 const LISTING_MAX_AGE_MS = { put: 60_000, delete: 5_000 } as const
-/** Times the square of the old claims that cannot be deleted. A bucket that deletes nothing then has about 300 after ten years. */
+/**
+ * The pause between renewals is this, times the square of the number of old claims that are still in the store. So a bucket that forbids
+ * deletions has only about 300 claims after ten years.
+ */
 const RENEWAL_PAUSE_MS = 30_000
-/** Beyond this number of claims in the store, a restart in place adds none. */
+/** If the store has more claims than this, a broker that restarts at the same site does not add another. */
 const RESTART_CLAIMS_MAX = 4
 const CLAIM_ATTEMPTS = 3
 const NAMED_BROKERS_MAX = 5
@@ -49,7 +58,7 @@ type AllowedPlan = Extract<ClaimPlan, { readonly refusal: null }>
 
 export interface PrefixOwnershipOptions extends ClaimContext {
   readonly settings: { readonly remote: { readonly claimWaitMs: number } }
-  /** Not behind the gate. */
+  /** The store without the gate, since this class is the gate. */
   readonly store: ObjectStore
   readonly site: () => Promise<BrokerSite>
   readonly peerSites: () => Promise<PeerSites>
@@ -70,7 +79,10 @@ export class PrefixOwnership implements StoreGate {
   #verified: ClaimListing | null = null
   #verifying: Promise<ClaimListing> | null = null
   #claimedAtMs = Number.NEGATIVE_INFINITY
-  /** The highest generation at this broker's last change of the store. A snapshot is outdated only by a later claim. */
+  /**
+   * The highest generation at this broker's last write or deletion. The change needs a later claim, because only that shows a cluster that
+   * starts from an earlier disk snapshot that it is outdated.
+   */
   #changedAtGeneration = -1
   #wait: { readonly since: number; readonly startedAtMs: number } | null = null
 
@@ -97,7 +109,7 @@ export class PrefixOwnership implements StoreGate {
     return Math.max(0, settings.remote.claimWaitMs - waitedMs)
   }
 
-  /** Only reads. Resolves to null if the cluster is not the owner. */
+  /** Lists the claims and plans this cluster's next one, without writing. Resolves to null if the cluster is not the owner. */
   async inspect(): Promise<Inspection | null> {
     const listing = await this.#chain.list()
     const { ownership, rivals } = listing
@@ -134,12 +146,15 @@ export class PrefixOwnership implements StoreGate {
     this.#refusal = null
   }
 
-  /** Call when a check has failed. Another cluster cannot object while the store is down, so that time does not count. */
+  /** Restarts the wait of deletions. Call when a check has failed, because another cluster cannot object while the store is down. */
   restartWait(): void {
     if (this.#wait !== null) this.#wait = { ...this.#wait, startedAtMs: this.#nowMs }
   }
 
-  /** Claims if this broker never has, the wait is over or the store has changed. A failure leaves the cluster the owner. */
+  /**
+   * Makes a new claim if this broker has never made one, if the wait of deletions is over, or if this broker has changed the store since
+   * the last claim. If the claim fails with an error, the cluster stays the owner.
+   */
   async renew(inspection: Inspection): Promise<void> {
     const { listing, plan } = inspection
     const { generation, waitingSince, sites } = listing.ownership
@@ -181,7 +196,7 @@ export class PrefixOwnership implements StoreGate {
       this.#nowMs - this.#verified.atMs > LISTING_MAX_AGE_MS[operation]
     )
       await this.#verify()
-    // That includes the pins in the prefixes of others, which a copy shares with its original.
+    // A refusal also covers keys outside the own prefix. Those are the pins of restores, which a copy shares with its original.
     if (this.#refusal !== null)
       throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', `${this.#refusal.message}. ${this.#refusal.advice}`)
     if (!isOwnKey) return
@@ -222,7 +237,7 @@ export class PrefixOwnership implements StoreGate {
     if (matchSites(ownership, own) === 'restarted') return 'restarted'
     const { sites, silent } = await peerSites()
     const match = matchSites(ownership, new Map([...sites, ...own]))
-    // Either verdict would last, so it needs every response.
+    // Both of these results have lasting effects, so they need the response of every active broker.
     if ((match === 'copy' || match === 'replaced') && silent.length > 0)
       throw this.#error(`broker ${silent[0]} has not yet confirmed that this cluster owns it.`)
     return match
@@ -317,7 +332,7 @@ export class PrefixOwnership implements StoreGate {
   }
 }
 
-/** The store probe reports a store that fails, or that refuses deletions. */
+/** The error can be ignored here, because the store probe reports a store that fails, or that refuses deletions. */
 function ignoreStoreError(error: unknown): undefined {
   if (!(error instanceof VltavaError)) throw error
 }

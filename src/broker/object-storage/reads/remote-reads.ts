@@ -28,10 +28,10 @@ import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import type { BrokerEnvironment } from '../../common/broker-environment.ts'
 import { LoadOutcomes } from './load-outcomes.ts'
 
-/** Long enough for a consumer that is between two fetches. */
+/** How long the batches of a load are kept. That is long enough for a consumer that is between two fetches. */
 const LOADED_KEEP_MS = 1_000
 const RETRY_BACKOFF_MS = 500
-/** Longer than a client's backoff, so that it sees one lasting error and not an empty response now and then. */
+/** How long the error of a load is kept. A client that retries then sees one lasting error, and not an empty response now and then. */
 const FAILURE_KEEP_MS = 10_000
 const OUTCOME_OVERHEAD_BYTES = 1_024
 
@@ -75,7 +75,7 @@ export class RemoteReads {
   readonly #loads = new Map<string, VltavaError | undefined>()
   /** The partitions whose read found all load slots taken, oldest first. They have no load of their own to wake them. */
   readonly #awaitingSlot = new Set<PartitionKey>()
-  /** A small or busy cache can drop a chunk before its fetch reads again, which would then never make progress. */
+  /** The results of recent loads. The reader's cache alone could drop a chunk before its fetch reads again, and so starve the fetch. */
   readonly #loaded: LoadOutcomes<RemoteBatches>
   readonly #failures: LoadOutcomes<VltavaError>
   readonly #backoffs: LoadOutcomes<VltavaError>
@@ -247,7 +247,10 @@ export class RemoteReads {
     }
   }
 
-  /** The objects of a range that has been replaced may be gone for a good reason, so such a read begins again (OBJ-12). */
+  /**
+   * Converts a failed read to the error for the client. If the remote log changed during the read, its old objects may be gone for a good
+   * reason, so the client is told to retry (OBJ-12).
+   */
   #explain(thrown: unknown, log: TieredLog, range: RemoteRange | null): VltavaError {
     if (!(thrown instanceof VltavaError)) throw thrown
     if (thrown.code === 'REMOTE_OBJECT_DAMAGED' && log.remoteRange?.manifest !== range?.manifest)

@@ -27,7 +27,10 @@ export interface RestoredBatchesOptions {
   readonly objects: PartitionObjects
   readonly range: RemoteRange
   readonly cpu: ChecksumsAndCodecs
-  /** For batches that are not appended. A log that has never appended a marker would not hide it from consumers. */
+  /**
+   * Replaces transaction markers by empty batches. Set it for batches that enter the log without an append, because a log that has never
+   * appended a marker would not hide one from consumers.
+   */
   readonly withoutMarkers?: boolean
 }
 

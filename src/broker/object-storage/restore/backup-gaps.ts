@@ -15,7 +15,7 @@ import { type PlanOptions, selectedTopics } from './restore-plan.ts'
 interface GapOptions extends PlanOptions {
   /** Whether the operator chose this backup. An earlier one may be whole, and a cluster can be restored only once. */
   readonly isNamed: boolean
-  /** Those of the manifest. */
+  /** The partitions that the backup lacks, according to its manifest. */
   readonly omissions: AffectedPartitions | undefined
 }
 

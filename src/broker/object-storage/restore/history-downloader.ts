@@ -1,5 +1,6 @@
-// Downloads restored records that are read in place, once an operator has asked for it. Each replica extends its own log backwards,
-// while the partition serves clients. The leader commits the end when all replicas report the earlier log start.
+// A restore can leave a topic's records in the object store, where they are read in place. This file downloads such records to the
+// replicas, once an operator has asked for it. Each replica extends its own log backwards, while the partition serves clients. When all
+// replicas report the earlier log start, the leader commits to the metadata that the download is finished.
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
@@ -67,7 +68,7 @@ export class HistoryDownloader {
     if (!this.#isChecking && this.#wanted.length > 0) this.#loop.wake()
   }
 
-  /** In the whole cluster. A cluster that has never restored anything pays nothing for this. */
+  /** The topics of the whole cluster that are read in place. A cluster that has never restored anything pays nothing for this. */
   get inPlaceTopics(): readonly InPlaceTopic[] {
     const image = this.#context.image()
     if (image.restores.size === 0) return []
@@ -88,7 +89,7 @@ export class HistoryDownloader {
     return this.inPlaceTopics.filter(({ state }) => state === 'downloading')
   }
 
-  /** Takes one topic at a time, so that each has the free space that it was checked against. Resolves to whether it got further. */
+  /** Advances only one topic, so that it has the free space that it was checked against. Resolves to whether anything was downloaded. */
   async #takeTurn(run: TaskRun): Promise<boolean> {
     const wanted = this.#wanted
     const wantedIds = new Set(wanted.map(({ topic }) => topic.topicId))
@@ -172,7 +173,7 @@ export class HistoryDownloader {
     })
   }
 
-  /** Goes back by whole objects, at least one. */
+  /** The first offset of the next segment to prepend. It goes back from `endOffset` by whole objects, at least one. */
   async #segmentStart(
     objects: PartitionObjects,
     range: RemoteRange,
@@ -198,7 +199,7 @@ export class HistoryDownloader {
       await commitInPlaceChange(this.#context, { type: 'finish', partitions: finished })
   }
 
-  /** A follower that is still empty also starts early enough, so its end counts too. A standby needs the history as well. */
+  /** Whether every replica and standby has all restored records. An empty follower also starts early enough, so its end counts too. */
   #isOnAllReplicas(
     topicId: TopicId,
     { partition, leaderEpoch, replicas, remoteLog }: InPlacePartition,
@@ -232,7 +233,7 @@ export class HistoryDownloader {
   }
 }
 
-/** The objects go on after the start of the local log, which is at a batch boundary. */
+/** Yields the batches below `endOffset`, which is the start of the local log and so at a batch boundary. The objects may go further. */
 async function* batchesBelow(
   endOffset: Offset,
   first: Uint8Array,

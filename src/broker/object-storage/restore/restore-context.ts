@@ -1,3 +1,5 @@
+// What all parts of a restore share: the requests that change its state in the metadata, and its pins. A pin is an object in the backup's
+// store that keeps the backup from deletion while the restore reads it.
 import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../../../core/metadata/cluster-image.ts'
 import type { ResponseOf } from '../../../formats/protocol/api.ts'
 import {

@@ -23,7 +23,10 @@ export async function measureDisks({ peers, image }: RestoreContext): Promise<Di
   return reports.flat()
 }
 
-/** What one broker may get of the steps' required downloads. They are not placed yet, so it is an even share and one partition more. */
+/**
+ * Estimates how many bytes one broker must download for these steps. The partitions are not placed yet, so the estimate is an even share
+ * plus the largest partition.
+ */
 export function reservedBytes(image: ClusterImage, steps: readonly RestoreStep[], options: Options): number {
   const brokerCount = Math.max(1, placeableBrokerIds(image).length)
   const { copiesBytes, singleBytes, largestBytes } = requiredDownloads(steps, options, brokerCount)

@@ -41,7 +41,7 @@ import { labelOf, RestoreRunner } from './restore-runner.ts'
 import { beginRestore } from './restore-start.ts'
 import { storeProgress } from './topic-progress.ts'
 
-/** Each has the metadata of a backup in memory. */
+/** Each restore that is starting has the metadata of its backup in memory. */
 const CONCURRENT_STARTS_MAX = 4
 /** How long a response waits for a broker or a store that it can do without. */
 const OPTIONAL_WAIT_MS = 1_000
@@ -149,7 +149,7 @@ export class RestoreManager {
     }
   }
 
-  /** The pin is optional here, because a store that is gone for good is one reason to cancel. */
+  /** Cancels even if the pin that protects the backup cannot be removed, because a store that is gone is one reason to cancel. */
   async #cancel(restoreId: string): Promise<ResponseOf<typeof cancelRestore>> {
     const context = this.#context
     await commitRestoreChange(context, restoreId, { type: 'cancel' })

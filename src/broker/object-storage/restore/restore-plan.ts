@@ -1,5 +1,6 @@
-// Divides a backup into the steps of a restore, without I/O. The result depends only on the backup and on the restore's options, so
-// any broker can go on with the next step.
+// Divides a backup into the steps of a restore, without I/O. A step is one batch of metadata, such as some ACLs or some topics; a large
+// topic is split into parts. The result depends only on the backup and on the restore's options, so any broker can go on with the next
+// step.
 import { nonObserverReplicas, type TopicImage } from '../../../core/metadata/cluster-image.ts'
 import { toConfigList, toConfigMap } from '../../../core/metadata/settings/topic-configs.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
@@ -19,13 +20,13 @@ import { isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
 
 /** A metadata batch has at most 1 MiB, and also holds the restore's state. */
 const STEP_MAX_BYTES = 800 * 1024
-/** Upper bounds of what the records add to an entry, and of the two records of a partition. */
+/** Upper bounds of the size in the metadata log: the overhead of one entry of a step, the two records of a partition, and a replica. */
 const ENTRY_OVERHEAD_BYTES = 150
 const PARTITION_BYTES = 370
 const REPLICA_BYTES = 10
 /**
- * A restored cluster keeps its topic ids, and the original may have had elections after the backup. Kafka's clients ignore a leader
- * epoch below one that they have seen, and would take an equal one for the same records.
+ * What a restore of a whole cluster adds to the leader epochs. It keeps its topic ids, and the original may have had elections after the
+ * backup. Kafka's clients ignore a leader epoch below one that they have seen, and would take an equal one for the same records.
  */
 const CLUSTER_EPOCH_GAP = 1_000
 
@@ -131,7 +132,7 @@ function splitTopic(topic: RestoredTopicPart): RestoredTopicPart[] {
   }))
 }
 
-/** A later part fills a step, because the controller must have applied the one before it. */
+/** Any part but a topic's first counts as a full step, because the controller must have applied the part before it. */
 function partBytes(part: RestoredTopicPart): number {
   if (part.firstPartition > 0) return STEP_MAX_BYTES
   return entryBytes({ ...part, partitions: [] }) + part.partitions.length * partitionBytes(part)

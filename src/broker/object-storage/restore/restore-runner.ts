@@ -1,5 +1,6 @@
-// Carries out this broker's share of the running restores. One broker creates the metadata, and removes the pin at the end. In
-// between, each leader copies or downloads its partitions. All work follows from the metadata, so it resumes after any failure.
+// Carries out this broker's share of the running restores. One broker creates the metadata. Then each leader either copies its partitions'
+// objects into this cluster's store, or downloads them into its log. At the end, one broker removes the pin, the object that has kept the
+// backup from deletion. All work follows from the metadata, so it resumes after any failure.
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
@@ -26,9 +27,12 @@ import { restoreTopicProgress } from './topic-progress.ts'
 
 const CHECK_INTERVAL_MS = 250
 const BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 30_000 }
-/** Each copies four objects at a time, with one chunk of each in memory. */
+/** The partitions that are copied at once. Each copies four objects at a time, with one chunk of each in memory. */
 const CONCURRENT_COPIES = 2
-/** A store that refuses for this long is taken to forbid deletions. A pin that stays keeps its backup from being deleted. */
+/**
+ * If the store refuses to remove the pin for this long, it is taken to forbid deletions, and the restore ends anyway. The pin then still
+ * keeps its backup from being deleted.
+ */
 const PIN_REFUSAL_MAX_MS = 10_000
 
 /** Work that is retried for as long as the metadata calls for it. */
@@ -173,7 +177,7 @@ export class RestoreRunner {
       onObject: ({ sizeBytes }) => {
         checkWanted()
         copiedBytes += sizeBytes
-        // A retry first passes the objects that are there.
+        // A retry first passes the objects that are copied already, which is no progress.
         if (copiedBytes > task.copiedBytes)
           Object.assign(task, { copiedBytes, problem: null, failureCount: 0 })
       },

@@ -1,4 +1,5 @@
-// Checks everything that could refuse a restore, pins the backup, and only then commits the restore.
+// Starts a restore. It checks everything that could refuse the restore, pins the backup (with an object in the store that keeps it from
+// deletion), and only then commits the restore to the metadata. `RestoreRunner` does the work from there.
 import type { Random } from '../../../base/random.ts'
 import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
 import { newTopicId } from '../../../core/metadata/decisions/decide-create-topic.ts'
@@ -60,7 +61,7 @@ const SOURCE_CHECK_TIMEOUT_MS = 30_000
  * are left to them, and up to as many again at random, for the producers of an earlier restore of the same backup.
  */
 const PRODUCER_ID_BLOCK_GAP = 2 ** 23
-/** The controller decides on these, and it never refuses a restore that exists. */
+/** These errors of the controller prove that the restore was not committed, because it never refuses a restore that exists. */
 const REFUSALS: readonly string[] = [
   'RESTORE_REFUSED',
   'TOPIC_ALREADY_EXISTS',
@@ -154,8 +155,9 @@ function historyOf({ inPlace }: StartRequest): NonNullable<RestoreState['history
 }
 
 /**
- * Under a new name, the groups would show a lag in a topic that they do not read, so the default is off. A default must not
- * refuse a restore, though: if it cannot be authorized, the topic comes without the progress.
+ * Decides whether a single topic is restored with the progress of its groups and queues. Under a new name the default is no, because the
+ * groups would show a lag in a topic that they do not read. A default must not refuse a restore, though: if the caller may not set the
+ * progress, the topic comes without it.
  */
 async function planProgress(
   context: RestoreContext,
@@ -176,7 +178,10 @@ async function planProgress(
   }
 }
 
-/** @param cluster the backup's metadata, if all of it is restored */
+/**
+ * Makes sure that this cluster supports every feature that the restored data may use, or throws.
+ * @param cluster the backup's metadata, if all of it is restored
+ */
 async function enableFeatures(
   context: RestoreContext,
   parts: readonly RestoredTopicPart[],
@@ -240,7 +245,7 @@ function findEqualRestore(image: ClusterImage, request: StartRequest): string | 
     )?.restoreId
 }
 
-/** A topic comes from this cluster's backups unless a store is named. A whole cluster never does. */
+/** Chooses the backup. A topic comes from this cluster's backups unless a store is named. A whole cluster needs another's backup. */
 async function findBackup(
   catalog: BackupCatalog,
   { clusterId, backups }: ClusterImage,
@@ -363,7 +368,7 @@ function warningsOf(
     )
 }
 
-/** The pin stays if the outcome is unknown: a needless pin costs storage, and a missing one history. */
+/** The pin stays if the outcome of the commit is unknown: a needless pin only costs storage, but a missing one can cost the records. */
 async function pinAndCommit(context: RestoreContext, manifest: BackupManifest, change: Begin): Promise<void> {
   const { restoreId, url, pin, backupId } = change.restore
   const catalog = catalogAt(context, url)

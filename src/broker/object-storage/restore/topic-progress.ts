@@ -37,7 +37,7 @@ const REQUEST_TIMEOUT_MS = 10_000
 /** A request can exceed it by one record, which has at most one snapshot of a share partition. */
 const REQUEST_MAX_BYTES = 1024 * 1024
 const CONCURRENT_GROUPS = 8
-/** The group has become one of the other kind, is at a limit, or would read its own dead letters. */
+/** Lasting refusals: a consumer group has become a queue or the reverse, is at a limit, or would read its own dead letters. */
 const GROUP_REFUSALS: readonly ErrorName[] = [
   'INCONSISTENT_GROUP_PROTOCOL',
   'GROUP_MAX_SIZE_REACHED',

@@ -1,3 +1,5 @@
+// Serves `vltava store take-over`. A cluster that seems to be a copy of another may not write to their common prefix in the object store.
+// With this command, an operator first sees what a takeover would mean, and then makes this cluster the owner (ADR 70).
 import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import {
   planStoreTakeover,
@@ -14,7 +16,7 @@ import type { ObjectStores } from '../reads/object-stores.ts'
 import type { StoreProbe } from '../tiering/store-probe.ts'
 import { compareWithStore } from './takeover-plan.ts'
 
-/** Each lists the whole prefix. */
+/** The plans that a broker works on at once. Each lists the whole prefix. */
 const PLANS_MAX = 2
 
 export interface TakeoverContext extends BrokerContext {
@@ -29,7 +31,7 @@ export function addTakeoverHandlers(router: AuthorizingRouter, context: Takeover
   }))
   router.handle(takeOverStore, async ({ body }) => {
     const { ownership, refusal } = await inspect(context)
-    // So a repeated request changes nothing.
+    // Take over only if that changes something, so that a repeated request has no effect.
     if (refusal !== null || (body.deletesUnknown && ownershipOf(context.image()).keepId !== null))
       await ownership.takeOver(body.deletesUnknown ? 'delete' : 'keep')
     return { body: {} }

@@ -1,4 +1,5 @@
-// Finds the garbage among listed keys, by walking the manifests of the partitions and of all backups.
+// Finds the garbage among the listed keys of the object store: the objects that no partition and no backup refers to. Every key starts as a
+// candidate, and a walk through the manifests of the partitions and of all backups keeps those that it reaches.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { groupBy } from '../../../base/group-by.ts'
@@ -24,11 +25,11 @@ export interface GarbageSearch {
   readonly store: ObjectStore
   readonly cpu: ChecksumsAndCodecs
   readonly clusterId: ClusterId
-  /** Has every change that was committed before the listing ended, and no running backup. */
+  /** Must have every change that was committed before the listing ended, and no running backup. */
   readonly image: ClusterImage
   /** A manifest could not be read, so the objects of its partition stay. */
   readonly onUnreadable: (error: VltavaError) => void
-  /** For `findUnknownObjects`: the objects of this manifest count as unknown. */
+  /** Called by `findUnknownObjects` for a manifest that is damaged. The objects that it lists count as unknown. */
   readonly onLostManifest?: (name: string) => void
 }
 
@@ -74,7 +75,7 @@ export async function findGarbage(search: Search, keys: readonly string[]): Prom
   )
 }
 
-/** The objects that no partition and no backup is known to need. Another history of the cluster may need them. */
+/** The objects that no partition and no backup is known to need. A copy of the cluster, or its state before a rollback, may need them. */
 export function findUnknownObjects(
   search: Omit<GarbageSearch, 'onUnreadable'>,
   keys: readonly string[],
@@ -124,8 +125,9 @@ function groupByPartition(
 }
 
 /**
- * null for a partition that the metadata has never had, as after the controllers were recovered from an old copy. Its objects may
- * be all that is left of it. A backup can outlive the memory of a deletion, though, so a full list of deletions counts as one.
+ * Returns null for a partition that the metadata has never had, as after the controllers were recovered from an old copy. Its objects stay,
+ * because they may be all that is left of it. The metadata remembers only a limited number of deleted topics, though, and a backup can
+ * outlive that. So once that list is full, an unknown topic counts as deleted.
  */
 function findOwner(image: ClusterImage, partition: TopicPartition): ObjectOwner | null {
   const { topics, deletedTopics } = image

@@ -1,11 +1,12 @@
-// The objects that the collector spares after a takeover or a recovery. The metadata does not name them, but they may be the only
-// copy of what another history of the cluster has uploaded. Their list is in the store, so that the metadata stays small.
+// The objects that the garbage collector spares after this cluster has taken over a store, or was recovered. The metadata does not name
+// them, but they may be the only copy of what the former cluster has uploaded. Their list is in the store, so that the metadata stays
+// small.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId } from '../../../model/ids.ts'
 
-/** Their list has about 25 MB. A data object and its index count once. */
+/** A list of this length has about 25 MB. A data object and its index count once. */
 const KEPT_OBJECTS_MAX = 1_000_000
 const REMEDY = '`vltava store take-over --delete-unknown` shows them, and can give them up.'
 
@@ -23,7 +24,10 @@ export class KeptObjects {
     this.#ids = new Set(ids)
   }
 
-  /** Resolves to null if the list is missing or damaged. A later list is as safe: it lacks only what the metadata has come to name. */
+  /**
+   * Resolves to null if the list is missing or damaged. It is then safe to make a new list, which lacks only the objects that the metadata
+   * has come to name since.
+   */
   static async load(list: KeptList): Promise<KeptObjects | null> {
     const bytes = await list.store.get(keyOf(list))
     if (bytes === null) return null
@@ -58,7 +62,7 @@ function keyOf({ clusterId, keepId }: KeptList): string {
   return `${clusterId}/kept/${keepId}`
 }
 
-/** The random part of its name, and its kind. */
+/** Identifies an object by the random part of its name and its extension. An index has the id of its data object. */
 function objectId(key: string): string {
   return key.slice(key.lastIndexOf('-') + 1).replace(/\.index$/, '.log')
 }

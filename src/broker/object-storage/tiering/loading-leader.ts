@@ -1,5 +1,6 @@
-// An elected leader whose log is behind the objects, and which cannot start after them because some are damaged. It serves no clients,
-// but only the leader may commit, so it repairs the objects, perhaps from its own log, or deletes what an operator gives up.
+// An elected leader whose log ends before the objects in the store must restart its log after them before it serves clients. If some of
+// those objects are damaged, it cannot do that, and stays in the state "loading". But only the leader may commit changes of the remote log.
+// So this class repairs the objects, perhaps from the local log, or deletes the records that an operator gives up.
 import { AssertionError } from '../../../base/assert.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { VltavaError } from '../../../model/errors.ts'

@@ -72,7 +72,10 @@ export class LogUploader {
     if (waitMs > 0) await this.#options.tasks.sleep(Math.min(waitMs, waitMaxMs))
   }
 
-  /** Every pass takes CPU time, so each is charged a share of the bytes. Not every store asks for the checksum pass. */
+  /**
+   * An upload reads its records in up to three passes: scan, checksum (which not every store needs) and send. Every pass takes CPU time, so
+   * each is charged a share of the bytes against the rate limit.
+   */
   #paceOfOneObject(): (bytes: number, pass: UploadPass) => Promise<void> {
     let hasChecksumPass = false
     return (bytes, pass) => {

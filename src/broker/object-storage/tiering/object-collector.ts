@@ -1,10 +1,12 @@
-// The only code that deletes objects of logs. Retention, topic deletion and backup deletion merely change the metadata, so a crash
-// or an outage of the store leaks nothing (OBJ-10). The order of the steps matters:
+// The garbage collector, which is the only code that deletes objects of logs from the store. Retention, topic deletion and backup deletion
+// merely change the metadata, so a crash or an outage of the store leaks nothing (OBJ-10). One broker runs it periodically. The order of
+// the steps in a pass matters:
 //
 // 1. List the keys.
-// 2. Get metadata that is newer than the listing, with no backup running. Every listed object then belongs to a topic that this
-//    metadata has seen, and every backup that wrote or reused one has ended.
-// 3. Find the garbage (core/object-storage/garbage.ts), and leave out what was unknown at a takeover or a recovery (kept-objects.ts).
+// 2. Get metadata that is newer than the listing, with no backup running. Every listed object then belongs to a topic that this metadata
+// has seen, and every backup that wrote or reused one has ended.
+// 3. Find the garbage (core/object-storage/garbage.ts). Spare the objects that were unknown when this cluster took over the store or was
+// recovered, because they may be another cluster's only copy (kept-objects.ts).
 // 4. Wait for readers that began with older metadata (OBJ-12), and delete.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
@@ -24,7 +26,7 @@ import { KeptObjects } from './kept-objects.ts'
 
 /** How soon the collector notices a changed setting, a new role or the end of a backup. */
 const POLL_MAX_MS = 30_000
-/** Without a change of the metadata, only a PUT that landed late can add garbage. */
+/** While the metadata is unchanged, passes are this many times rarer, because only a PUT that landed late can add garbage. */
 const IDLE_INTERVAL_FACTOR = 24
 /** A pass survives a few objects that cannot be deleted, but gives up on a store that is down. */
 const CONSECUTIVE_FAILURES_MAX = 100
@@ -156,7 +158,7 @@ export class ObjectCollector {
     return garbage.length === 0 || this.#deleteAfterDelay(pass, garbage)
   }
 
-  /** Makes the list if the store has none. Resolves to null if that was interrupted. */
+  /** Loads the list of objects to spare, or makes it if the store has none. Resolves to null if that was interrupted. */
   async #keptFor({ store, clusterId, keepId }: Pass): Promise<KeptObjects | null> {
     const { environment, batchKeys = COLLECTOR_BATCH_KEYS } = this.#options
     if (keepId === null) return new KeptObjects()
@@ -164,7 +166,7 @@ export class ObjectCollector {
     const stored = await KeptObjects.load(list)
     if (stored !== null) return stored
     const kept = new KeptObjects()
-    // A repair must know that the list has the objects of such a manifest, although they are of this history.
+    // List a damaged manifest too. That tells a repair that its objects are this cluster's own, although they are in the list.
     const onLostManifest = (name: string): void => kept.add(name)
     for await (const objects of listInBatches(store, logsDirectory(clusterId), batchKeys)) {
       const image = await this.#imageWithoutRunningBackup()

@@ -1,3 +1,4 @@
+// Sends the leaders' changes of their remote logs to the controller, in batches.
 import type { ResponseOf } from '../../../formats/protocol/api.ts'
 import { commitRemoteLog } from '../../../formats/protocol/object-storage/commit-remote-log.ts'
 import type { RemoteLogCommit } from '../../../model/object-storage/remote-log-commit.ts'

@@ -1,8 +1,9 @@
-// A leader's repair of the damage that the metadata records for its partition. It takes the lowest offsets first, a few objects in
+// A leader's repair of the missing or corrupt objects that the metadata records for its partition. It searches the replicas and the store
+// for other copies of their records, and reports the offsets without a copy as lost. It takes the lowest offsets first, a few objects in
 // each step, and keeps no durable state of its own.
 //
-// A data object with an intact index gets the same bytes under the same key, which also heals the backups that share it. Anything
-// else is replaced by new objects under a new root.
+// A data object with an intact index gets the same bytes under the same key, which also heals the backups that share it. Anything else is
+// replaced by new objects under a new root manifest.
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
@@ -20,11 +21,11 @@ import { activeReplicas, type ElectedLeader, RecordCopies } from '../damage/reco
 import { KeptObjects } from './kept-objects.ts'
 import type { RemoteLogServices, RemoteLogWriter, Replacement } from './remote-log-writer.ts'
 
-/** The partition's uploads wait for a step. */
+/** A step is kept small, because the partition's uploads wait for it. */
 const STEP_OBJECTS_MAX = 64
 const STEP_BYTES = 256 * 1024 * 1024
 const BACKOFF: Backoff = { baseMs: 500, maxMs: 30_000 }
-/** An operator can put an object back without telling anyone. */
+/** Lost offsets are searched for again and again, because an operator can put an object back without telling anyone. */
 const RECHECK: Backoff = { baseMs: 5_000, maxMs: 3_600_000 }
 
 export interface RepairServices extends RemoteLogServices {

@@ -1,6 +1,6 @@
-// Changes the remote log of one partition during one leadership. Every change writes its objects, then its manifest, and then asks
-// the controller to replace the version that it started from. So a crash at any step leaves only garbage (OBJ-03), and of two
-// concurrent changes one fails.
+// Changes the remote log of one partition (its part in the object store) during one leadership. Every change writes its objects, then its
+// manifest, and then asks the controller to replace the version that it started from. So a crash at any step leaves only garbage (OBJ-03),
+// and of two concurrent changes one fails.
 import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import { uploadTimeOf } from '../../../core/object-storage/remote-retention.ts'
@@ -48,7 +48,7 @@ export interface Replacement extends OffsetRange {
   readonly name: string
   readonly read: (offset: Offset) => Promise<readonly Uint8Array[]>
   readonly aborted: readonly AbortedTransaction[]
-  /** That of the damaged data object, so that retention does not start anew; null for a manifest. */
+  /** When the damaged data object was written, so that retention does not start anew; null for a manifest. */
   readonly writtenAtMs: number | null
 }
 
@@ -86,7 +86,7 @@ export class RemoteLogWriter {
     return this.current.version < this.#reportedVersion
   }
 
-  /** The collector keeps the objects of a failed change for as long as they could still be committed. */
+  /** Whether a failed change may have left objects. The garbage collector keeps them for as long as they could still be committed. */
   get hasUncommittedObjects(): boolean {
     return this.#attemptedVersion > this.current.version
   }
@@ -212,7 +212,10 @@ export class RemoteLogWriter {
     })
   }
 
-  /** null if the object before it is gone too. Each producer then returns to the state with its next batch. */
+  /**
+   * The state of the idempotent producers at the start of the range, from the object before it. null if that is not available; each
+   * producer then reenters the state with its next batch.
+   */
   async #producerStateBefore({ startOffset }: OffsetRange): Promise<Uint8Array | null> {
     const { reader } = this.#services
     const { range } = this.current
@@ -257,7 +260,7 @@ export class RemoteLogWriter {
     } catch (error) {
       if (!isDamage(error)) throw error
       this.#services.damage.suspect(this.#role, range.endOffset - 1)
-      // Each producer returns to the state with its next batch. Giving up would fill the disk for good.
+      // Go on without the state, which each producer reenters with its next batch. Giving up would fill the disk for good.
       environment.log.error('remote-producer-state-lost', { topicId, partition, reason: error.message })
       return null
     }

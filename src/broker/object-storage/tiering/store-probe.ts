@@ -1,8 +1,11 @@
 // Decides whether this broker may rely on its object store. Four things must hold:
 // 1. The broker can write, read and list an object. A store that refuses to delete it is still usable.
 // 2. Every active broker sees an object that this one has just written. Equal URLs prove nothing: think of file:// on two machines.
-// 3. The store has the marker that the metadata names. A changed URL or an unmounted directory lacks it, and a full copy has it.
-// 4. The cluster owns its prefix there. A copy of its data directories does not.
+// 3. The store has the marker object that the metadata names. A changed URL or an unmounted directory lacks it; a full copy has it.
+// 4. The cluster owns its prefix there, which it shows with objects called claims. A copy of its data directories does not own it.
+//
+// To bind a store is to write a marker there and commit its id. Once the cluster has backups or tiered topics, its store is pinned, and no
+// other can be bound.
 
 import { AssertionError } from '../../../base/assert.ts'
 import { settledWithin } from '../../../base/async/settled-within.ts'
@@ -42,7 +45,7 @@ import { TestObjects } from './test-objects.ts'
 const CHECK_INTERVAL_MS = 30_000
 const BACKOFF: Backoff = { baseMs: 250, maxMs: 10_000 }
 const REQUEST_TIMEOUT_MS = 20_000
-/** Below the timeouts of clients, so that they get the reason. */
+/** How long a request waits for a check. It is below the timeouts of clients, so that they get the reason. */
 const READY_WAIT_MS = 5_000
 /** Between attempts to delete the test objects that the store has refused to delete. */
 const CLEANUP_BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 3_600_000 }
@@ -130,7 +133,7 @@ export class StoreProbe {
       return
     }
     const { brokers, objectStoreId, storeOwnership } = this.#options.image()
-    // The claim of another broker matters if it may end a refusal, or starts or ends a wait.
+    // A new claim of another broker needs a check only if this broker is not the owner yet, or if deletions start or stop waiting.
     const claim = `${storeOwnership?.waitingSince} ${this.ownership?.isOwner || storeOwnership?.generation}`
     const isSame = brokers === this.#seen?.brokers && objectStoreId === this.#seen.objectStoreId
     if (isSame && claim === this.#seenClaim) return
@@ -175,7 +178,7 @@ export class StoreProbe {
   async #runRound(run: TaskRun): Promise<number> {
     const { stores, image, nodeId, brokerEpoch } = this.#options
     const self = image().brokers.get(nodeId)
-    // Before that, the broker may still be replaying old metadata.
+    // Until the image shows its current registration as active, the broker may still be replaying old metadata.
     const isActive = isBrokerActive(self) && self?.brokerEpoch === brokerEpoch()
     if (stores.ungated === null || this.ownership === null || !isActive) {
       run.skip()
@@ -261,7 +264,7 @@ export class StoreProbe {
     await this.#requireMarker(store)
   }
 
-  /** Makes no request unless something is unconfirmed. */
+  /** Checks this broker's permissions, and that the other brokers see the same store. It makes no request once both are confirmed. */
   async #checkAccess(store: ObjectStore): Promise<void> {
     const { nodeId, image } = this.#options
     const { brokers, clusterId } = image()

@@ -7,7 +7,7 @@ import type { ObjectStore } from '../../../io/object-storage/store/object-store.
 import { isRefusal, unavailableError } from '../../../io/object-storage/store/store-checks.ts'
 
 const OBJECT_BYTES = 16
-/** With this many that cannot be deleted, a broker uses one of them again. */
+/** If this number of test objects cannot be deleted, the broker reuses one instead of writing another. */
 const LEFTOVERS_MAX = 2
 
 export class TestObjects {
@@ -61,7 +61,7 @@ export class TestObjects {
     this.#refusal = refusal
   }
 
-  /** Without the random name, a lasting problem keeps its text, and is logged once. */
+  /** Removes the random names of test objects from a message, so that a lasting problem keeps its text and is logged once. */
   withoutNames(text: string): string {
     return text.replaceAll(new RegExp(`${this.#directory}[\\w-]+`, 'g'), 'a test object')
   }

@@ -1,5 +1,6 @@
-// Decides what the leader of a partition does next with its remote log: a repair, retention, an upload or a requested deletion. It keeps no
-// durable state, so a successor goes on from the metadata alone.
+// Decides what the leader of a tiered partition does next with its remote log (its part in the object store): a repair, retention, an
+// upload or a requested deletion. `TieringManager` calls `step` whenever `hasWork` is true. It keeps no durable state, so a successor goes
+// on from the metadata alone.
 
 import { AssertionError } from '../../../base/assert.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
@@ -155,7 +156,7 @@ export class TieredLeader {
     } catch (error) {
       if (error instanceof AssertionError) throw error
       run.skip()
-      // An upload can also notice a deletion by losing its records.
+      // Compare versions, not error codes: a concurrent deletion can also make an upload fail by removing the records that it reads.
       const hasChanged = writer.isStale || writer.current.version !== version
       this.#wasOvertaken = hasChanged
       if (hasChanged) return
@@ -278,7 +279,7 @@ function isConflict(error: unknown): boolean {
   return error instanceof VltavaError && error.code === 'INVALID_UPDATE_VERSION'
 }
 
-/** Deletions are committed first, so a gap is damage, and the objects must stay. */
+/** A deletion is committed to the remote log first, so a gap between the objects and the local log is damage, and the objects must stay. */
 function gapError(remoteEndOffset: Offset, localStartOffset: Offset): VltavaError {
   return new VltavaError(
     'CORRUPT_MESSAGE',

@@ -35,7 +35,10 @@ export interface TieringStats extends Readonly<UploadCounters> {
 
 const PARTITIONS_PER_TURN = 100
 const CONCURRENT_LOCAL_DELETIONS = 8
-/** Objects are read before their segments go. Steps free the disk early, and a failed request wastes only one of them. */
+/**
+ * Local retention reads the objects before it deletes their segments. It works in steps of this size, so that disk space is freed early,
+ * and a failed request wastes only one step.
+ */
 const LOCAL_DELETION_STEP_BYTES = 256 * 1024 * 1024
 
 export class TieringManager {
@@ -247,7 +250,7 @@ export class TieringManager {
   async #step(leader: TieredLeader | LoadingLeader, run: TaskRun): Promise<void> {
     this.#runningSteps++
     await leader.step(run)
-    // A step may need no I/O either.
+    // Yield to the event loop, because a step may finish without any I/O.
     await this.#options.tasks.sleep(0)
     this.#runningSteps--
     this.#schedule(leader)
