@@ -47,7 +47,7 @@ export interface TransactionShardOptions {
   readonly memory: TransactionMemory
   readonly counts: TransactionCounts
   readonly allocateProducerId: () => Promise<number>
-  /** As in TransitionContext. */
+  /** Producer ids below this one are from before a forced recovery, and get no further epoch. Default 0. */
   readonly firstProducerId?: () => number
 }
 
@@ -122,9 +122,9 @@ export class TransactionShard {
   }
 
   /**
-   * Resolves to the new state once it is replicated. A refusal or a repeated response also waits for a write, which proves that
-   * this broker is still the coordinator. A deposed one could deny a commit that its successor has stored (TX-13).
-   * @param holdUntilMs how long the request may wait for the markers of the previous transaction
+   * Resolves to the new state once it is replicated. A refusal or a repeated response also waits for a write, which proves that this broker
+   * is still the coordinator. A deposed one could deny a commit that its successor has stored (TX-13).
+   * @param holdUntilMs until when the request may wait for the markers of the previous transaction
    */
   async apply(
     operation: TransactionOperation,
@@ -261,7 +261,7 @@ export class TransactionShard {
         this.#store(abortByCoordinator(metadata, this.#wallMs()))
       } else if (this.#timeouts.dueMs(transactionalId) <= nowMs) {
         const value = this.#remember(metadata)
-        // Checkpoints would pile up in a writer that cannot append.
+        // Store the transaction's elapsed time for the next coordinator, unless such records would pile up in a writer that cannot append.
         if (!loader.role.stateMachine.isBelowMinIsr) this.#writer.writeLazily([{ transactionalId, value }])
       } else this.#armTimeout(transactionalId)
     }

@@ -1,5 +1,6 @@
-// A replay to the source can send its copy just after the key's marker. It then aborts its transaction, but the marker does not cover
-// the bytes. So an erasure also takes the aborted records of its key that follow the marker (ADR 117).
+// An erasure marker covers only the records before it. But a dead letter that is being replayed to its source topic can arrive just after
+// the marker of its key. The replay notices that and aborts its transaction, which leaves the bytes on the disk. So an erasure also removes
+// the aborted records of its key that follow the marker, and this file finds them (ADR 117).
 import { AbortedBatches } from '../../core/log/aborted-batches.ts'
 import type { AbortedTransaction } from '../../core/log/aborted-index.ts'
 import { nextOffsetOf } from '../../formats/record/batch-format.ts'
@@ -8,7 +9,7 @@ import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import type { RecordRemoval } from '../../io/storage/upkeep/log-compaction.ts'
 import type { Offset } from '../../model/ids.ts'
 
-/** Of each key. A replay has a few hundred copies in a transaction, and sends them within seconds of the marker. */
+/** The records of each key that are examined. A replay has a few hundred in a transaction, and sends them within seconds of the marker. */
 const RECORDS_AFTER_MARKER_MAX = 4_096
 
 /**

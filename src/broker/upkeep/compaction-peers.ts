@@ -1,5 +1,6 @@
-// Finds out how far the other replicas have compacted, because a tombstone or a marker may go only once all of them have passed it
-// (ADR 58). Only partitions with expired tombstones or markers are polled. Nothing is stored: each poll replaces the last one.
+// Finds out how far the other replicas have compacted. A tombstone or a transaction marker may be removed only once all of them have
+// compacted past it (ADR 58). Only partitions with expired tombstones or markers are polled. Nothing is stored: each poll replaces the last
+// one.
 import { AssertionError } from '../../base/assert.ts'
 import { hostsOf, isBrokerUnfenced, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

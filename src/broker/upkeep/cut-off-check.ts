@@ -1,5 +1,6 @@
-// Partitions refuse new requests as soon as their lease expires. This check ends what is already waiting at them, makes idle
-// clients look for the new leaders, and reports the state.
+// A replica is cut off when its leader's lease has expired, so that another broker may lead by now. It refuses new requests at once. This
+// periodic check also makes it step aside, which ends the requests and queue locks that are already there. The check tells idle clients to
+// look for the new leaders, and reports the state.
 import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { LeaseKeeper } from '../cluster/lease-keeper.ts'

@@ -1,5 +1,9 @@
-// Removes the dead letters and replays of erased records from this broker's replicas (ADR 117). It does not wait as the LogEraser
-// does, because the marker in a letter's source may expire long before the letter. The LogCleaner calls it between compactions.
+// When a key is erased, the copies of its records in other topics must go too: dead letters and their replays, both called letters here
+// (ADR 117). Each replica finds out whether it has letters, asks the leaders of their source partitions which ones are erased, and rewrites
+// its segments without those.
+//
+// Unlike the LogEraser, it does not wait to collect several erasures, because the erasure marker in the source may expire long before the
+// letter. The LogCleaner calls it between compactions.
 import { agingTimeMs } from '../../base/time-skips.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
 import type { RewriteOptions } from '../../io/storage/upkeep/log-compaction.ts'
@@ -16,16 +20,16 @@ import { LetterSources } from './letter-sources.ts'
 import { firstLocalOffset, holdsLetters, type LetterTopic } from './stored-letters.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
-/** The check of a partition pauses so many times as long as it took. */
+/** After the check of a partition, the next check waits for this multiple of the time that it took. */
 const PAUSE_FACTOR = 20
 /**
- * A partition can be rewritten so often in a row, and regains that budget within `log.cleaner.erase.max.lag.ms`. Each rewrite may roll a
- * segment. But a letter whose rewrite waits can be replayed again if its marker goes meanwhile.
+ * The budget of rewrites of one partition, which refills within `log.cleaner.erase.max.lag.ms`. There is a limit because each rewrite may
+ * roll a segment. It is generous because a letter that waits for a rewrite can be replayed again once its marker has expired.
  */
 const REWRITES_PER_LAG_MAX = 48
 /** How often a growing topic without letters is probed for them. */
 const PROBE_INTERVAL_MS = 10 * 60_000
-/** The leader that collects an erasure's status waits three seconds for each broker. */
+/** Limits one call of `findCopies`, because the leader that collects an erasure's status waits only a few seconds for each broker. */
 const SEARCH_MAX_MS = 1_500
 const SEARCH_REQUEST_TIMEOUT_MS = 1_000
 
@@ -58,11 +62,11 @@ interface ReplicaState {
   letters: LetterLog | null
   /** The log end offset at the last probe that found no letter. */
   probedBelow: Offset
-  /** On the monotonic clock. */
+  /** No check begins before this time, on the monotonic clock. */
   pausedUntilMs: number
-  /** Likewise. */
+  /** The end of the backoff after a failure, on the monotonic clock. */
   failedUntilMs: number
-  /** When the budget of rewrites is full again, in aging time. */
+  /** When the budget of rewrites is full again, by `agingTimeMs`. */
   refilledAtMs: number
 }
 
@@ -102,7 +106,10 @@ export class LetterEraser {
       this.#stateOf(partition).pausedUntilMs = 0
   }
 
-  /** Searches for about two seconds, and goes on from there in the next call. The cleaner removes the copies that it finds. */
+  /**
+   * Searches this broker's replicas for letters of one erasure, for its status. It stops after about two seconds, and goes on from there in
+   * the next call. The cleaner removes the copies that it finds.
+   */
   async findCopies(erasure: Erasure): Promise<LetterCopies> {
     const { registry, peers, environment } = this.#options
     const { clock } = environment
@@ -115,7 +122,7 @@ export class LetterEraser {
     }
     const copies: LetterCopies['copies'][number][] = []
     const holders: LetterPartition[] = []
-    // Those with letters come first, or probing the other topics could use up the time of every call.
+    // Replicas with letters come first, or probing the other topics could use up the time of every call.
     const hasLetters = (one: Partition): number => Number(this.#stateOf(one).letters !== null)
     for (const hosted of [...registry.hostedPartitions].sort((a, b) => hasLetters(b) - hasLetters(a))) {
       const topic = image.topics.get(hosted.topicId)?.name
@@ -192,6 +199,7 @@ export class LetterEraser {
     return true
   }
 
+  /** Samples the log to find out whether it has letters at all. */
   async #probe(partition: Partition): Promise<void> {
     const { log, topicId } = partition
     const { logEndOffset } = log

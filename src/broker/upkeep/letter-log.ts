@@ -1,5 +1,8 @@
-// What one replica knows about its letters: how far they have been checked against their sources, and which are erased but still on
-// disk. All of it is in memory, and a restart checks the letters again.
+// Finds the erased letters in one replica. A letter is a dead letter or its replay: a copy of a record from another partition, its source.
+// When that record's key is erased, the letter must go too (ADR 117).
+//
+// This file scans the log, asks the sources about each letter, and remembers the erased ones until the LetterEraser has removed them. It
+// scans again when a source has a new erasure marker. All of this is in memory, and a restart checks the letters again.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { toByteString } from '../../base/byte-string.ts'
 import { equalBytes } from '../../base/bytes.ts'
@@ -23,9 +26,9 @@ import {
   sourcesOfLetter,
 } from './stored-letters.ts'
 
-/** A scan stops at so many erased letters, of about 200 bytes each, and goes on after their removal. */
+/** A scan stops when this number of erased letters await their removal, and goes on afterwards. Each takes about 200 bytes of memory. */
 const ERASED_LETTERS_MAX = 20_000
-/** The erasures whose search is remembered. An older one starts over. */
+/** The number of erasures for which the progress of `findCopies` is remembered. The search for an older one starts over. */
 const SEARCHES_MAX = 256
 const REQUESTS_IN_FLIGHT_MAX = 8
 
@@ -61,7 +64,7 @@ class ScanPosition {
     return this.#offset <= log.logEndOffset && log.epochs.epochAt(this.#offset - 1) === this.#lastEpoch
   }
 
-  /** Reads the next letters. `pass` moves on after them. */
+  /** Reads the next letters. The position moves past them only when the caller calls `pass`. */
   async read(
     topic: LetterTopic,
   ): Promise<{ letters: readonly StoredLetter[]; sizeBytes: number; pass: () => void }> {
@@ -79,7 +82,7 @@ class ScanPosition {
 interface CheckedSource extends Source {
   /** The source's latest marker before the scanned letters were checked; null if some of them were not checked. */
   latestMarker: string | null
-  /** That of its topic at the time. With another count, the letters' markers lie in other partitions. */
+  /** The partition count of the source's topic at the time of the check. With another count, a key's marker lies in another partition. */
   readonly partitionsCount: number
 }
 
@@ -97,7 +100,10 @@ export class LetterLog {
   readonly #sources = new Map<string, CheckedSource>()
   #hasUnlistedSources = false
   #isCutShort = false
-  /** By offset. The origin keeps a record safe that has got the same offset after a truncation. */
+  /**
+   * The erased letters, by offset. `origin` names the source record, which protects another record that gets the same offset after a
+   * truncation.
+   */
   readonly #erased = new Map<Offset, { readonly origin: string; readonly batchEndOffset: Offset }>()
   readonly #searches = new Map<string, CopySearch>()
 
@@ -230,7 +236,10 @@ function originOf(source: CopySource): string {
   return `${sourceName(source)}/${source.offset}/${source.timestampMs}`
 }
 
-/** Only the source knows the key of a letter that has omitted it, and whether a letter is from an earlier log. Resolves to null if the source did not respond. */
+/**
+ * Selects the letters that are copies of the erased records; null if the source did not respond. The source must be asked about a letter
+ * that has omitted its key, and about one that may be from an earlier topic of the same name.
+ */
 async function copiesAmong(
   letters: readonly StoredLetter[],
   { topic, partition, key, offset }: Erasure,

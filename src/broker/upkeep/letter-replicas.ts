@@ -1,10 +1,11 @@
-// Remembers which of this broker's replicas have held letters. The files of a deleted or moved one stay for a while, and nothing on the
-// disk tells them from those of other topics.
+// Remembers which of this broker's replicas have held letters (dead letters or their replays), which may be copies of erased records. The
+// files of a deleted or moved replica stay for a while, and nothing on the disk tells them from those of other topics. The status of an
+// erasure uses this list to look for such files.
 import { type ClusterImage, hostsPartition, partitionOf } from '../../core/metadata/cluster-image.ts'
 import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
 
-/** The files of the oldest ones are the first to go. */
+/** Beyond this number the oldest former replicas are forgotten, since their files are the first to be deleted. */
 const FORMER_REPLICAS_MAX = 10_000
 
 export interface LetterPartition extends TopicPartition {
@@ -15,7 +16,7 @@ export class LetterReplicas {
   readonly #current = new Map<string, LetterPartition>()
   readonly #former = new Map<string, LetterPartition>()
 
-  /** Those that this broker no longer hosts. */
+  /** The replicas with letters that this broker no longer hosts. */
   get former(): readonly LetterPartition[] {
     return [...this.#former.values()]
   }
@@ -29,7 +30,10 @@ export class LetterReplicas {
     this.#former.delete(keyOf(replica))
   }
 
-  /** Adds the replicas with a default name, because a topic may be deleted before the cleaner has seen it. */
+  /**
+   * Notes which replicas have left. It also adds those of topics with a default name for letters, because such a topic may be deleted
+   * before the cleaner has seen it.
+   */
   onImage(image: ClusterImage, nodeId: NodeId): void {
     const isHosted = (replica: TopicPartition): boolean => {
       const partition = partitionOf(image, replica)

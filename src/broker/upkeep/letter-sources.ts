@@ -1,5 +1,6 @@
-// Queries the leaders of the partitions that letters came from. An instance serves one round of the cleaner, or one status check: it
-// asks for each partition's latest marker once, and gives up on a broker after one request without a response.
+// A letter (a dead letter or its replay) is a copy of a record in another partition, its source. This file asks the leaders of the sources
+// whether those records have been erased. An instance serves one round of the cleaner, or one status check: it asks for each partition's
+// latest erasure marker once, and gives up on a broker after one request without a response.
 import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -50,7 +51,7 @@ export class LetterSources {
     return latest
   }
 
-  /** Resolves to null if the leader did not respond. */
+  /** Resolves to the copies whose source records are erased, or to null if the leader did not respond. */
   async findErased<Copy extends RecordCopy>(group: CopyGroup<Copy>): Promise<Copy[] | null> {
     const target = this.#indexedPartition(group)
     if (target === null) return []

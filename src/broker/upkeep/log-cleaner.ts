@@ -92,7 +92,10 @@ export class LogCleaner {
     return [...this.#options.registry.hostedPartitions].filter(({ log }) => log.compaction.isEnabled)
   }
 
-  /** A new compaction could remove a record below the backup's cut in favour of one above it. One in progress ends below the cut. */
+  /**
+   * During a backup, a new compaction could remove a record below the cut in favour of one above it. A compaction that is already in
+   * progress may go on, because it ends below the cut.
+   */
   get #isPausedForBackup(): boolean {
     const backups = this.#options.registry.appliedImage?.backups.values() ?? []
     return [...backups].some(({ progress }) => progress.pausesCompaction)
@@ -127,7 +130,7 @@ export class LogCleaner {
   async #eraseDue(run: TaskRun): Promise<void> {
     const { eraser, environment } = this.#options
     this.#erasedAtMs = environment.clock.monotonicMs()
-    // First, because a letter without a key can be recognized best while its source still has the record.
+    // Dead letters come first: one that has omitted its key is easiest to recognize while its source still has the erased record.
     await this.#eraseLetters(run)
     for (const due of (await eraser?.findDue()) ?? []) {
       if (this.#tasks.isStopped || this.#isPausedForBackup) return

@@ -1,5 +1,8 @@
-// Decides when a replica removes the bytes of erased keys, and of deleted records in its first segment (ADR 100). It waits for half
-// of the allowed time, so that one pass over the log serves many erasures. The LogCleaner calls it between compactions.
+// Decides when a replica removes the bytes of erased keys, and of deleted records in its first segment (ADR 100). An erasure only appends a
+// marker; to apply the marker is to rewrite the segments without the key's earlier records. The eraser waits for half of
+// `log.cleaner.erase.max.lag.ms`, so that one pass over the log serves many erasures. The LogCleaner calls it between compactions.
+//
+// Aging time is monotonic time plus the time that a test has skipped.
 import { AssertionError } from '../../base/assert.ts'
 import { agingTimeMs } from '../../base/time-skips.ts'
 import { sliceOf } from '../../core/keys/key-entry.ts'
@@ -22,7 +25,10 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { findAbortedCopies } from './aborted-copies.ts'
 import type { ClockCheck } from './clock-check.ts'
 
-/** Until then, the retry of an append may arrive. It must find its original, or the erased value would be stored again. */
+/**
+ * A marker is not applied before this age, because the retry of an earlier append may still arrive. That retry must find its original
+ * record, or the erased value would be stored again.
+ */
 const MARKER_AGE_MIN_MS = KEY_INDEX_COMPACTION_LAG_MIN_MS
 
 interface LogEraserOptions {
@@ -43,7 +49,7 @@ export interface DueErasure {
 /** The committed markers that are not applied yet. */
 interface PendingMarkers {
   readonly firstTimestampMs: number
-  /** Those below this offset were there at `seenAtMs`, in aging time. So no wrong clock can put them off for ever. */
+  /** The markers below this offset existed at `seenAtMs`, in aging time. So a wrong wall clock cannot postpone them for ever. */
   readonly seenBelow: Offset
   readonly seenAtMs: number
 }
@@ -178,7 +184,7 @@ export class LogEraser {
       // Objects keep their deleted records anyway.
       log.remoteRange === null &&
       !isInternalTopicName(registry.appliedImage.topics.get(topicId)?.name ?? '')
-    // Their age is not stored, and a broker that restarts often must still get to them.
+    // How long deleted records have waited is not stored. After a restart they count as almost due, or frequent restarts would keep them.
     const ageMs = known === undefined ? waitMs - MARKER_AGE_MIN_MS : 0
     if (!hasDeleted) work.deleted = null
     else if (work.deleted?.fromOffset !== fromOffset)
@@ -187,7 +193,10 @@ export class LogEraser {
   }
 }
 
-/** Resolves to false if it must be tried again. The markers then stay pending, because the status relies on them. */
+/**
+ * Removes the aborted records of erased keys that follow their markers. Resolves to false if that must be tried again. The markers then
+ * stay pending, because the status of the erasure relies on them.
+ */
 async function removeAbortedCopies(
   { partition: { log, keyIndex, compactableBelow }, isOldEnough }: DueErasure,
   run: Omit<ErasureRunOptions, 'findKeys'>,
@@ -201,7 +210,7 @@ async function removeAbortedCopies(
   return removal === null || (removal !== 'unknown' && (await log.compaction.remove(removal, run)) !== null)
 }
 
-/** Markers that do not fit into memory, or that cannot be read just now, are left for the next pass. */
+/** Collects the keys to erase. Markers that do not fit into memory, or that cannot be read just now, are left for the next pass. */
 async function findKeys(
   { partition: { log, keyIndex, compactableBelow }, isOldEnough }: DueErasure,
   { keyMapBytes, seed, pause, isStopped }: CleanerResources,

@@ -221,7 +221,7 @@ function loadAdvice(topic: string, { partition, remoteLog }: PartitionImage): st
   return `Start the replicas that are down, or ${putBack}. If neither is possible, give up all records before offset ${damage.resumeOffset}, including the intact ones: \`vltava ${command}\`.`
 }
 
-/** Nothing closes a leader's gap, and no follower gets past it. */
+/** For a leader that lacks records between the object store and its disk. Nothing repairs that gap, and no follower gets past it. */
 function gapAdvice(topic: string, { partition, log }: Partition): string {
   return (
     'It is the leader, so uploads and followers wait. Copy the earlier records that you need, and look for the missing ones in backups and, with `vltava log dump`, on other replicas. ' +

@@ -53,7 +53,7 @@ export class ReplicaRepairer {
     this.#loop.runNow()
   }
 
-  /** Two repairs of a segment would write to the same file. */
+  /** Runs the work while no other repair runs, because two repairs of a segment would write to the same file. */
   betweenRepairs<T>(work: () => Promise<T>): Promise<T> {
     const result = this.#lastRepair.then(work)
     this.#lastRepair = result.catch(() => {})
@@ -82,7 +82,7 @@ export class ReplicaRepairer {
     const sources = new Map<NodeId | 'object-store', FetchRepairBatches>()
     for (const brokerId of this.#repairSources(partition))
       sources.set(brokerId, (offset) => this.#readFromReplica(brokerId, { ...request, offset }))
-    // A download has removed aborted records and producer ids, which the objects would bring back.
+    // Restored records lost their aborted batches and producer ids when they were downloaded. The objects would bring those back.
     const isDownloaded =
       partition.remote?.remoteLog.inPlace !== undefined && offset < partition.log.compaction.compactedBelow
     if (
@@ -96,7 +96,8 @@ export class ReplicaRepairer {
       try {
         const isRepaired = await partition.log.repair.repair(range, async (fromOffset) => {
           const batches = await source(fromOffset)
-          // Not earlier: while no source responds, a point with a corrupt range is better than none.
+          // A standby may have to give up its point for the repair. It does so only now that a source has responded, because a point with a
+          // corrupt range is better than none.
           await this.#options.pointGuard.beforeRepair(partition.key, offset)
           return batches
         })

@@ -133,7 +133,10 @@ export class RetentionCheck {
   }
 }
 
-/** A follower with a smaller disk has smaller segments. So it gains from a log start inside a segment of the leader (JOB-04). */
+/**
+ * For a follower whose disk is full, moves the log start into a segment of the leader, as far as `retention.bytes` allows. A follower with
+ * a smaller disk has smaller segments, so it can then delete some (JOB-04).
+ */
 async function planForFullFollower(
   leader: LeaderRole,
 ): Promise<Pick<RetentionPlan, 'logStartOffset' | 'cause'> | null> {

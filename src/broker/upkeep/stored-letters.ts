@@ -1,4 +1,5 @@
-// Reads the dead letters and replays in a replica's own segments, including those of aborted and open transactions.
+// Reads the letters in a replica's own segments, including those of aborted and open transactions, so that erased ones can be removed. A
+// letter is a dead letter or its replay: a copy of another record, with headers that name that source.
 import { isControl, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { forEachBatch } from '../../formats/record/batch-reader.ts'
 import { decompressStoredBatch } from '../../formats/record/batch-validation.ts'
@@ -12,7 +13,7 @@ import { hasWorkerTopicPrefix, isInternalTopicName } from '../../model/topic-nam
 
 /** Read or decompressed in one step: a few milliseconds of work. */
 const CHUNK_BYTES = 256 * 1024
-/** The last record can be followed by the markers of a few transactions. */
+/** A probe of the log's end starts this far back, because the last record can be followed by the markers of a few transactions. */
 const PROBED_TAIL_OFFSETS = 4
 const PROBE_BYTES = 16 * 1024
 
@@ -21,7 +22,7 @@ export interface StoredLetter {
   readonly offset: Offset
   /** The offset after its batch. */
   readonly batchEndOffset: Offset
-  /** Cut after one byte more than an erasure can name. */
+  /** The key, shortened to one byte more than the longest key that can be erased. */
   readonly key: Uint8Array | null
   readonly source: CopySource
 }
@@ -29,7 +30,10 @@ export interface StoredLetter {
 /** What tells the letters of a log from records that only have their headers. */
 export interface LetterTopic {
   readonly name: string
-  /** Such a topic may hold the state of an application, and its keys can be erased directly. So only sure letters count in it. */
+  /**
+   * A topic with a key index may hold the state of an application, and its keys can be erased directly. So a record counts as a letter
+   * there only if that is certain.
+   */
   readonly hasKeyIndex: boolean
 }
 
@@ -90,8 +94,8 @@ export function sourcesOfLetter(log: PartitionLog, topic: LetterTopic, record: R
 }
 
 /**
- * Whether the topic has a default name of letters, or the log has a letter among its first or last records. Any topic can be chosen
- * for dead letters, and reading all of every topic would cost too much. Throws as `readLetters` does.
+ * Whether the topic has a default name for dead letters or retries, or the log has a letter among its first or last records. Any topic can
+ * be chosen for dead letters, and reading all of every topic would cost too much. Throws as `readLetters` does.
  */
 export async function holdsLetters(topic: LetterTopic, log: PartitionLog): Promise<boolean> {
   if (hasWorkerTopicPrefix(topic.name)) return true

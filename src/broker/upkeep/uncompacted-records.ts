@@ -1,5 +1,8 @@
-// Tells whether a replica of the timer topic or the offsets topic may still store a value that a later record has replaced.
-// No record of these topics has a timestamp later than its append, by its leader's clock. A timer's can be much earlier.
+// An erasure replaces timers and queue states by new records, but their old values stay on the disk until compaction. This file tells
+// whether a replica of the timer topic or the offsets topic may still store such a value.
+//
+// It relies on the timestamps: no record of these topics has one that is later than its append, by its leader's clock. A timer's timestamp
+// can be much earlier.
 import { maxTimestampOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'
@@ -35,7 +38,7 @@ export async function mayHaveReplacedRecords(partition: Partition, untilMs: numb
   }
 }
 
-/** A follower that lacks a tombstone has a clean log, and still has the value. */
+/** Whether the replica is up to date. A follower that has yet to copy a tombstone has a fully compacted log, and still has the value. */
 function hasAllRecords({ isCutOff, leader, follower, log }: Partition): boolean {
   if (isCutOff) return false
   if (follower === null) return leader !== null
