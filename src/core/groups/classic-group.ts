@@ -78,7 +78,8 @@ export class ClassicGroup {
       this.#members.set(info.memberId, { ...member, assignment, isNew: false, isConnected: false })
     }
     this.#phase = this.size === 0 ? 'empty' : 'stable'
-    // The limit was lowered. Members commit their offsets and rejoin, and the last ones to do so are refused.
+    // group.max.size has been lowered below the group's size. The members commit their offsets and rejoin, and the last ones to do so are
+    // refused.
     if (this.size > ctx.settings.classicMembersMax) this.#rebalance(ctx)
   }
 
@@ -215,7 +216,10 @@ export class ClassicGroup {
     renewSession(member, ctx)
   }
 
-  /** As in Kafka, it is allowed in every phase, and is no heartbeat: it comes from the member's producer. */
+  /**
+   * As in Kafka, a commit in a transaction is allowed in every phase. It does not count as a heartbeat, because it comes from the member's
+   * producer.
+   */
   validateTransactionalCommit(request: MemberGeneration): void {
     this.#validateMember(request)
   }

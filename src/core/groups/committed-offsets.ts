@@ -1,8 +1,13 @@
-// A group's committed offsets. As in Kafka, keys hold the topic name; the topic id in the value detects a recreated topic, which
-// the group must read from the beginning even if no member runs at the time. So a deleted topic's offsets are replaced by
-// placeholders, which keep the old id and expire like committed offsets. While no topic has the name, there is one, with offset
-// -1, hidden from all clients. Once it is recreated, each partition has one with offset 0 until its first commit. Kafka clients
-// see that as a committed offset; native members see none, and start at the log start offset.
+// A group's committed offsets. As in Kafka, the key of an offset's record holds the topic name. The value holds the topic id, which reveals
+// that a topic was deleted and created again.
+//
+// The group must read a recreated topic from the beginning, even if no member runs at the time. So the offsets of a deleted topic are
+// replaced by placeholders, which keep the old topic id and expire like committed offsets:
+// - While no topic has the name, there is one placeholder, with offset -1. It is hidden from all clients.
+// - Once the topic is recreated, each partition has a placeholder with offset 0 until its first commit. Kafka clients see that as a
+//   committed offset. Native members see no offset, and start at the log start offset.
+//
+// An offset is pending while the transaction that wrote it is open. A partition with a pending offset is unstable.
 import type { PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
 import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
@@ -104,7 +109,7 @@ export class CommittedOffsets {
     )
   }
 
-  /** Also overrides the partition's pending offsets. */
+  /** Stores a committed offset, or deletes it if `value` is null. Either way, the partition's pending offsets no longer take effect. */
   put(target: NamedPartition, value: CommittedOffset | null, ctx: CoordinatorContext): void {
     const { topic, partition } = target
     this.#pending?.supersede(target)
@@ -120,7 +125,7 @@ export class CommittedOffsets {
     ctx.records.push({ type: 'offset', groupId: this.#groupId, topic, partition, value })
   }
 
-  /** Applies a marker, and returns the number of offsets that it committed. */
+  /** Applies the marker that ends the producer's transaction, and returns the number of offsets that it committed. */
   endTransaction(producerId: number, commit: boolean): number {
     const committed = this.#pending?.end(producerId, commit) ?? NO_PENDING_OFFSETS
     for (const offset of committed) this.#set(offset, offset.value)
@@ -212,7 +217,7 @@ export class CommittedOffsets {
     else this.#topics.set(topic, offsets)
   }
 
-  /** Writes the stable value again, so that the pending offset loses in the log too. */
+  /** Drops a pending offset by writing the partition's committed offset again. That later record also wins when the log is replayed. */
   #dropPendingOfDeletedTopics(ctx: CoordinatorContext): void {
     for (const pending of this.#pending?.partitions() ?? NO_PENDING_OFFSETS)
       if (ctx.catalog.byId(pending.value.topicId) === null)

@@ -13,7 +13,7 @@ export interface TopicInfo {
   readonly topicId: TopicId
   readonly name: TopicName
   readonly partitions: readonly PartitionInfo[]
-  /** Why the topic cannot take the dead letters of a queue, if so. */
+  /** The reason why the topic cannot be the dead-letter topic of a queue; null or absent if it can. */
   readonly deadLettersRefusal?: string | null
 }
 
@@ -21,7 +21,10 @@ export interface TopicInfo {
 export interface TopicCatalog {
   byName(name: TopicName): TopicInfo | null
   byId(topicId: TopicId): TopicInfo | null
-  /** The topics that restores are about to create. Groups get their progress first, which must not pass for that of a deleted topic. */
+  /**
+   * The topics that restores from a backup are about to create. A group gets its progress in such a topic before the topic exists, and must
+   * not mistake it for progress in a deleted topic.
+   */
   readonly restoring: ReadonlyMap<TopicId, TopicName>
   /** How often the cluster has been recovered. Default 0. */
   readonly recoveryCount?: number

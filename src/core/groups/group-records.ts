@@ -21,7 +21,10 @@ export interface CommittedOffset {
   readonly offset: Offset
   /** As the client sent it; -1 for none. */
   readonly leaderEpoch: LeaderEpoch
-  /** The partition's leader epoch at the commit, unless `leaderEpoch` does its job. Clients never see it (offset-epochs.ts). */
+  /**
+   * The partition's leader epoch at the time of the commit, which the coordinator adds if the client's `leaderEpoch` cannot be used to
+   * detect lost records. Clients never see it (offset-epochs.ts).
+   */
   readonly storedInEpoch?: LeaderEpoch | undefined
   readonly committedAtMs: number
   /** The free-form metadata string of the commit; set only by Kafka clients. */

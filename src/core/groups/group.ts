@@ -1,5 +1,9 @@
-// A group's members and committed offsets. All members use one protocol, classic or consumer. An empty group switches to the
-// protocol of the next member that joins, and keeps its offsets. A name can belong to a share group instead, until that is deleted.
+// A group's members and committed offsets, as its coordinator keeps them. All members use one protocol, classic or consumer. An empty group
+// switches to the protocol of the next member that joins, and keeps its offsets. A name can belong to a share group (a queue) instead,
+// until that is deleted.
+//
+// Operations do no I/O: they add the records to store to their context, `ctx`. A group's retry topic is the topic through which replayed
+// dead letters reach only that group.
 
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -38,7 +42,7 @@ export interface OffsetCommitRequest {
   /** Whether this commit sets the group's starting offsets. If so, topics that already have committed offsets are skipped. */
   readonly initial: boolean
   readonly positions: readonly OffsetToCommit[]
-  /** Set in a transaction. The offsets are then pending until this producer's marker. */
+  /** Set for a commit inside a transaction. The offsets are then pending until the marker that ends this producer's transaction. */
   readonly producerId?: number
 }
 
@@ -66,7 +70,9 @@ type MayCommitPredicate = (topic: TopicInfo, key: PartitionKey) => boolean
 export class Group {
   readonly groupId: string
   readonly offsets: CommittedOffsets
-  /** Outlives the group, and does not count for `exists`. */
+  /**
+   * How far a deleted or expired group of this name had come in its retry topics. It outlives the group, and does not count for `exists`.
+   */
   readonly retryProgress: RetryProgress
   #consumerMembership: Membership
   #classicGroup: ClassicGroup | null
@@ -88,7 +94,7 @@ export class Group {
     this.offsets = new CommittedOffsets(groupId, stored)
     this.offsets.markDeletedTopics(ctx)
     this.#shareGroup = stored.share && new ShareGroup(groupId, stored.share, this.retryProgress, ctx)
-    // Likewise for a name that was deleted, and then used for a group of the other kind.
+    // The log can also hold records of both a share group and a consumer group, if the name was deleted and used again.
     if (isShareNewer) this.#dropConsumerGroup(ctx)
     else this.#dropShareGroup(ctx)
   }
@@ -279,7 +285,8 @@ export class Group {
     const { topics } = members
     if (topics === null || this.#shareGroup !== null) return
     const unstableTopics = new Set(offsets.unstablePartitions().map(({ topic }) => topic))
-    // Replay's progress lasts as long as its topic: without it, letters that were replayed would be replayed again.
+    // A progress group stores which dead letters have been replayed. Its offsets last as long as their topic, or the letters would be
+    // replayed again.
     const isInUse = (topic: TopicName): boolean =>
       topics.has(topic) ||
       unstableTopics.has(topic) ||
@@ -314,8 +321,8 @@ export class Group {
   }
 
   /**
-   * The offset whose memory a commit reuses. A partition's only pending offset counts as replacing the committed one, so that
-   * a full budget does not stop a running application.
+   * Returns the stored offset that a commit replaces, so that only the difference in size counts against the memory budget. The first
+   * pending offset of a partition counts as replacing the committed one, so that a full budget does not stop a running application.
    */
   #replacedOffset(
     topic: TopicName,
@@ -342,7 +349,7 @@ export class Group {
     else this.offsets.putPending({ topic, partition, producerId, value }, ctx)
   }
 
-  /** Deletes the committed offsets of whole topics, but keeps those of retry topics for a successor. */
+  /** Deletes the committed offsets of whole topics. Those of retry topics move to `retryProgress`, for the next group of this name. */
   #dropOffsets(
     isDropped: (topic: TopicName, committedAtMs: number) => boolean,
     ctx: CoordinatorContext,
@@ -361,7 +368,10 @@ export class Group {
     }, ctx)
   }
 
-  /** A worker starts its retry topic at the log start, which wins if retention has passed the predecessor's offset. */
+  /**
+   * Stores a starting offset. For its retry topic, a worker sends the log start offset. If an earlier group of this name had come further
+   * (`retryProgress`), that group's offset is stored instead.
+   */
   #putStartingOffset(topic: TopicName, entry: OffsetToCommit, ctx: CoordinatorContext): void {
     const kept = this.retryProgress.get(entry)
     const start =
@@ -421,7 +431,8 @@ export class Group {
     }
     const { current, metadata } = this.members.validateMember(member.memberId, member.memberEpoch)
     if (initial) return ({ name }) => metadata.topics.includes(name)
-    // Kafka checks ownership only for an older epoch (KIP-1251). Its clients would retry a refusal in the current one in vain.
+    // Kafka checks ownership only if the commit has an older member epoch (KIP-1251). Its clients would retry in vain if a commit in the
+    // current epoch were refused.
     if (isKafkaMember(metadata) && member.memberEpoch === current.epoch) return () => true
     return (_topic, key) => {
       const sinceEpoch = current.assigned.get(key) ?? current.revoking.get(key)

@@ -1,5 +1,8 @@
-// The members of a consumer-protocol group (KIP-848). Invariant: each partition has at most one owner. A member that regains a
-// partition gets it in a higher epoch, which fences its earlier commits.
+// The members of a consumer-protocol group (KIP-848). The assignor computes a target assignment, and each heartbeat moves one member
+// towards it. Native clients and Kafka clients can both be members.
+//
+// Invariant: each partition has at most one owner. A member that regains a partition gets it in a higher epoch, which fences its earlier
+// commits.
 import { assert } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { AssignorName, GroupState } from '../../model/group-names.ts'
@@ -184,7 +187,7 @@ export class Membership {
     const member = isJoin
       ? this.#join(request, subscription, ctx)
       : this.#resumeMember(request, subscription, ctx)
-    // An outdated target may have topics that this member must not learn of.
+    // An outdated target assignment may have topics that this member is not allowed to describe (`hidden`), and must not learn of.
     const mayReceive = !this.#isTargetStale || !request.matches?.hidden.length
     const current = reconcile(member.current, isJoin ? { memberEpoch: this.#epoch, owned: [] } : request, {
       groupEpoch: this.#epoch,
@@ -294,7 +297,10 @@ export class Membership {
     }
   }
 
-  /** Returns whether the topics of other members changed. */
+  /**
+   * Stores the member's resolved pattern, and passes its matches to the members with the same pattern. Returns whether their topics
+   * changed.
+   */
   #applyPattern(member: Member, { metadata, pattern }: Subscription): boolean {
     member.patternState = pattern?.resolved ?? null
     if (pattern === null) return false

@@ -1,5 +1,9 @@
-// Ties committed offsets to the history of their log (ADR 97). An offset that was stored in leader epoch E says nothing about the
-// records of later epochs. After a clean election those begin at or after it, so an earlier start proves that the log lost records.
+// Detects committed offsets that point past records which the log has lost (ADR 97). After an unclean election, new records take the
+// offsets of the lost ones, and a group that went on from its committed offset would skip them.
+//
+// So a committed offset has a leader epoch: the client's, or else one that the coordinator adds (`storedInEpoch`). An offset that was
+// stored in epoch E says nothing about the records of later epochs. After a clean election, those records begin at or after the offset. If
+// they begin before it, the log has lost records, and the group must go back to where they begin.
 import type { LeaderEpoch, Offset, TopicName } from '../../model/ids.ts'
 import type { CommittedOffset } from './group-records.ts'
 import type { MemberView } from './group-view.ts'
@@ -8,8 +12,9 @@ type EpochOffset = Pick<CommittedOffset, 'offset' | 'leaderEpoch' | 'storedInEpo
 
 /** What the coordinator knows of a partition when a commit arrives. */
 export interface CommitEpoch {
-  /** No consumer can have read a record of a later epoch before the offset. */
+  /** The partition's leader epoch. No record that a consumer has read before the committed offset can have a later one. */
   readonly leaderEpoch: LeaderEpoch
+  /** Whether the committed offset lies beyond the end of the partition's log. */
   readonly isBeyondEnd: boolean
 }
 
@@ -18,10 +23,18 @@ export interface EpochReport {
   readonly leaderEpoch: LeaderEpoch
   readonly highWatermark: Offset
   readonly logEndOffset: Offset
-  /** Absent from a leader of release 0.4.0. */
+  /** Where the records of later epochs than the committed offset's begin. A leader of release 0.4.0 does not report it. */
   readonly epochEndOffset?: Offset | undefined
 }
 
+/**
+ * What the leader's report says about a committed offset.
+ * - `valid`: the log has lost nothing before the offset.
+ * - `unknown`: the leader's epoch is not later than the offset's, so the report proves nothing.
+ * - `stamp`: the offset has no epoch, and can be stored again with the leader's.
+ * - `beyond-end`: the offset has no epoch, and is above the high watermark.
+ * - `rewind`: the log has lost records, and the group must go back to `offset`.
+ */
 export type OffsetVerdict =
   | { readonly kind: 'valid' | 'unknown' | 'beyond-end' }
   | { readonly kind: 'stamp' | 'rewind'; readonly offset: Offset }
@@ -32,8 +45,10 @@ export function epochOf({ leaderEpoch, storedInEpoch }: EpochOffset): LeaderEpoc
 }
 
 /**
- * The `storedInEpoch` of a commit without an epoch. An offset beyond the end is not about this leader's log. A consumer has it from
- * the log of its previous commit; a tool that mirrors groups means records that are yet to come, so no election may rewind it.
+ * Chooses the `storedInEpoch` for a commit that came without an epoch. Normally that is the current leader epoch.
+ * An offset beyond the log's end does not refer to this leader's log. A consumer has such an offset from the log of its previous commit, so
+ * it keeps that commit's epoch, if that is an older one. A tool that mirrors groups means records that are yet to come, so its offset gets
+ * no epoch, and no election rewinds it.
  */
 export function epochToStore(
   current: CommitEpoch,
@@ -53,7 +68,7 @@ export function judgeOffset(committed: EpochOffset, report: EpochReport): Offset
   return offset <= validEndOffset ? { kind: 'valid' } : { kind: 'rewind', offset: validEndOffset }
 }
 
-/** The subscription of a classic member can be opaque, so one without topics may read any. */
+/** Whether the member may be reading the topic. A classic member's subscription can be opaque, so a member without topics may read any. */
 export function mayRead({ topics, assignment }: MemberView, topic: TopicName): boolean {
   return topics.length === 0 || topics.includes(topic) || assignment.some((one) => one.topic === topic)
 }

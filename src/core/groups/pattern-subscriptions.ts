@@ -1,7 +1,9 @@
-// Regex subscriptions of Kafka members (docs/adr/0051-a-pattern-is-resolved-for-its-group.md). A pattern is resolved for the whole group: the heartbeat that first
-// sees a change updates every member with that pattern, in one rebalance. They get the matches that all of them may describe.
+// Regex subscriptions of Kafka members (docs/adr/0051-a-pattern-is-resolved-for-its-group.md). A pattern is resolved for the whole group:
+// the heartbeat that first sees a change updates every member with that pattern, in one rebalance. Those members get only the matching
+// topics that all of them are allowed to describe.
 //
-// The result has no record of its own. A member's record has the matches as of its last write, and the assignments have the rest.
+// The matches are not stored in a record of their own. A member's record has the matches as of its last write, and a new coordinator finds
+// the later matches in the stored assignments.
 import type { PartitionKey, TopicName } from '../../model/ids.ts'
 import type { TopicCatalog } from './context.ts'
 import type { MemberMetadata } from './group-records.ts'
@@ -72,8 +74,9 @@ export function shareMatches<Peer extends PatternSubscriber>(
 }
 
 /**
- * Prepares loaded members for the time until their pattern is resolved again. A topic that one of them owns without having it in
- * its record was matched later. All keep it, so that the new coordinator moves no partition.
+ * Prepares the members of a loaded group for the time until their pattern is resolved again. If a member owns a topic that its record does
+ * not list, the topic was matched after the record was written. All members with that pattern keep such a topic, so that the new
+ * coordinator moves no partition.
  */
 export function restorePatterns(
   members: readonly (PatternSubscriber & {

@@ -1,6 +1,8 @@
-// The offsets that open transactions have written for one group. Of the records of a partition that are not aborted, the last in
-// the log wins, wherever the markers lie; otherwise compaction would change the result (TX-25). A pending offset that can no
-// longer win is dropped at once, so no log positions need to be kept.
+// The offsets that open transactions have written for one group. They are pending: they take effect only if their transaction commits.
+//
+// Among the offset records of a partition that are not aborted, the last one in the log wins, in whatever order the transactions end.
+// Otherwise compaction, which keeps the last record of a key, would change the result (TX-25). A pending offset that can no longer win is
+// dropped at once, so no log positions need to be kept.
 import type { PartitionIndex, TopicName } from '../../model/ids.ts'
 import type { CommittedOffset, NamedPartition } from './group-records.ts'
 import { committedOffsetBytes, HEAP_BYTES_PER_PENDING_OFFSET } from './memory-sizes.ts'
@@ -41,7 +43,7 @@ export class PendingOffsets {
     this.#memoryBytes += bytesOf(offset)
   }
 
-  /** Call for each record outside a transaction, including tombstones. */
+  /** Drops the partition's pending offsets. Call it for each offset record outside a transaction, including tombstones. */
   supersede(target: NamedPartition): void {
     this.#drop(target, () => true)
   }

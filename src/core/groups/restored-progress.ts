@@ -1,5 +1,7 @@
-// What a restore does to groups (ADR 71). A cluster gets its groups back without their members. A single topic gets the progress of
-// its groups before it exists, so nobody can have read it, and there is no newer progress to overwrite.
+// What a restore from a backup does to groups (ADR 71). A group's progress is its committed offsets, or the state of a queue.
+//
+// When a whole cluster is restored, its groups come back without their members. When a single topic is restored, its groups get their
+// progress before the topic is created. So nobody can have read the topic yet, and there is no newer progress to overwrite.
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
@@ -73,7 +75,10 @@ export function progressRecords(
   ]
 }
 
-/** A placeholder for an earlier topic of that name means the start. An offset beyond the end would skip new records. */
+/**
+ * The offset to restore. One with another topic id belongs to an earlier topic of that name, so the group begins at the start. One beyond
+ * the end of the backup moves back to the end, or it would skip new records.
+ */
 function restoredOffset(
   committed: CommittedOffset,
   topicId: TopicId,
@@ -87,8 +92,8 @@ function restoredOffset(
 }
 
 /**
- * Applies some of the `progressRecords`. Repeating it changes nothing, and once the topic exists it is refused, so a late request
- * cannot rewind the group.
+ * Applies all or part of what `progressRecords` returned. Repeating the call changes nothing. Once the topic exists, the call is refused,
+ * so a late request cannot rewind the group.
  */
 export function restoreProgress(
   group: Group,

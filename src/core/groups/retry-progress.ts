@@ -1,12 +1,15 @@
-// What a deleted or expired group had finished in its retry topics. A worker reads its retry topic from the beginning, so that it
-// misses no replay. Without this record, the next group or queue of the same name would run the finished replays again.
+// Remembers how far a deleted or expired group had come in its retry topics. A retry topic is the topic through which replayed dead letters
+// reach only the group that failed them.
+//
+// A new group reads its retry topic from the beginning, so that it misses no replay. Without this record, the next group or queue of the
+// same name would run the finished replays again.
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
 import type { CoordinatorContext } from './context.ts'
 import { HEAP_BYTES_PER_SHARE_PARTITION } from './memory-sizes.ts'
 import { setOrDelete } from './queues/stored-share-group.ts'
 
-/** An entry lasts until a successor takes it over, or its topic is deleted. */
+/** An entry lasts until the next group of the same name takes it over, or its topic is deleted. */
 export class RetryProgress {
   readonly #groupId: string
   /** Created lazily, because few groups have any. */
@@ -37,7 +40,10 @@ export class RetryProgress {
     return this.#states?.get(partitionKey(topicId, partition)) ?? null
   }
 
-  /** Store a state before deleting the group's own, and delete it after storing the successor's, so that the log always has one. */
+  /**
+   * Stores an entry, or deletes it if `state` is null. Store it before the old group's progress is deleted, and delete it after the new
+   * group's is stored, so that the log has the progress wherever it ends.
+   */
   put(
     { topicId, partition }: TopicPartition,
     state: ShareState | null,

@@ -1,5 +1,8 @@
-// A share group (KIP-932): its members, its topics, and the stored states of its share partitions. It never expires, because a
-// group that began anew would repeat or skip jobs.
+// A share group (KIP-932), or queue, as its coordinator keeps it: its members, its topics, and the stored states of its share partitions.
+// It never expires, because a group that began anew would repeat or skip jobs.
+//
+// The coordinator delivers no jobs. The leader of each partition does, and stores its state here (ADR 60): it calls `load` first, which
+// begins a state epoch and so fences all earlier writers, and then `write` as the state changes.
 
 import { operand } from '../../base/printable.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -53,6 +56,7 @@ export interface ShareHeartbeat extends MemberRequest {
   readonly rack: string | null
 }
 
+/** The heartbeat of a native worker. */
 export interface QueueHeartbeat extends MemberRequest {
   readonly topics: readonly {
     readonly topic: TopicName
@@ -61,7 +65,7 @@ export interface QueueHeartbeat extends MemberRequest {
   }[]
   /** null leaves the group's policy as it is. */
   readonly options: QueueOptions | null
-  /** Whether the member had joined before, and the last recovery has undone that. */
+  /** Whether the member had joined before, and the cluster's last recovery may have lost that join. */
   readonly isUndone?: boolean | undefined
 }
 
@@ -69,7 +73,10 @@ export interface LoadedShareState {
   readonly stateEpoch: number
   readonly state: ShareState | null
   readonly start: QueueStart
-  /** Whether the group began before the last recovery, so that it must not start after the records that were written since. */
+  /**
+   * Whether the group subscribed before the cluster's last recovery. A partition without a state must then not skip the records that were
+   * written since that recovery.
+   */
   readonly startsByRecovery?: boolean | undefined
   readonly policy: QueuePolicy
 }
@@ -145,7 +152,10 @@ export class ShareGroup {
     return this.members.reconcile(request, request.topics !== null, ctx)
   }
 
-  /** Returns the member's conflicts. One that joins also gets those of the others, which it may just have caused. */
+  /**
+   * Handles a native worker's heartbeat. Returns the conflicts: the options that the worker asks for and the queue does not use. A worker
+   * that joins also gets the conflicts of the other workers, because its own options may just have replaced theirs.
+   */
   queueHeartbeat(
     request: QueueHeartbeat,
     caller: ShareCaller,
@@ -290,7 +300,7 @@ export class ShareGroup {
     if (states.length > 0) this.#states.reset(states, caller.newStateEpoch(), ctx)
   }
 
-  /** Returns those of the topics that the group had. */
+  /** Deletes the group's state and options for these topics. Returns the names of those that the group had. */
   deleteTopics(names: readonly TopicName[], ctx: CoordinatorContext): ReadonlySet<TopicName> {
     this.requireEmpty('delete its state')
     const deleted = new Set(names.filter((name) => this.#topics.all.has(name)))
@@ -300,7 +310,10 @@ export class ShareGroup {
     return deleted
   }
 
-  /** Call before the state of these topics is deleted. */
+  /**
+   * Saves the progress in those of the topics that are retry topics, for the next group of this name. Call it before their state is
+   * deleted.
+   */
   keepRetryProgress(names: readonly TopicName[], ctx: CoordinatorContext): void {
     for (const name of names) {
       const info = ctx.catalog.byName(name)

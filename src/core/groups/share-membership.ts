@@ -1,5 +1,7 @@
-// The members of a share group. Nobody owns a partition, so nothing is revoked, and assignments and member epochs need not be
-// stored: a new coordinator assigns again in a new group epoch, and accepts any earlier epoch from the members that it restored.
+// The members of a share group. Kafka's members are assigned partitions; a native worker reads all partitions of its topics.
+//
+// No member owns a partition, so nothing is ever revoked, and assignments and member epochs need not be stored. A new coordinator assigns
+// again in a new group epoch, and accepts any earlier epoch from the members that it restored.
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionKey, TopicName } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
@@ -23,7 +25,7 @@ interface Member {
   assigned: readonly PartitionKey[]
   isConnected: boolean
   sessionEndMs: number
-  /** From the last heartbeat of a native member, so they need not be stored. */
+  /** The options that a native member asks for. Each of its heartbeats repeats them, so they need not be stored. */
   requested?: readonly RequestedOptions[]
 }
 
@@ -31,7 +33,7 @@ export interface ShareHeartbeatResult {
   readonly memberEpoch: number
   /** null if the member has it already. */
   readonly assignment: readonly ShareAssignment[] | null
-  /** Whether an assignment is due that the rate limit has put off. */
+  /** Whether a new assignment is needed, and waits only because the assignor may not run again yet. */
   readonly isAssignmentPending: boolean
 }
 
@@ -40,7 +42,7 @@ export class ShareMembership {
   readonly #members = new Map<string, Member>()
   #epoch: number
   #assignmentEpoch = 0
-  /** Of the topics of Kafka's members, at the last change of the group epoch. */
+  /** The fingerprint of the topics that Kafka's members subscribe to, at the last change of the group epoch. */
   #topicsFingerprint = ''
   #nextAssignorRunAtMs = Number.NEGATIVE_INFINITY
 

@@ -1,4 +1,10 @@
-// The stored states of a group's share partitions, and the epochs that fence their writers (Q-02, Q-24).
+// The states of a group's share partitions, as the coordinator stores them for the partitions' leaders (ADR 60).
+//
+// A leader loads a state before it delivers jobs, and writes it as it changes. Each load and each reset begins a new state epoch, and a
+// write with another epoch is refused. So neither a former leader nor a write from before a reset can overwrite the state (Q-02, Q-24).
+//
+// A write has a whole snapshot or a patch, which is the difference from the previous snapshot (ADR 118). In a queue with a concurrency
+// limit or a rate limit, a write also requests permits, each of which allows the leader to deliver one job.
 import { applyPatch } from '../../base/byte-patch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
@@ -50,6 +56,7 @@ export interface ShareReset extends TopicPartition {
   readonly state?: ShareState
 }
 
+/** A partition that was reset to `offset`, and whose state does not have the leader epoch of that offset yet. */
 export interface UnstampedReset extends TopicPartition {
   readonly offset: Offset
 }
@@ -62,7 +69,7 @@ interface StoredPatches {
 
 /** What a record takes in the log, apart from its patch. */
 const PATCH_RECORD_BYTES = 200
-/** Per partition. It bounds the tombstones of one write, and the work of a new coordinator. */
+/** The most patches that one partition may have. It bounds the tombstones of one write, and the work of a new coordinator. */
 const PATCHES_MAX = 512
 const NO_PATCHES: StoredPatches = { count: 0, sizeBytes: 0 }
 const NEVER_LOADED = { leaderEpoch: -1, loadSequence: -1, state: null, permits: undefined } as const
@@ -77,7 +84,7 @@ export class ShareStates {
   constructor(groupId: string, stored: StoredShareGroup, ctx: CoordinatorContext) {
     for (const [key, patches] of stored.patches) {
       setOrDelete(stored.partitions, key, stored.partitionAt(key) ?? null)
-      // Some of them may be outdated, so the next write replaces them all.
+      // Some stored patches may be outdated. The infinite size makes the next write store a whole snapshot and delete them all.
       this.#patches.set(key, { count: Math.max(...patches.keys()) + 1, sizeBytes: Number.POSITIVE_INFINITY })
     }
     this.permitPool = new PermitPool(stored.partitions, ctx)
@@ -158,7 +165,7 @@ export class ShareStates {
     return resets
   }
 
-  /** Does nothing if the state has changed meanwhile. */
+  /** Adds the leader epoch to the state that a reset stored. Does nothing if the state has changed meanwhile. */
   stampReset(reset: UnstampedReset, leaderEpoch: LeaderEpoch, ctx: CoordinatorContext): void {
     const before = this.#partitions.get(partitionKey(reset.topicId, reset.partition))
     if (before?.state?.snapshot.length === 0 && before.state.endOffset === reset.offset)
@@ -183,7 +190,7 @@ export class ShareStates {
     }
   }
 
-  /** Writes the whole state instead once the patches would outweigh it. So the log grows by at most twice their size. */
+  /** Stores a patch, or the whole state once the patches would outweigh it. So the log grows by at most twice the size of the patches. */
   #putPatch(
     { topicId, partition }: TopicPartition,
     value: StoredSharePartition,
@@ -218,7 +225,7 @@ export class ShareStates {
     this.#set(key, value)
     if (value === null) this.permitPool.forget(key)
     records.push({ type: 'share-partition', groupId: this.#groupId, topicId, partition, value })
-    // The tombstones come last, because a log that ended with them would have lost confirmed changes.
+    // The tombstones of the patches follow the whole state. If they came first and the log ended there, confirmed changes would be lost.
     const { count } = this.#patches.get(key) ?? NO_PATCHES
     for (let index = 0; index < count; index++)
       records.push({ type: 'share-patch', groupId: this.#groupId, topicId, partition, index, value: null })

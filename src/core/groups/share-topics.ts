@@ -1,4 +1,7 @@
-// The topics of a share group: their options, where they begin, and which dead-letter topics they may have (Q-23).
+// The topics of a share group: their options, where they begin, and which dead-letter topics they may have. A group must not read its own
+// dead-letter topic, because failed records would circle forever (Q-23).
+//
+// A change takes three steps, so that a refused one has no effect: compute the `TopicChanges`, `validate` them, and `apply` them.
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicName, TopicPartition } from '../../model/ids.ts'
 import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
@@ -23,7 +26,10 @@ import { checkSubscription } from './subscriptions.ts'
 export interface ShareCaller {
   readonly protocol: QueueProtocol
   readonly config: QueueConfig
-  /** Throws unless the caller may read the topic and write to the dead-letter topic. Someone else may have set a config. */
+  /**
+   * Throws unless the caller may read the topic and write to the dead-letter topic. `chosenBy` says whether a worker's option named the
+   * dead-letter topic, or a config of the group, which someone else may have set.
+   */
   readonly authorizeDeadLetters: (
     topic: TopicName,
     deadLetterTopic: TopicName,
@@ -34,9 +40,9 @@ export interface ShareCaller {
 export interface TopicSubscription {
   readonly topic: TopicName
   readonly from: QueueStart | null
-  /** Whether the member had subscribed before, and the last recovery has undone that. */
+  /** Whether the member had subscribed before, and the cluster's last recovery may have lost that subscription. */
   readonly isUndone?: boolean | undefined
-  /** null keeps the group's. */
+  /** null keeps the options that the group has for the topic. */
   readonly options: QueueOptions | null
   /** Whether the defaults of the caller's protocol replace those that the topic has. */
   readonly setsDefaults: boolean
@@ -177,7 +183,10 @@ export class ShareTopics {
   }
 }
 
-/** A topic that was only reset has no rule yet. Its other partitions start at the beginning, which skips nothing. */
+/**
+ * Where a partition without a stored state begins. The topic's start rule covers the partitions that existed at the first subscription. Any
+ * other partition, and one of a topic that has no rule yet, starts at the beginning, which skips nothing.
+ */
 export function startOf({ startRule }: ShareTopic, { topicId, partition }: TopicPartition): QueueStart {
   return startRule?.topicId === topicId && partition < startRule.partitionCount ? startRule.start : BEGINNING
 }

@@ -6,8 +6,9 @@ import type { TopicCatalog } from './context.ts'
 import type { MemberMetadata } from './group-records.ts'
 
 /**
- * Groups with more partitions plus subscribed topics than this rate-limit the assignor to about a tenth of the time (it takes 1
- * µs per item). Otherwise a thousand simultaneous joins would stall the broker for seconds.
+ * The items of a group are its partitions plus its subscribed topics, and the assignor takes about 1 µs for each. In a group with more
+ * items than this, the assignor pauses between runs, so that it takes about a tenth of the time. Otherwise a thousand simultaneous joins
+ * would stall the broker for seconds.
  */
 const UNTHROTTLED_ASSIGNOR_ITEMS_MAX = 500
 const ASSIGNOR_PAUSE_PER_ITEM_MS = 0.01

@@ -1,7 +1,13 @@
-// Divides the concurrency limit and the rate limit of one share group among its partitions, which take turns.
+// Divides the concurrency limit and the rate limit of one share group among its partitions, whose leaders can be different brokers.
+// It runs at the group's coordinator (ADR 87).
 //
-// A permit takes one place within the concurrency limit, and one token of the rate's bucket. Until it is reported as used, it also
-// counts against the size of the bucket. So the burst is bounded however late a leader uses its permits.
+// A leader needs a permit for each job that it delivers. With the writes of its state, it reports its locked jobs and how many permits it
+// has used, still keeps and wants. The response grants new permits. Waiting partitions take turns. The coordinator can grant permits only
+// in a response, so when another partition's turn has come, it makes an offer: it sets permits aside, and asks that leader to report. Far
+// from the limits, a leader also gets spare permits, for which no worker has a free slot yet.
+//
+// A permit takes one place within the concurrency limit, and one token from the rate limit's token bucket. Until it is reported as used, it
+// also counts against the size of the bucket. So the burst is bounded however late a leader uses its permits.
 import type { PartitionKey } from '../../../model/ids.ts'
 import {
   burstOf,
@@ -14,14 +20,16 @@ import type { QueueRateLimit } from '../../../model/queues/queue-policy.ts'
 import { PermitPriorities } from './permit-priorities.ts'
 import type { StoredPermits, StoredSharePartition } from './share-records.ts'
 
-/** A partition whose turn has come is passed over after this time. It doubles with each miss, so that a slow leader gets a turn too. */
+/**
+ * How long an offer lasts before the partition is passed over. It doubles with each missed offer, so that a slow leader gets a turn too.
+ */
 const OFFER_MIN_MS = 250
 const OFFER_MAX_MS = 8_000
 const REPORT_MIN_MS = 1_000
 const REPORT_MAX_MS = 10_000
 /** Keeps the periodic reports of a group with many partitions near 100 a second. */
 const REPORT_MS_PER_PARTITION = 10
-/** A partition waits for this fraction of the burst, so that a high rate does not cost a write for each token. */
+/** A partition waits until the bucket has 1/8 of the burst, or all that it wants, so that a high rate does not cost a write per token. */
 const GRANTS_PER_BURST = 8
 /** Spare permits leave this part of a limit free, so that a worker with a free slot does not wait for them. */
 const RESERVE_FRACTION = 0.25
@@ -30,6 +38,7 @@ const CLOCK_SKEW_MS = 1_000
 const ROUNDING_ERROR = 1e-4
 const UNLIMITED = Number.POSITIVE_INFINITY
 
+/** What the pool knows about one partition: its last report, and the permits granted in response. */
 interface Account {
   lockCount: number
   unusedCount: number
@@ -37,7 +46,7 @@ interface Account {
   priority: number
   isSlow: boolean
   reportedAtMs: number
-  /** When it last reported that it holds or wants permits. */
+  /** When the partition last reported that it holds or wants permits. */
   activeAtMs: number
   /** Until when permits are set aside for the partition; null if it has had no offer since its last report. */
   offerEndMs: number | null
@@ -51,7 +60,7 @@ interface Times {
 
 export interface PermitDecision {
   readonly grant: PermitGrant
-  /** Must be committed before the grant is sent; null if the stored value still holds. */
+  /** The permits to store for the partition, which must be committed before the grant is sent; null if the stored value still holds. */
   readonly stored: StoredPermits | null
   /** The partitions whose leaders should report now, because it is their turn. */
   readonly offered: readonly PartitionKey[]
@@ -105,7 +114,8 @@ export class PermitPool {
     const account = { ...newAccount(nowMs), lockCount, unusedCount, wantedCount, offerMs, priority, isSlow }
     const isIdle = lockCount + unusedCount + wantedCount + spareCount === 0
     if (isIdle) account.activeAtMs = before.activeAtMs
-    // A partition keeps its place while its workers are busy, or one with a single slot would never reach the front.
+    // Only using or getting a permit sends a waiting partition to the back of the line. It keeps its place while its workers are busy, or a
+    // partition whose worker has a single slot would never reach the front.
     const hasPlace = this.#accounts.has(key) && usedCount === 0
     if (!hasPlace) this.#accounts.delete(key)
     this.#accounts.set(key, account)
@@ -159,7 +169,10 @@ export class PermitPool {
     return Math.max(0, Math.min(space, ((nowMs - this.#emptyAtMs) * rateLimit.max) / rateLimit.perMs))
   }
 
-  /** What is free beyond the reserve once every partition has what it wants, and the part that each may keep. */
+  /**
+   * `surplus` is the number of permits that are free beyond the reserve once every partition has what it wants. `sparesMax` is the number
+   * of spare permits that one partition may keep.
+   */
   #spares(
     tokens: number,
     limits: QueueLimits,
@@ -229,7 +242,7 @@ function capacityOf({ concurrencyLimit = UNLIMITED, rateLimit }: QueueLimits): n
   return Math.min(concurrencyLimit, rateLimit === undefined ? UNLIMITED : steadyBurstOf(rateLimit))
 }
 
-/** A larger burst must not make a queue at its limit deliver in larger lumps. */
+/** The burst, but at most the default one. A larger burst must not make a queue at its limit deliver in larger lumps. */
 function steadyBurstOf(rateLimit: QueueRateLimit): number {
   return Math.min(burstOf(rateLimit), burstOf({ max: rateLimit.max, perMs: rateLimit.perMs }))
 }

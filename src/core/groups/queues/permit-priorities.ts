@@ -1,11 +1,18 @@
-// Orders the partitions that wait for permits by the priorities of their workers. While a limit is reached, workers have free slots,
-// so their own order decides nothing. As in a worker, the most urgent go first, and the others get a tenth (JOB-23).
+// Decides which partitions get permits first when a queue is at its concurrency limit or rate limit. A permit allows a partition's leader
+// to deliver one job.
+//
+// Workers can give their topics priorities; a lower number is more urgent. At a limit, the workers have free slots and take any job that
+// they get, so the coordinator has to apply the priorities. As in a worker, the most urgent partitions go first, and the others together
+// get a tenth of the permits, so that they do not starve (JOB-23).
 import { SHARE_PRIORITY_RATIO } from '../../../model/limits.ts'
 
 export class PermitPriorities {
-  /** The permits that went ahead of other waiting partitions. Negative if those have had more than their part. */
+  /**
+   * How many permits the most urgent partitions got while others waited. Each permit for the others subtracts SHARE_PRIORITY_RATIO, so the
+   * count is negative if they have had more than their part.
+   */
   #overtakenCount = 0
-  /** The most urgent priority that waits; null unless another waits too. */
+  /** The most urgent priority among the waiting partitions; null unless they have several priorities. */
   #first: number | null = null
 
   /** Splits the waiting partitions into those whose turn it is, and those that get what is left. */
@@ -18,7 +25,7 @@ export class PermitPriorities {
     return this.#owesOthers ? [others, urgent] : [urgent, others]
   }
 
-  /** Call after `rank`. What was left over does not count, which bounds the balance. */
+  /** Counts a grant; call it after `rank`. Permits that a partition got out of turn, as leftovers, do not count, which bounds the count. */
   onGranted(priority: number, count: number): void {
     if (this.#first === null) return
     if (priority === this.#first && !this.#owesOthers) this.#overtakenCount += count

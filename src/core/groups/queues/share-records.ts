@@ -19,47 +19,58 @@ export interface StartRule {
   readonly partitionCount: number
   readonly start: QueueStart
   /**
-   * How often the cluster had been recovered when the group began; absent for 0. A later recovery can undo the first state of a
-   * partition, which must then not start after the records that were written since.
+   * How often the cluster had been recovered when the group subscribed; absent for 0. A later recovery can undo the first stored state of a
+   * partition. The partition then starts anew, and must not skip the records that were written since that recovery.
    */
   readonly recoveryCount?: number | undefined
 }
 
 /** What a group keeps about a topic name. It outlives the topic, so that a recreated one is read from its beginning. */
 export interface ShareTopic {
-  /** Whose defaults apply. */
+  /** The protocol whose default options apply to the topic. */
   readonly protocol: QueueProtocol
-  /** Those of the last native worker that joined. The limits are the same in all topics of the group. */
+  /**
+   * The options of the last native worker that joined. The concurrency limit and the rate limit are the same in all topics of the group.
+   */
   readonly options: QueueOptions
-  /** null if the topic was only reset so far. */
+  /** null until a member subscribes to the topic, as after a reset alone. */
   readonly startRule: StartRule | null
-  /** Only a cancellation has named the group so far, perhaps by a typo (ADR 107). A member or a reset ends that. */
+  /**
+   * Set while only the cancellation of a job has named this group and topic, perhaps by a typo (ADR 107). A member's subscription or a
+   * reset clears it.
+   */
   readonly isProvisional?: true | undefined
 }
 
-/** Upper bounds of what the partition's leader holds, which a new coordinator must not grant again. */
+/**
+ * Upper bounds of the locks and the unused permits that a partition's leader holds, which a new coordinator must not grant again. In a
+ * queue with a concurrency limit or a rate limit, a permit allows the leader to deliver one job.
+ */
 export interface StoredPermits {
   readonly lockCount: number
   readonly unusedCount: number
-  /** As in `PermitReport`. */
+  /** Whether the leader's writes are so slow that its permits expire after the longer timeout. */
   readonly isSlow: boolean
-  /** By the wall clock. The group's rate limit has the tokens that have accrued since the latest such time of any partition. */
+  /** When the rate limit's token bucket was empty, by the wall clock. The latest such time of any partition holds for the group. */
   readonly bucketEmptyAtMs: number
 }
 
 export interface StoredSharePartition {
   readonly stateEpoch: number
-  /** With `loadSequence`, identifies the last load. Both are -1 before the first one. */
+  /** With `loadSequence`, identifies the last time that a leader loaded the state. Both are -1 before the first load. */
   readonly leaderEpoch: LeaderEpoch
   readonly loadSequence: number
-  /** Of the last write in this state epoch; -1 before the first one. */
+  /** The sequence number of the last write in this state epoch; -1 before the first write. */
   readonly writeSequence: number
   readonly state: ShareState | null
   /** Absent in a group without limits. */
   readonly permits?: StoredPermits | undefined
 }
 
-/** The patches that follow a `share-partition` record are numbered from 0. In their values, `state.snapshot` is the patch. */
+/**
+ * Identifies a patch: a stored difference between one snapshot of a share partition and the next. The patches that follow a
+ * `share-partition` record are numbered from 0. In their values, `state.snapshot` is the patch.
+ */
 export interface PatchSlot extends TopicPartition {
   readonly index: number
 }

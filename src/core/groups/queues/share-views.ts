@@ -1,3 +1,4 @@
+// What a coordinator reports about a share group when it is described.
 import type { LeaderEpoch, PartitionIndex, TopicId, TopicName } from '../../../model/ids.ts'
 import type { QueuePolicy, QueuePolicyConflict, QueueStart } from '../../../model/queues/queue-policy.ts'
 import type { ShareSummary } from '../../../model/queues/share-state.ts'
@@ -23,7 +24,7 @@ export interface SharePartitionView {
   readonly partition: PartitionIndex
   /** null before the first load or reset. */
   readonly stateEpoch: number | null
-  /** Of the leader that loaded the state last; -1 if none has. */
+  /** The epoch of the leader that last loaded the state; -1 if none has. */
   readonly leaderEpoch: LeaderEpoch
   /** null before the first write or reset. */
   readonly summary: ShareSummary | null

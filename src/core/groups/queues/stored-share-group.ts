@@ -1,3 +1,7 @@
+// Collects the records of one share group while a coordinator replays __consumer_offsets.
+//
+// The state of a share partition is stored as a `share-partition` record with a whole snapshot, which numbered `share-patch` records may
+// follow. A patch is the difference between one snapshot and the next (ADR 118).
 import { applyPatch } from '../../../base/byte-patch.ts'
 import { type PartitionKey, partitionKey, type TopicName } from '../../../model/ids.ts'
 import { SHARE_SNAPSHOT_MAX_BYTES } from '../../../model/limits.ts'
@@ -10,9 +14,9 @@ export class StoredShareGroup {
   changedAtMs = 0
   readonly members = new Map<string, ShareMemberMetadata>()
   readonly topics = new Map<TopicName, ShareTopic>()
-  /** Without their patches; see `partitionAt`. */
+  /** The last whole state of each partition, without its patches. `partitionAt` applies those. */
   readonly partitions = new Map<PartitionKey, StoredSharePartition>()
-  /** By index. They are applied only after the replay, which does not keep the order of different keys. */
+  /** The patches of each partition, by index. They are applied only after the replay, which does not keep the order of different keys. */
   readonly patches = new Map<PartitionKey, Map<number, StoredSharePartition>>()
 
   get isDeleted(): boolean {
@@ -20,7 +24,10 @@ export class StoredShareGroup {
     return this.epoch === null && entryCount === 0
   }
 
-  /** The latest state of the partition. Patches of an earlier record remain if the log ends before their tombstones, and are ignored. */
+  /**
+   * The latest state of the partition, with its patches applied. Patches of an earlier whole state remain if the log ends before their
+   * tombstones. They are recognized by their epoch or sequence number, and ignored.
+   */
   partitionAt(key: PartitionKey): StoredSharePartition | undefined {
     let value = this.partitions.get(key)
     for (let index = 0; value?.state; index++) {
