@@ -1,4 +1,5 @@
-// Checks that a member holds the records that it acknowledges.
+// Validates the acknowledgements that a member of a queue sends for one partition. Their ranges of offsets must ascend, and the member must
+// hold the lock of every record in them.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { BackoffOverrides } from '../../model/queues/jobs.ts'

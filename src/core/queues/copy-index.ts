@@ -1,4 +1,8 @@
-// Tells which parts of a dead-letter or retry log may have a copy of a job, by one hash for each record (ADR 107).
+// Helps to find the copies of a job in a dead-letter topic or a retry topic (ADR 107). Those copies are in the order of their failures, so
+// neither offset nor time narrows a search.
+//
+// The partition's leader therefore remembers, for each chunk of the log that it has read, a hash for each copy in it. A later search reads
+// only the chunks that have the job's hash, and the offsets that no chunk covers yet.
 import type { Offset } from '../../model/ids.ts'
 
 /** The objects of a chunk besides its hashes. */
@@ -11,7 +15,7 @@ interface Chunk {
 }
 
 export class CopyIndex {
-  /** An empty index counts too, so that their number is limited. */
+  /** An empty index has a size too, so that a memory budget also limits the number of indexes. */
   sizeBytes: number = CHUNK_OVERHEAD_BYTES
   /** Ascending, and without overlaps. Nothing is known about the offsets between them. */
   readonly #chunks: Chunk[] = []
@@ -39,7 +43,7 @@ export class CopyIndex {
     return { firstOffset, endOffset: Number.POSITIVE_INFINITY, isIndexed: false }
   }
 
-  /** @param hashes of all copies in the range. A range that overlaps a chunk is ignored. */
+  /** Adds a chunk, with the hashes of all copies in its range. A range that overlaps an existing chunk is ignored. */
   add(firstOffset: Offset, endOffset: Offset, hashes: readonly number[]): void {
     const chunks = this.#chunks
     const at = chunks.findLastIndex((chunk) => chunk.endOffset <= firstOffset) + 1

@@ -1,4 +1,5 @@
-// Builds the dead letters of a share partition. They have the headers of a consumer group's letters, and those of KIP-1191.
+// Builds a batch of dead letters for a share partition. A dead letter is a copy of a job that has failed for good, with its error in the
+// headers. It has the same headers as the dead letter of a consumer group, and also Kafka's (KIP-1191).
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { BatchBuilder, type RecordInput } from '../../formats/record/batch-builder.ts'
 import type { RecordView } from '../../formats/record/batch-reader.ts'

@@ -1,4 +1,7 @@
-// Hides erased records from a queue while their bytes are still in the log (ADR 117).
+// Hides erased records from a queue while their bytes are still in the log (ADR 117). An erasure appends a marker for a key, and all
+// records of that key before the marker count as erased at once, although they are removed only later.
+//
+// The caller collects the keys of a read with `erasableKeys`, looks up their markers, and filters the read with `withoutErasedRecords`.
 import { toByteString } from '../../base/byte-string.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'

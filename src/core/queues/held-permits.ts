@@ -1,4 +1,13 @@
-// The permits of one share partition at its leader, and when it must report to the coordinator.
+// The permits that the leader of one share partition holds. In a queue with a concurrency limit or a rate limit, a leader needs a permit
+// from the group's coordinator for each job that it delivers (ADR 87).
+//
+// The leader sends a report with a write of its state: how many jobs are locked, and how many permits it has used, keeps and wants. The
+// response grants new permits. This class decides when a report is due and what it says:
+// - The leader wants a permit for each ready record for which a worker has a free slot, that is, room to run another job.
+// - Far from the limits, it may also keep spare permits, for slots that are not free yet.
+// - It gives back permits that stay unused. Without a confirmed report, its locks and permits expire.
+//
+// A last attempt is the final delivery of a record that may have crashed its worker. A worker runs it alone.
 import {
   type PermitGrant,
   type PermitReport,
@@ -11,7 +20,10 @@ const KEEP_MIN_MS = 1_000
 const KEEP_MAX_MS = 8_000
 /** A worker finishes its other jobs before it fetches the last attempt of an abandoned record. */
 const KEEP_FOR_LAST_ATTEMPT_MS = 60_000
-/** A partition whose slots the others of a fetch can fill lets them request first. Otherwise the quickest writer would always win. */
+/**
+ * If the other partitions of a fetch can fill its slots, a partition lets them request permits first, and waits at least this long.
+ * Otherwise the partition with the quickest writes would always win.
+ */
 const YIELD_MIN_MS = 50
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -27,12 +39,14 @@ export interface PermitDemand {
 
 export class HeldPermits {
   #count = 0
-  /** Since the start of the last confirmed report. */
+  /** The permits used since the start of the last confirmed report. */
   #usedCount = 0
   #heldSinceMs = 0
   #keepMs = KEEP_MIN_MS
   #writeMs = 0
-  /** NEVER after permits went unused, until a fetch shows that a member has a free slot. */
+  /**
+   * From when the partition may ask for permits. It is NEVER after permits went unused, until a fetch shows that a member has a free slot.
+   */
   #wantsFromMs = 0
   #sent: { readonly report: PermitReport; readonly usedCount: number; readonly atMs: number } | null = null
   /** What the coordinator knows; null before the first confirmed report. */
@@ -80,7 +94,10 @@ export class HeldPermits {
     this.#wantsFromMs = 0
   }
 
-  /** Leaves the others time for a write in flight and their own. A partition that awaits its turn keeps its place. */
+  /**
+   * Delays the next request, so that the other partitions of a fetch can finish a write in flight and then make their own. A partition that
+   * already awaits its turn is not delayed, and keeps its place.
+   */
   requestAfterOthers(nowMs: number): void {
     if (!this.awaitsTurn) this.#wantsFromMs = nowMs + Math.min(YIELD_MIN_MS + 2 * this.#writeMs, KEEP_MIN_MS)
   }
@@ -90,6 +107,7 @@ export class HeldPermits {
     return lockCount + this.#count === 0 ? NEVER : this.#expiresAtMs
   }
 
+  /** When the next report is due: 0 for at once, and Infinity if none is needed. */
   nextReportMs(demand: PermitDemand): number {
     const known = this.#known
     if (known === null || this.#wantsSpares) return 0
@@ -98,7 +116,7 @@ export class HeldPermits {
     if (lockCount < known.lockCount || (keptCount === 0 && known.unusedCount > 0)) return 0
     const isRunningLow = 2 * this.#count < known.unusedCount && demand.readyCount > this.#count
     if (this.#sparesMax > 0 && isRunningLow) return 0
-    // The margin saves a write whenever the allowance shrinks a little.
+    // Give back a surplus at once. Up to twice `sparesMax` is tolerated, which saves a write whenever that allowance shrinks a little.
     if (this.#count > neededCount(demand) + 2 * this.#sparesMax) return 0
     return Math.min(
       neededCount(demand) > keptCount && known.wantedCount === 0 ? this.#wantsFromMs : NEVER,
@@ -107,13 +125,14 @@ export class HeldPermits {
     )
   }
 
-  /** Gives back the permits that the partition has no use for. */
+  /** Builds the next report, which gives back the permits that the partition has no use for. Pass the response to `onGrant`. */
   report(demand: PermitDemand, nowMs: number): PermitReport {
     const { lockCount, readyCount } = demand
     if (nowMs >= this.#returnAtMs(demand)) {
       this.#count = 0
       if (neededCount(demand) > 0) {
-        // Spares may expire just as a fetch arrives, which says nothing about its member.
+        // Permits went unused although they seemed needed, so ask for no more until the next fetch. Spares are exempt: they may expire just
+        // as a fetch arrives, which says nothing about its member.
         if (this.#sparesMax === 0) this.#wantsFromMs = NEVER
         this.#keepMs = Math.min(2 * this.#keepMs, KEEP_MAX_MS)
       }
@@ -131,7 +150,7 @@ export class HeldPermits {
       spareCount: isActive ? readyCount - this.#count - wantedCount : 0,
       isSlow: this.#isSlow,
     }
-    // A shorter timeout holds at the coordinator even if its response is lost.
+    // If this report shortens the timeout, the coordinator applies that even if its response is lost.
     this.#expiresAtMs = Math.min(this.#expiresAtMs, nowMs + reportTimeoutMs(report))
     this.#sent = { report, usedCount: this.#usedCount, atMs: nowMs }
     return report
@@ -150,7 +169,8 @@ export class HeldPermits {
     if (this.#count === 0 || this.#usedCount > 0) this.#heldSinceMs = nowMs
     this.#writeMs = nowMs - atMs
     this.#isSlow = canExtend && this.#writeMs > SLOW_WRITE_MS
-    // Otherwise the permits might expire before their renewal, so the next report gives them back.
+    // If this write was slow, but its report did not ask for the longer timeout, the new permits might expire before their renewal. They
+    // are not taken then, and the next report gives them back.
     if (report.isSlow || !this.#isSlow) this.#count += count
     this.#usedCount -= usedCount
     this.#sparesMax = sparesMax
@@ -175,7 +195,7 @@ export class HeldPermits {
   }
 }
 
-/** A last attempt keeps a permit of its own, while a member makes way for it. */
+/** The permits that the partition can use now. A last attempt needs one without a free slot, while a member finishes its other jobs. */
 function neededCount({ readyCount, slotCount, hasLastAttempts }: PermitDemand): number {
   return Math.min(readyCount, slotCount + (hasLastAttempts ? 1 : 0))
 }

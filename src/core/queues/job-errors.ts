@@ -1,4 +1,5 @@
-// Where a share partition keeps the error texts of its jobs. A text may quote its record, so it must not outlive an erasure.
+// Finds the jobs for which a share partition keeps an error text, either for a pending dead letter or in its history of jobs. An error text
+// may quote the job's record, so it must be removed when that record is erased.
 import type { FailureReason } from '../../model/queues/dead-letter-format.ts'
 import type { JobHistoryState } from './job-history.ts'
 import type { RecordRange } from './record-ranges.ts'
@@ -8,7 +9,7 @@ export const REASON_FORGOTTEN: FailureReason = {
   cause: null,
 }
 
-/** The jobs of a range share their error. Ranges may overlap, and are in no order. */
+/** The ranges of offsets that have an error text. The jobs of a range share one text. Ranges may overlap, and are in no order. */
 export function offsetsWithErrors({
   ranges,
   history,

@@ -1,4 +1,8 @@
-// What became of the jobs of a share partition (ADR 107). A job that succeeds at its first attempt normally needs no entry.
+// Remembers what became of the jobs of a share partition, so that the status of a finished job can be looked up (ADR 107).
+//
+// It records only the exceptions, in two bounded lists: how jobs failed or were cancelled, and the attempts of retried jobs. A full list
+// evicts its oldest entry, so each list knows the offset from which it is complete. From that offset on, a finished job without an entry
+// has succeeded. Below it, successes get entries too, and the outcome of a job without an entry is unknown.
 import type { Offset } from '../../model/ids.ts'
 import { JOB_ERROR_MAX_CHARACTERS, JOB_HISTORY_ENTRIES } from '../../model/queues/jobs.ts'
 import type { RecordRange } from './record-ranges.ts'
@@ -29,7 +33,7 @@ export interface JobHistoryState {
   readonly outcomes: HistoryList
   /** The attempts of retried jobs. They have their own list, so that a wave of retries evicts no outcome. */
   readonly attempts: HistoryList
-  /** A cache, because the history changes much less often than it is stored. */
+  /** The stored form, cached because the history changes much less often than it is stored. */
   encoded?: Uint8Array
 }
 
@@ -87,7 +91,7 @@ export class JobHistory {
     this.#state = null
   }
 
-  /** Forgets the jobs that the log has lost, and all but the latest attempts of finished ones. */
+  /** Forgets the jobs below the log start offset, and all but the latest attempts below `startOffset`, the oldest unfinished record. */
   trim(logStartOffset: Offset, startOffset: Offset): void {
     this.#evict(this.#outcomes, 0, logStartOffset)
     this.#evict(this.#attempts, 0, logStartOffset)
@@ -138,7 +142,7 @@ export function lastErrorAt(history: JobHistoryState | undefined, offset: Offset
   return entries.findLast(({ outcome }) => outcome === 'failed')?.error ?? null
 }
 
-/** For a log that has other records from `endOffset` on. */
+/** The history without the jobs from `endOffset` on. It is for a log that has other records there, as after an unclean election. */
 export function historyBelow({ outcomes, attempts }: JobHistoryState, endOffset: Offset): JobHistoryState {
   const cut = ({ completeFrom, entries }: HistoryList): HistoryList => ({
     completeFrom: Math.min(completeFrom, endOffset),

@@ -1,4 +1,6 @@
-// The status of one job, from the ranges and the history of its share partition.
+// Derives the status of one job from the state of its share partition. That state has ranges for the unfinished records below `endOffset`,
+// and a bounded history of how jobs ended. A record from `endOffset` on has not been delivered yet, and one below it that is in no range is
+// finished. A range in the state `archiving` has failed for good, and waits for its dead letter.
 import type { Offset } from '../../model/ids.ts'
 import type { JobStatusState } from '../../model/queues/jobs.ts'
 import { lastErrorAt, outcomeAt } from './job-history.ts'

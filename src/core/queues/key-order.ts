@@ -1,8 +1,12 @@
-// Which records of an ordered share partition may be delivered: the oldest unfinished one of each key
-// (docs/adr/0086-leaders-keep-the-order-of-keys.md). None of this is stored; a new leader reads the keys again.
+// Decides which records of a share partition may be delivered in a queue that is ordered by key: only the oldest unfinished record of each
+// key (docs/adr/0086-leaders-keep-the-order-of-keys.md). Such a record is ready if it is also available, that is, neither locked nor in
+// backoff. None of this is stored; a new leader reads the keys again.
 //
-// Every unfinished record below `scanOffset` has an entry. A finished record keeps its entry until that is stored, or the next
-// leader could deliver it again after its successor (JOB-17).
+// The leader has read the keys up to `scanOffset`, and every unfinished record below that has an entry. A finished record keeps its entry,
+// and so blocks its key, until the coordinator has stored that it is finished. Otherwise the next leader could deliver it again after the
+// key's next record (JOB-17).
+//
+// Ready records normally go out by offset. In a turn, the one that has waited longest goes first, so that a busy key starves no other.
 import type { Offset } from '../../model/ids.ts'
 import { KeyTurns } from './key-turns.ts'
 import type { RecordRange } from './record-ranges.ts'
@@ -14,7 +18,7 @@ interface Entry {
   readonly offset: Offset
   readonly keyHash: number
   isAvailable: boolean
-  /** Its place in line, from when it became the first of its key. A retry keeps it. */
+  /** The record's place in the line for turns, from when it became the first of its key. A retry keeps that place. */
   turn: number
   /** The neighbours with the same hash. A collision only makes two keys take turns. */
   previous: Entry | null
@@ -23,7 +27,7 @@ interface Entry {
 
 interface UnstoredChanges {
   readonly finished: Entry[]
-  /** Records from here on may follow one that was finished with an unknown key. */
+  /** No record from this offset on may be delivered yet, because it may follow one that was finished without its key being read. */
   heldFromOffset: Offset
 }
 
@@ -91,7 +95,10 @@ export class KeyOrder {
     this.#scanOffset = offset
   }
 
-  /** Call when offsets are finished whose keys were never read. A replica that is compacted less may still have their records. */
+  /**
+   * Call when offsets are finished whose keys were never read, as when compaction has removed their records. A replica that is compacted
+   * less may still have those records, and deliver them if it becomes the leader. So later records wait until the change is stored.
+   */
   holdUnscanned(): void {
     this.#unsent.heldFromOffset = Math.min(this.#unsent.heldFromOffset, this.#scanOffset)
   }
@@ -113,13 +120,14 @@ export class KeyOrder {
     }
   }
 
-  /** The write also stores what failed writes before it have taken. */
+  /** Call when a write of the state begins. It also stores the changes of earlier writes that failed. */
   onWriteStarted(): void {
     const finished = this.#inFlight.finished.concat(this.#unsent.finished)
     this.#inFlight = { finished, heldFromOffset: this.#heldFromOffset }
     this.#unsent = noChanges()
   }
 
+  /** Frees the keys of the finished records that the write has stored. */
   onWriteConfirmed(): void {
     for (const { offset, keyHash, previous, next } of this.#inFlight.finished) {
       this.#entries.delete(offset)

@@ -1,4 +1,6 @@
-// After an unclean election, the log may have other records at offsets that the group has finished. They must be delivered.
+// Fits the stored state of a share partition to the log of the leader that loads it. After an unclean election, the log may have other
+// records at offsets that the queue has finished, and those must be delivered. The state has the leader epochs of the log that it
+// was written for, so comparing the epochs shows where the two logs diverge.
 
 import type { Offset } from '../../model/ids.ts'
 import { type EpochEntry, startOfLaterEpochs } from '../log/epoch-history.ts'
@@ -14,7 +16,8 @@ export interface LogShape {
 
 /** The part of a stored state that is about records of this log. */
 export function withinLog(snapshot: ShareSnapshot, log: LogShape): SharePartitionState {
-  // This also covers a state without epochs of its own, as after a reset, and a log that lost more than the state's epochs.
+  // Records of later epochs than the state's are new to it. This also covers a state without a list of epochs, as after a reset, and a log
+  // that has lost more epochs than the state lists.
   const newRecordsOffset = startOfLaterEpochs(log.epochs, snapshot.leaderEpoch) ?? log.logEndOffset
   const endOffset = Math.min(snapshot.endOffset, newRecordsOffset, commonEndOffset(snapshot, log))
   const ranges = snapshot.ranges

@@ -1,8 +1,11 @@
-// A record that kills its worker costs every record of that worker an attempt. So a member holds fewer abandoned records at a time
-// the fewer attempts they have left, and only one on its last attempt. The others then finish before the poison record does.
+// Keeps a poison record, one that kills its worker, from using up the attempts of other records. A delivery is abandoned if it ends
+// with an expired lock or a lost connection. When a worker dies, all its records are abandoned and lose an attempt, and the leader cannot
+// tell which one was at fault. So the fewer attempts abandoned records have left, the fewer of them a member may hold at a time, and only
+// one on its last attempt. The other records then finish before the poison record has failed for good.
 //
-// Each abandoned record has a weight, and the weights that one member holds may not exceed a capacity. Other records weigh nothing,
-// so they keep flowing. That covers one partition. A native client covers all that it runs, with the filters of its fetches.
+// Each abandoned record has a weight, and the weights that one member holds may not exceed MEMBER_WEIGHT_MAX. Other records weigh nothing,
+// so they keep flowing. The weights cover one partition. A native client applies the rule across all its partitions, by sending a filter
+// with each fetch that says which abandoned records it takes.
 import type { AbandonedFilter } from '../../model/queues/share-state.ts'
 import type { RecordRange } from './record-ranges.ts'
 

@@ -1,4 +1,5 @@
-// How far a queue has finished a log, which is how far retention may go.
+// Computes how far the queues of a topic have finished one partition, from their stored states. Retention that waits for queues may delete
+// only the records below that. The caller can also ask about single offsets, to learn whether any queue may still deliver them.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
@@ -12,6 +13,7 @@ export interface QueueProgress {
   readonly finishedBelow: Offset
   /** Those of the requested offsets that any queue may still deliver. */
   readonly unfinished?: readonly Offset[] | undefined
+  /** Whether only the cancellation of a job has named the queue so far, and no worker has joined it. */
   readonly isProvisional?: boolean | undefined
   /** A queue without workers that has not finished some of the requested offsets. It need not be the slowest. */
   readonly idleQueue?: { readonly groupId: string; readonly unfinished: readonly Offset[] } | undefined
@@ -43,7 +45,10 @@ function load(state: ShareState | null, log: LogShape, cpu: SnapshotContext['cpu
   }
 }
 
-/** null stands for no queue. A provisional one may be a typo, so it counts only while the topic has no other. */
+/**
+ * Combines the progress of two queues; null stands for no queue. The name of a provisional queue may be a typo, so it counts only while the
+ * topic has no regular queue.
+ */
 export function slowerQueue(a: QueueProgress | null, b: QueueProgress | null): QueueProgress | null {
   if (a === null || b === null) return a ?? b
   if (!a.isProvisional !== !b.isProvisional) return a.isProvisional ? b : a

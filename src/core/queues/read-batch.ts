@@ -1,6 +1,8 @@
-// A batch that was read for a share partition. It is opened only if its records are needed one by one, and then only once, however
-// many members get a part of it.
-
+// A record batch that the leader has read for a share partition, whose members may each get a part of it. Opening a batch means
+// decompressing it and finding its records. That is done only if the records are needed one by one, and then only once, however many
+// members get a part.
+//
+// A run is a range of consecutive offsets that either all have a record to deliver, or all have none.
 import { countWhile } from '../../base/count-while.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
@@ -59,7 +61,7 @@ export class ReadBatch {
   readonly stored: Uint8Array
   readonly baseOffset: Offset
   readonly lastOffset: Offset
-  /** A marker, an aborted batch or an empty one. */
+  /** Whether the batch has nothing to deliver: it is a marker, aborted or empty. */
   readonly #isHidden: boolean
   /** Whether compaction has removed some of the records. */
   readonly #hasGaps: boolean

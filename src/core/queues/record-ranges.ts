@@ -1,5 +1,8 @@
-// The unfinished records of a share partition, as ascending ranges. Finished records have no entry, so one slow record costs one
-// range however many records finish after it.
+// The unfinished records of a share partition, as ascending ranges of offsets whose records are in the same state. Finished records have no
+// entry, so one slow record costs one range however many records finish after it.
+//
+// A record is `available` for delivery, `acquired` (locked) by a member, in `backoff` before a retry, or `archiving`: it has failed for
+// good, and waits until its dead letter is written.
 import type { Offset } from '../../model/ids.ts'
 import type { FailureReason } from '../../model/queues/dead-letter-format.ts'
 
@@ -10,9 +13,9 @@ export interface RecordLock {
   readonly lockId: number
   /** As reported to the member, which plans its renewals by it. */
   readonly durationMs: number
-  /** For each record; see poison-isolation.ts. */
+  /** What each record counts against the member's limit of abandoned records, which may have crashed a worker (poison-isolation.ts). */
   readonly weight: number
-  /** The records are stored as finished, and end with this lock. */
+  /** Set if the jobs were cancelled while they ran. The records are already stored as finished, and are dropped when this lock ends. */
   readonly isCancelled?: true
 }
 

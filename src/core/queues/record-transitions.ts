@@ -1,4 +1,5 @@
-// What becomes of acquired records when their member acknowledges them, or fails to.
+// The next state of a queue's acquired records, when their member acknowledges them or fails to. Each transition takes a range of records
+// in one state, and returns it in the next state, or null if the records are finished.
 import type { FailureReason } from '../../model/queues/dead-letter-format.ts'
 import type { BackoffOverrides } from '../../model/queues/jobs.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
@@ -27,7 +28,9 @@ export function returned(range: RecordRange): RecordRange {
   return { ...unlocked(range), deliveryCount: range.deliveryCount - 1 }
 }
 
-/** null if the group has no dead-letter topic. */
+/**
+ * The records have failed for good, and wait for their dead letters. Without a dead-letter topic they are finished, and the result is null.
+ */
 export function failed(range: RecordRange, reason: FailureReason, policy: QueuePolicy): RecordRange | null {
   if (policy.deadLetterTopic === null) return null
   return { ...unlocked(range), state: 'archiving', wasAbandoned: false, reason }
@@ -38,6 +41,7 @@ export interface ReleaseTime {
   readonly isExact?: boolean
 }
 
+/** The attempt has failed. The records are retried after a backoff, or fail for good at the delivery count limit. */
 export function released(
   range: RecordRange,
   release: ReleaseTime & {
@@ -58,7 +62,7 @@ export function released(
   return inBackoff(available, backoffMs, Math.floor(backoffMs / BACKOFF_STEPS), release)
 }
 
-/** The member has chosen the time of the next delivery, and this one does not count. */
+/** The member has chosen the time of the next delivery, and the current delivery does not count as an attempt. */
 export function postponed(range: RecordRange, delayMs: number, time: ReleaseTime): RecordRange {
   return delayed({ ...returned(range), wasAbandoned: false }, delayMs, time)
 }
@@ -77,7 +81,10 @@ function inBackoff(
   return { ...range, state: 'backoff', dueMs: Math.ceil((nowMs + waitMs) / unitMs) * unitMs }
 }
 
-/** There is no backoff, because the failure was most likely the worker's and not the record's. */
+/**
+ * The delivery ended without an acknowledgement. There is no backoff, because the failure was most likely the worker's and not the
+ * record's.
+ */
 export function abandoned(
   range: RecordRange,
   reason: FailureReason,

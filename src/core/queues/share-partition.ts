@@ -1,10 +1,13 @@
-// The state of one share group in one partition (KIP-932): which records are delivered to whom, how often, and which are finished.
+// The state of one share group in one partition (KIP-932), at its leader: which records are delivered to whom, how often, and which are
+// finished. The unfinished records below `endOffset` are kept as ranges; each is available, acquired (locked by a member), in backoff, or
+// archiving (waiting for its dead letter). A delivery is abandoned if it ends with an expired lock or a lost connection.
 //
-// Unlike in Kafka, the distance between the oldest unfinished record and the newest delivered one has no limit. Acquired records,
-// records in backoff, ranges and pending dead letters each have their own, so a slow record stops nothing (Q-06, Q-07).
+// Unlike in Kafka, the distance between the oldest unfinished record and the newest delivered one has no limit. Acquired records, records
+// in backoff, ranges and pending dead letters each have a limit of their own, so a slow record stops nothing (Q-06, Q-07).
 //
-// The state runs ahead of what is stored, and is never rolled back. The shell confirms an acknowledgement once a snapshot of its
-// `revision` or a later one is stored.
+// The shell stores snapshots of this state at the group's coordinator. The state runs ahead of what is stored, and is never rolled back. An
+// acknowledgement is confirmed once a snapshot of its `revision` or a later one is stored. Deliveries are stored only with
+// `persistsDeliveries`, which counts an attempt even if the job crashes the broker's own process (ADR 104).
 
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -125,14 +128,14 @@ const RELEASED_ERROR = 'The consumer released the record at the delivery count l
 const REJECTED_ERROR = 'The consumer rejected the record.'
 
 export class SharePartition {
-  /** How many more records the limits of the whole queue allow. `acquire` counts it down. */
+  /** How many more records the queue's concurrency limit and rate limit allow, at one permit each. `acquire` counts it down. */
   permitCount = Number.POSITIVE_INFINITY
   /** With order by key, the most records whose keys are kept. */
   lookaheadMax = SHARE_ORDERED_RECORDS_MAX
   /** Set in a test cluster, where a skip of exactly the backoff must end it. Due times are otherwise rounded up. */
   hasExactBackoffs = false
   readonly history: JobHistory
-  /** Since the load. */
+  /** The attempts that have ended since this leader loaded the state. */
   readonly attempts: AttemptCounts = { succeeded: 0, failed: 0 }
   readonly #ranges = new RecordRanges()
   readonly #counts: RecordCounts
@@ -181,7 +184,7 @@ export class SharePartition {
     return { endOffset: this.#endOffset, ranges: this.#ranges.all }
   }
 
-  /** Like `state`, but a persisted delivery appears as what a crash makes of it. */
+  /** Like `state`, but with `persistsDeliveries` a delivery in progress appears as abandoned, which is what a crash would make of it. */
   get stateToStore(): SharePartitionState {
     if (!this.#persistsDeliveries) return this.state
     const ranges = this.#ranges.all.map((range) =>
@@ -192,7 +195,7 @@ export class SharePartition {
     return { endOffset: this.#endOffset, ranges }
   }
 
-  /** If so, each acquisition must be stored, and then passed to `settleDelivery`. Until then, its lock does not expire. */
+  /** Whether deliveries are stored. Each acquisition must then be stored and passed to `settleDelivery`, which starts its lock. */
   get persistsDeliveries(): boolean {
     return this.#persistsDeliveries
   }
@@ -241,7 +244,7 @@ export class SharePartition {
     }
   }
 
-  /** `locks` and `dead-letters` also stop redeliveries. */
+  /** The limit that stops the delivery of new records; null if none does. `locks` and `dead-letters` also stop redeliveries. */
   get pauseReason(): SharePauseReason | null {
     const { recordCounts, rangeCounts, all } = this.#ranges
     if (rangeCounts.archiving >= SHARE_DEAD_LETTER_RANGES_MAX) return 'dead-letters'
@@ -524,7 +527,10 @@ export class SharePartition {
     return Math.max(0, this.policy.locksMax - recordCounts.acquired)
   }
 
-  /** A fetch that may not take a last attempt leaves a permit for it, or a backlog would keep it waiting. */
+  /**
+   * How many records a fetch may acquire. If its filter excludes last attempts of abandoned records, it leaves a permit for such an
+   * attempt, which a backlog would otherwise keep waiting.
+   */
   #freeCountFor(filter: AbandonedFilter = 'all'): number {
     const freeLocks = this.#freeLocks
     if (this.permitCount > freeLocks) return freeLocks

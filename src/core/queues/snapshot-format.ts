@@ -17,7 +17,10 @@ import type { SharePartitionState } from './share-partition.ts'
 const VERSION = 0
 const STORED_STATES = ['available', 'backoff', 'archiving'] as const
 const ABANDONED_BIT = 4
-/** Enough to find where the log diverges after this many unclean elections without a stored change. */
+/**
+ * A snapshot has this number of the log's latest leader epochs. That is enough to find where the log diverges after as many unclean
+ * elections without a stored change.
+ */
 const EPOCHS_MAX = 8
 /** Reasons beyond this are kept only in memory, so that failures with long messages do not make every write large. */
 const REASONS_MAX_BYTES = 64 * 1024
@@ -26,13 +29,13 @@ const REASON_NOT_STORED: FailureReason = {
   cause: null,
 }
 
-/** The distinct errors of each list of the job history. Older ones are kept only in memory. */
+/** Limits the distinct error texts that are stored for each list of the job history. Older texts are kept only in memory. */
 const HISTORY_ERRORS_MAX_BYTES = 1024
 /** In place of an entry's index into the errors of its list. */
 const NO_ERROR = -1
 
 export interface ShareSnapshot extends SharePartitionState {
-  /** The partition's when the snapshot was written; -1 if unknown. */
+  /** The partition's leader epoch when the snapshot was written; -1 if unknown. */
   readonly leaderEpoch: LeaderEpoch
   /** The leader epochs of the log from which the records were delivered. */
   readonly epochs: readonly EpochEntry[]

@@ -1,16 +1,21 @@
-// Turns the state of a share partition into its next write. Each cancellation inside a backlog adds a range to the snapshot, so
-// whole snapshots would cost the square of their number. A partition with cancellations writes patches instead (ADR 118).
+// Encodes the state of a share partition for its next write to the coordinator, either as a whole snapshot or as a patch: the difference in
+// bytes from the last confirmed snapshot (ADR 118). Each job that is cancelled inside a backlog adds a range to the snapshot, so with whole
+// snapshots, the bytes written would grow with the square of the cancellations. Only a partition with cancellations writes patches.
 //
-// A patch never adds or removes an error text. A state that lacks one is written whole, and so replaces every record that had it.
+// A patch never adds or removes an error text. When a text goes, the state is written whole, and so replaces every stored record that had
+// the text. Compaction can then remove it from the disks, as an erasure requires.
 import { createPatch } from '../../base/byte-patch.ts'
 import type { ShareStateChange } from '../../model/queues/share-state.ts'
 import { encodeShareState, type ShareSnapshot, type SnapshotContext } from './snapshot-format.ts'
 
-/** A smaller snapshot costs less than the second record that a patch needs: its tombstone. */
+/** A snapshot below this size is written whole. That costs less than the second record that a patch needs later: its tombstone. */
 const SNAPSHOT_MIN_BYTES = 256
-/** Enough for dozens of cancellations in one write, and bounds the search to a few milliseconds. */
+/** The most edits in a patch. It is enough for dozens of cancellations in one write, and bounds the search to a few milliseconds. */
 const EDITS_MAX = 1_024
-/** Backoffs count from the same time for this long, so that their bytes stay. A leader whose clock is behind can add that much to one. */
+/**
+ * A snapshot stores each backoff as the wait from a base time. The base time is kept for this long, so that those bytes do not change with
+ * every write. The price is that a leader whose clock is behind can prolong a backoff by as much.
+ */
 const TIME_BASE_MAX_AGE_MS = 10_000
 
 interface Written {
@@ -25,7 +30,7 @@ export class SnapshotPatcher {
   #sent: Written | null = null
   #isConfirmed = false
 
-  /** Of the snapshot that is kept as the base of the next patch. */
+  /** The size of the snapshot that is kept as the base of the next patch. */
   get sizeBytes(): number {
     return this.#sent?.snapshot.length ?? 0
   }

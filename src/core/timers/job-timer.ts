@@ -1,4 +1,8 @@
-// Timers that are published as jobs with an id (ADR 107): delayed jobs, and schedules that skip a run while the last is unfinished.
+// Rules for the timers that are published as jobs with an id (ADR 107). There are two kinds: a delayed job, and a schedule that skips a run
+// while the previous one is unfinished.
+//
+// An id can be used again once its job has ended. So each send also has a send id, which tells a retry of that send from a new job with the
+// same id. The timer of a delayed job has `freeBelow`, the offset in the target partition below which the id was found to be free.
 import { equalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { BatchBuilder, recordSizeBytes } from '../../formats/record/batch-builder.ts'
@@ -18,13 +22,19 @@ export function sendIdOf({ headers }: Timer): Uint8Array {
   return headers.findLast(({ key }) => key === SEND_ID_HEADER)!.value!
 }
 
-/** A retry replaces nothing, or it would undo the cancellation of its job. */
+/**
+ * Whether a delayed job's timer replaces the existing one with its id. A retry of the same send does not, or it would undo a cancellation.
+ * Another send does if the existing job was cancelled, or if it found the id free at a later offset.
+ */
 export function replaces(added: Timer, existing: Timer): boolean {
   if (equalBytes(sendIdOf(added), sendIdOf(existing))) return false
   return existing.job!.state === 'cancelled' || existing.job!.freeBelow < added.job!.freeBelow
 }
 
-/** Returns the timer itself unless it is that send's, and still pending. */
+/**
+ * The timer in its cancelled form, which keeps only the send id, so that a late retry is recognised. Returns the timer unchanged if it
+ * belongs to another send, or is no longer pending.
+ */
 export function cancelled(timer: Timer, sendId: Uint8Array, nowMs: number): Timer {
   if (timer.job?.state !== 'pending' || !equalBytes(sendIdOf(timer), sendId)) return timer
   const headers = [{ key: SEND_ID_HEADER, value: sendId }]
@@ -32,7 +42,10 @@ export function cancelled(timer: Timer, sendId: Uint8Array, nowMs: number): Time
   return { ...timer, dueMs: nowMs + CANCELLED_JOB_TIMER_MS, key: null, value: null, headers, job }
 }
 
-/** A run has the id of its schedule. Its due time is its send id, so a new leader does not repeat it. */
+/**
+ * The batch that publishes the timer as a job. The run of a schedule has the schedule's id, and its due time as its send id, so a new
+ * leader does not repeat it.
+ */
 export function toJobBatch(timer: Timer, cpu: ChecksumsAndCodecs): Uint8Array {
   const headers =
     timer.schedule === undefined

@@ -1,4 +1,7 @@
-// Puts due timers into the batches of one transaction: at most one batch for each partition of a target.
+// Plans the publication of due timers. A timer is a stored record that is written to its target topic when it is due, in one transaction
+// with the tombstone that ends it (ADR 61). A transaction has at most one batch for each partition of a target.
+//
+// A schedule is a timer that repeats. The same transaction writes its successor, the timer of its next run.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { BatchBuilder } from '../../formats/record/batch-builder.ts'
 import type { ProducerHeaderFields } from '../../formats/record/batch-sequence.ts'
@@ -13,7 +16,7 @@ import type { IndexedTimer } from './timer-table.ts'
 export interface DueTimer {
   readonly entry: IndexedTimer
   readonly timer: Timer
-  /** Of a schedule: the timer of its next run, and how many runs it leaves out. */
+  /** Set for a schedule: the timer of its next run. `skippedCount` is the number of due runs that are left out. */
   readonly successor?: Timer
   readonly skippedCount?: number
 }
@@ -77,7 +80,10 @@ export function fillBatch(
   return { builder, timers: timers.slice(0, builder.recordsCount) }
 }
 
-/** The next timers of the schedules. With `publisher`, they follow the tombstones of all these timers in its transaction. */
+/**
+ * Builds the batches with the successors of the schedules. With `publisher`, they belong to its transaction, and their sequence numbers
+ * follow those of the tombstones of all these timers.
+ */
 export function buildSuccessors(
   timers: readonly DueTimer[],
   timestampMs: number,

@@ -1,7 +1,7 @@
 // Bounds the time that a majority of the controllers shows, so that no single wrong clock makes a timer early.
 import { CLOCK_SKEW_MAX_MS, type VoterWallClockReply } from '../log/wall-clock-validator.ts'
 
-/** Add either to the local monotonic time. */
+/** Each bound is an offset. Add it to the local monotonic time to get a wall time. */
 export interface TimeBounds {
   /** A majority of the controllers shows at least this time. */
   readonly lowerOffsetMs: number

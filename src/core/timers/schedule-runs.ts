@@ -1,4 +1,5 @@
-// Decides the due times of a schedule. They only ever increase, whatever the clocks do, so no run is published twice.
+// Decides the due times of a schedule, which is a timer that repeats by a cron pattern or at an interval. Each publication of its record is
+// a run. The due times only ever increase, whatever the clocks do, so no run is published twice.
 import type { TimerSchedule } from '../../model/timers/schedule.ts'
 
 /** The first time of a schedule that is later than `afterMs`. */
@@ -24,7 +25,10 @@ export function intervalTimes(everyMs: number): NextTime {
   return (afterMs) => (Math.floor(afterMs / everyMs) + 1) * everyMs
 }
 
-/** Where a schedule begins that a client writes. A run that the replaced schedule still owes is kept (JOB-08). */
+/**
+ * The first due time of a schedule that a client creates or replaces. If the replaced schedule has a run that is due and not published yet,
+ * that run is kept, so that a redeployment does not lose it (JOB-08).
+ */
 export function planUpsert(
   nextTime: NextTime,
   replaced: ScheduleProgress | null,

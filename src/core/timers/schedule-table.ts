@@ -1,14 +1,17 @@
-// The schedules among the timers of one target. With it, replacing a schedule reads nothing from the log, and listing the schedules
-// does not pass over the other timers.
+// The schedules (repeating timers) among the timers of one target topic, in memory. With this table, replacing a schedule reads nothing
+// from the log, and listing the schedules does not pass over the other timers.
 import type { Offset, TopicId } from '../../model/ids.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import type { ScheduleProgress } from './schedule-runs.ts'
 import { type IdHash, TimerTable } from './timer-table.ts'
 
 export class ScheduleTable {
-  /** Its entries have no flags. */
+  /** The next run of each schedule. The entries have no flags. */
   readonly timers: TimerTable
-  /** Has `doneUntilMs` in place of the due time, so that a schedule needs no object either. */
+  /**
+   * For each schedule, the time up to which its runs were published or skipped (`doneUntilMs`), in place of a due time. A second packed
+   * table saves an object for each schedule.
+   */
   readonly #done: TimerTable
 
   constructor(topicId: TopicId) {

@@ -19,7 +19,10 @@ import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
 import type { KeySlice } from '../log/key-map.ts'
 
 export const TOPIC_ID_BYTES = 22
-/** On the first tombstone of a publishing transaction: the number of its transactional id, in decimal. */
+/**
+ * A broker publishes due timers in a transaction that also has their tombstones, under one of several numbered transactional ids. This
+ * header of the first tombstone has that number, in decimal.
+ */
 export const PUBLISHER_HEADER = 'publisher'
 
 const TIMER_VERSION = 0
@@ -43,13 +46,14 @@ export interface StoredJob {
 }
 
 export interface StoredSchedule {
+  /** Every run of the schedule up to this time was published or skipped. */
   readonly doneUntilMs: number
-  /** The result of `encodeSchedule`, which each successor copies. */
+  /** The result of `encodeSchedule`. The timer of each next run copies it. */
   readonly definition: Uint8Array
 }
 
 export interface Timer {
-  /** The stored key. */
+  /** The record's key in the timer topic: the target's topic id and the timer id. `key` is the key of the published record. */
   readonly storedKey: Uint8Array
   readonly dueMs: number
   /** null lets the broker choose. */

@@ -1,11 +1,17 @@
-// Decides when the blocked timers of one target get another try, and whether the target may share a transaction with others.
+// Decides when the blocked timers of one target topic get another try. A timer is blocked if it is due, but its target did not take it.
+//
+// Timers are published in transactions, which healthy targets share. A failed write aborts the whole transaction, so this class also
+// decides whether the target must get transactions of its own.
 import type { PartitionIndex } from '../../model/ids.ts'
 
 const RETRY_MIN_MS = 250
 const RETRY_MAX_MS = 30_000
-/** A retry reads all blocked timers again. This keeps that to a small part of the time, however many there are. */
+/** A retry reads all blocked timers again. Waiting this long for each of them keeps that to a small part of the time. */
 const RETRY_MS_PER_TIMER = 0.1
-/** Short, because other targets wait for a shared transaction. It doubles, or a slow target would never be fast enough. */
+/**
+ * The first timeout of a write is short, because other targets wait for a shared transaction. It doubles after each failure, or a slow
+ * target would never be fast enough.
+ */
 const WRITE_TIMEOUT_MIN_MS = 2_000
 const WRITE_TIMEOUT_MAX_MS = 16_000
 
@@ -43,13 +49,14 @@ export class TargetBackoff {
     this.failedPartitions.set(partition, reason)
   }
 
-  /** @param isCaughtUp whether the round took all due timers of the target. */
+  /** Call after a round of publishing. `isCaughtUp` says whether the round took all due timers of the target. */
   onRound(isCaughtUp: boolean): void {
     this.#isCaughtUp = isCaughtUp
   }
 
   /**
-   * Infinity while the target has a backlog: the retried timers are the oldest, and would keep the rest from ever being tried.
+   * When to retry the blocked timers. It is Infinity while the target has a backlog of due timers: the blocked ones are the oldest, and
+   * retrying them would keep the rest from ever being tried.
    * @param hasTargetChanged whether its leaders, replicas or configs have changed since the first timer was blocked.
    */
   retryAtMs(blockedCount: number, hasTargetChanged: boolean): number {

@@ -1,5 +1,11 @@
-// The pending timers of one partition of the timer topic, derived from its batches. It follows the rule of compaction, so it is the
-// same before and after one: of the committed records of a key, the one with the highest offset counts.
+// The pending timers of one partition of the timer topic, derived from its batches (ADR 61). A record's key is its target topic and its
+// timer id. A record with a value sets the timer, and a tombstone ends it.
+//
+// The index follows the rule of compaction, so that compaction does not change it: of the committed records of a key, the one with the
+// highest offset counts. While an open transaction has a later record for a timer, the timer is held, and is not published.
+//
+// Clients can write timers in transactions. The broker uses transactions too: it publishes due timers together with their tombstones, under
+// one of its numbered transactional ids, called publishers.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import {
   baseOffsetOf,
@@ -28,7 +34,10 @@ import {
 } from './stored-timer.ts'
 import { CANCELLED, HELD, type IdHash, type IndexedTimer, NO_KEY, TimerTable } from './timer-table.ts'
 
-/** A batch above this size, whose due times are further apart than this, would be read many times for a few timers each. */
+/**
+ * Publishing a timer reads its whole batch. So a batch is worth rewriting if it exceeds this size, and its due times are further apart than
+ * SCATTERED_SPREAD_MIN_MS: it would be read many times for a few timers each.
+ */
 const SCATTERED_BATCH_MIN_BYTES = 4 * TIMER_BATCH_BYTES
 const SCATTERED_SPREAD_MIN_MS = 1_000
 
@@ -43,7 +52,10 @@ interface Change extends IdHash {
   /** null unless it is a schedule. */
   readonly doneUntilMs: number | null
   readonly isCancelledJob: boolean
-  /** Of the target key. A tombstone has NO_KEY, except that a publisher's has the hash of the timer that it ends. */
+  /**
+   * The hash of the key that the published record gets. A tombstone has NO_KEY, except that a publisher's tombstone has the hash of the
+   * timer that it ends.
+   */
   readonly keyHash: number
   /** null outside a transaction. */
   readonly producerId: number | null
@@ -70,7 +82,7 @@ export class TimerIndex {
   readonly #cpu: ChecksumsAndCodecs
   readonly #seeds: readonly [Seed, Seed, Seed]
   readonly #transactions = new Map<number, OpenTransaction>()
-  /** The records of open transactions that no committed record has superseded, by `high`. */
+  /** The records of open transactions that no committed record has superseded, by the first word (`high`) of the id's hash. */
   readonly #uncommitted = new Map<number, Change[]>()
   #tablesBytes = 0
   #lastTopicId = ''
@@ -146,7 +158,7 @@ export class TimerIndex {
     let firstDueMs = Number.POSITIVE_INFINITY
     let lastDueMs = 0
     for (const cursor = new RecordCursor(batch); cursor.next(); ) {
-      // A key without an id only shows that the clock was right at its timestamp.
+      // A record whose key has no timer id is no timer. It only shows that the clock was right at its timestamp.
       if (cursor.keyBytes <= TOPIC_ID_BYTES) continue
       const change = this.#changeAt(cursor, producerId)
       if (producerId === null) this.#commit(change)
@@ -160,7 +172,7 @@ export class TimerIndex {
     return producerId === null ? firstDueMs : Number.POSITIVE_INFINITY
   }
 
-  /** A repeated marker changes nothing. Returns what `addBatch` does. */
+  /** Ends a producer's transaction; a repeated marker changes nothing. The result means the same as that of `addBatch`. */
   addMarker({ producerId, commit }: Pick<TransactionMarker, 'producerId' | 'commit'>): number {
     const transaction = this.#transactions.get(producerId)
     if (transaction === undefined) return Number.POSITIVE_INFINITY

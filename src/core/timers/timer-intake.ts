@@ -1,5 +1,8 @@
-// Checks a batch that a client produced to the timer topic, and converts it to the stored form. The result has the same producer,
-// sequence and number of records, so idempotence and transactions work as in any topic.
+// Checks a batch that a client produced to the timer topic, and converts it to the stored form. The result has the same producer, sequence
+// and number of records, so idempotence and transactions work as in any topic.
+//
+// The key of a client's record is the timer id; without a key, an id is generated. Control headers name the target topic, and give a due
+// time or a schedule. A null value cancels the timer with that id, unless a header asks to publish a tombstone.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import {
   BatchBuilder,
@@ -105,7 +108,7 @@ type Timing = Pick<Timer, 'dueMs' | 'schedule'>
 
 interface SplitHeaders {
   readonly control: ReadonlyMap<string, Uint8Array | null>
-  /** For the target. */
+  /** The headers that are passed on to the published record. */
   readonly passed: readonly RecordHeader[]
 }
 
@@ -230,7 +233,10 @@ class RecordConverter {
     return { ...target, encodedId: this.#context.cpu.encodeUtf8(target.topicId) }
   }
 
-  /** In another partition, the record would neither replace nor cancel the timer with its id. */
+  /**
+   * Checks that the key is a valid timer id that belongs in this partition. In another partition, the record would neither replace nor
+   * cancel the timer with its id.
+   */
   #checkId(id: Uint8Array): Uint8Array | Refusal {
     const { cpu, partition, partitionsCount } = this.#context
     const problem = timerIdValidationError(cpu.decodeUtf8(id), id.length)

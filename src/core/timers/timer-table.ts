@@ -1,5 +1,8 @@
-// The pending timers of one target topic, at 24 bytes each and without an object per timer. Entries are sorted by the hash of their
-// id, in leaves of typed arrays. Each leaf knows its earliest due time, so finding the due timers reads only the leaves that have one.
+// The pending timers of one target topic, in memory, at 24 bytes each and without an object per timer. An entry has a timer's due time and
+// the offset of its record in the timer topic, but not the record itself.
+//
+// Entries are sorted by the hash of their id, and kept in leaves: typed arrays that each cover one range of hashes. Each leaf knows its
+// earliest due time, so finding the due timers reads only the leaves that have one.
 import type { Offset, TopicId } from '../../model/ids.ts'
 
 /** 72 bits of a keyed hash of a timer id: two int32 values and a byte. */
