@@ -1,3 +1,5 @@
+// Checks that each record of a partition is in the partition that the default partitioner chooses for its key. A key index looks for a key
+// only in that partition, so an existing topic is checked before it gets one (ADR 102).
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { batchSizeOf, isControl, nextOffsetOf, recordsCountOf } from '../../formats/record/batch-format.ts'

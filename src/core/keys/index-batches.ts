@@ -1,4 +1,8 @@
-// Derives the entries of a key index from record batches.
+// Derives the entries of a key index from record batches, and adds them to the tail, the part of the index that is in memory (ADR 88).
+//
+// A record gets an entry for its key. The first record of an item, which is the batch of one `append`, also gets an entry for the item's
+// id, and one for its send id if it has one. A send id tells the retry of a send from a later send that uses the same id again. An erasure
+// marker gets two further entries.
 
 import { fromByteString } from '../../base/byte-string.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -62,12 +66,15 @@ export function indexBatches(batches: Uint8Array, target: IndexTarget): void {
   }
 }
 
-/** Whether the entries of one more record fit. An erasure marker has four. */
+/** Whether the entries of one more record fit into the tail. A record has at most four, as an erasure marker does. */
 export function hasSpace({ tail, entriesMax }: Pick<IndexTarget, 'tail' | 'entriesMax'>): boolean {
   return tail.count + 4 <= entriesMax
 }
 
-/** The id of the cursor's record, if it begins an item. Copies of it that a mirror or a replay has produced have none (KEY-15). */
+/**
+ * The id of the cursor's record if that record begins an item; otherwise null. A copy that a mirror or a replay has produced may have the
+ * id's header, but is no item, and so has no id (KEY-15).
+ */
 export function itemIdOf(batch: Uint8Array, cursor: RecordCursor): Uint8Array | null {
   const isItem =
     cursor.headersCount > 0 &&
@@ -81,7 +88,7 @@ const ID_HEADER_BYTES = fromByteString(ID_HEADER)
 const JOB_HEADER_BYTES = fromByteString(JOB_HEADER)
 const SEND_ID_HEADER_BYTES = fromByteString(SEND_ID_HEADER)
 
-/** Of a record that has an id. */
+/** The send id of a record that has an id; null if it has none. */
 export function sendIdHeaderOf(cursor: RecordCursor): Uint8Array | null {
   return cursor.headersCount > 1 ? lastHeaderValue(cursor, SEND_ID_HEADER_BYTES) : null
 }
@@ -96,7 +103,7 @@ export function isJobBatch(batch: Uint8Array): boolean {
   return cursor.next() && lastHeaderValue(cursor, JOB_HEADER_BYTES) !== null
 }
 
-/** Unlike `cursor.headers`, it decodes no names. */
+/** The value of the record's last header with this name. Unlike `cursor.headers`, it decodes no names. */
 function lastHeaderValue(cursor: RecordCursor, name: Uint8Array): Uint8Array | null {
   const { bytes, recordEnd } = cursor
   const field = { position: cursor.valuePosition + Math.max(0, cursor.valueBytes), value: 0 }

@@ -17,7 +17,7 @@ export const TRANSACTIONAL_FLAG = 2
 
 const OFFSET_LOW_LIMIT = 2 ** 29
 
-/** Signed 32-bit integers, which V8 does not allocate. `extra` has 8 bits. */
+/** The 72-bit hash of a key or an id. `high` and `low` are signed 32-bit integers, which V8 does not allocate, and `extra` has 8 bits. */
 export interface KeyHash {
   readonly high: number
   readonly low: number
@@ -40,7 +40,7 @@ export interface OffsetRange {
 export interface KeyHasher {
   readonly seed: readonly number[]
   ofKey(key: KeySlice): KeyHash
-  /** An id is scoped to its key. */
+  /** Hashes the id of an appended record. An id is scoped to its key, so the key's hash is mixed into the seed. */
   ofId(key: KeyHash | null, id: KeySlice): KeyHash
 }
 

@@ -1,4 +1,5 @@
-// The newest entries of a key index, in memory and in offset order, with a chained hash table over them.
+// The tail of a key index: its newest entries, which are in memory and not yet in a run (a sorted file). An entry says at which offset the
+// hash of a key or an id occurs in the log. The entries are in offset order, with a chained hash table over them.
 import type { Offset } from '../../model/ids.ts'
 import {
   compareToHash,
@@ -12,7 +13,7 @@ import {
 } from './key-entry.ts'
 import { sortEntries } from './sort-entries.ts'
 
-/** An entry, its link and its bucket. */
+/** The memory for one entry, its link in the chain, and its bucket. */
 export const TAIL_BYTES_PER_ENTRY = 4 * (ENTRY_WORDS + 2)
 
 const CAPACITY_MIN = 16
@@ -51,7 +52,7 @@ export class KeyTail implements OffsetRange {
     return found < 0 ? null : readEntry(this.#words, found * ENTRY_WORDS)
   }
 
-  /** Ascending. */
+  /** The offsets within the range at which the hash occurs, ascending. */
   offsetsOf(hash: KeyHash, range: OffsetRange): Offset[] {
     const offsets: Offset[] = []
     let found = this.#findFrom(this.#newestInBucket(hash), hash, range)

@@ -1,10 +1,13 @@
-// Lets a lookup read one record without its batch, which may be a thousand times larger. The batch's checksum cannot vouch for a
-// part of it, so the index keeps one over the batch header and the record. It stops matching when compaction rewrites the batch.
+// Lets a lookup in the key index read one record without its batch, which may be a thousand times larger. An entry of the index has the
+// record's extent: its position in the batch and its length, packed into 32 bits.
+//
+// The batch's checksum cannot verify a part of the batch, so the entry also has a checksum over the batch header and the record. That
+// checksum stops matching when compaction rewrites the batch.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import { readVarint } from '../../formats/record/varint.ts'
 
-/** The record can be read only with its batch. */
+/** Stands in for the extent of a record that can be read only together with its batch. */
 export const NO_EXTENT = 0
 
 const LENGTH_BITS = 9
@@ -26,7 +29,10 @@ export function extentMaxBytes(extent: number): number {
   return (extent & ((1 << LENGTH_BITS) - 1)) * LENGTH_UNIT_BYTES
 }
 
-/** Cuts unverified bytes, a batch header and an extent, after the record. Returns null unless they have the checksum. */
+/**
+ * Takes a batch header followed by the bytes of an extent, which can reach beyond the record. Returns the header and the record alone, or
+ * null if they do not have the checksum.
+ */
 export function verifyExtent(
   bytes: Uint8Array,
   checksum: number,

@@ -1,5 +1,5 @@
-// A Bloom filter of the hashes in a run, so that most lookups need not read it. Each hash sets eight bits in four adjacent
-// words, and about three in a thousand absent hashes pass.
+// A Bloom filter of the hashes in a run, which is one sorted file of a key index. It spares most lookups of an absent key from reading the
+// file. Each hash sets eight bits in four adjacent words, and about three in a thousand absent hashes pass.
 import { ENTRY_WORDS, type KeyHash } from './key-entry.ts'
 import { BLOCK_ENTRIES, BLOCK_WORDS } from './run-format.ts'
 

@@ -1,6 +1,8 @@
-// A run is an immutable file with the sorted entries of one range of offsets. It consists of 4 KiB blocks in the machine's byte
-// order: a header, then 170 entries in each. The last word of a block is its CRC-32C, seeded with the run's id and the block's
-// number, so that a block in the wrong place fails too. A release that cannot read a run builds it again.
+// The file format of a run. A run is an immutable file of a key index, with the sorted entries of one range of offsets.
+//
+// It consists of 4 KiB blocks in the machine's byte order: a header block, and then blocks of 170 entries. The last word of a block is its
+// CRC-32C, seeded with the run's id and the block's number, so that a block in the wrong place fails the check too. The header has fences:
+// samples of the sorted hashes, which tell a search where to begin. A release that cannot read a run builds it again from the log.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { ENTRY_WORDS, HASH_SEED_WORDS, type OffsetRange } from './key-entry.ts'
@@ -23,11 +25,11 @@ const NUMBER_FIELDS = [
 const NUMBERS_WORD = 2
 const SEED_WORD = NUMBERS_WORD + 2 * NUMBER_FIELDS.length
 const FENCES_WORD = SEED_WORD + HASH_SEED_WORDS
-/** With these, a search among millions of entries rarely needs a third block. */
+/** The number of fences that fit into the header. With them, a search among millions of entries rarely needs a third block. */
 export const FENCES_MAX = BLOCK_WORDS - 1 - FENCES_WORD
 
 export interface RunDescription extends OffsetRange {
-  /** Of the record before `endOffset`. The run counts only while the log has that epoch there. */
+  /** The leader epoch of the record before `endOffset`. The run is valid only while the log has that epoch there. */
   readonly leaderEpoch: LeaderEpoch
   /** How far the log was compacted when the run's oldest entries were made. */
   readonly cleanedBelow: Offset

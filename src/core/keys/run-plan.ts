@@ -1,4 +1,5 @@
-// Decides which runs of a key index count after a restart, and which to rewrite. Lists of runs are oldest first.
+// Decides which runs of a key index are valid after a restart, and which to merge or build again. A run is an immutable, sorted file with
+// the index entries of one range of offsets. Lists of runs are oldest first.
 
 import type { Offset } from '../../model/ids.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
@@ -8,7 +9,7 @@ interface Run {
   readonly header: Omit<RunHeader, 'fences' | 'fenceStride'>
 }
 
-/** Each input of a merge has a read buffer, and is compared for each entry. */
+/** Limits the runs that are merged at once, because each needs a read buffer, and a comparison for every entry that is written. */
 const MERGE_INPUTS_MAX = 8
 
 /** The runs that cover the log from its start without a gap. A crash can leave a merged run beside its inputs. */

@@ -1,4 +1,6 @@
-// Finds where a hash and an offset belong in a run. The caller reads the blocks that the search names.
+// Finds where a hash and an offset belong in a run, which is one sorted file of a key index. The search does no I/O: the caller reads the
+// block that `nextBlock` names and passes it to `onBlock`, until `nextBlock` is -1. The fences in the run's header, which are samples of
+// its hashes, narrow the search before the first read.
 
 import { countWhile } from '../../base/count-while.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -11,7 +13,7 @@ const INTERPOLATIONS_MAX = 4
 export class RunSearch {
   /** Once the search has ended: how many entries sort before the hash and the offset. */
   countBefore = 0
-  /** The last of those, if it has the hash. */
+  /** The last entry that sorts before the hash and the offset, if it has the same hash. */
   predecessor: KeyEntry | null = null
   readonly #count: number
   readonly #hash: KeyHash

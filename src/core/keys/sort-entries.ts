@@ -1,7 +1,11 @@
-// Sorts entries in about linear time. Hashes are uniform, so their top bits leave few keys in each bucket.
+// Sorts the entries of a key index by hash, and then by offset, in about linear time. It distributes them into buckets by the top bits of
+// their hashes, and sorts each bucket by insertion. Hashes are uniform, so each bucket has few keys.
 import { compareEntries, copyEntry, ENTRY_WORDS } from './key-entry.ts'
 
-/** An entry that moves further shares its bucket with a key of many records, where insertion could take quadratic time. */
+/**
+ * If insertion moves an entry further than this, its bucket has a key with many records. Insertion could then take quadratic time, so the
+ * bucket gets a general sort instead.
+ */
 const INSERTION_DISTANCE_MAX = 32
 
 /** Returns a sorted copy of the first entries. */

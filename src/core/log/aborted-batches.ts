@@ -1,4 +1,4 @@
-// Matches the batches of a read with the entries of the aborted-transaction index.
+// Tells which batches of a read belong to aborted transactions, given the entries of the aborted-transaction index for that read.
 
 import {
   baseOffsetOf,

@@ -9,7 +9,7 @@ export interface AbortedTransaction {
   readonly lastOffset: Offset
 }
 
-/** Says which reads need an index file, and which batches it can be rebuilt from. */
+/** The summary of one index file. It says which reads need the file, and from which batches the file can be rebuilt. */
 export interface AbortedIndexFile {
   /** The lowest first offset of its transactions. */
   readonly firstOffset: Offset
@@ -17,7 +17,7 @@ export interface AbortedIndexFile {
   readonly baseOffset: Offset
   /** The offset after its last marker. A truncation lowers it, and leaves the file as it is. */
   readonly endOffset: Offset
-  /** Of the entries. Tells the file from an intact one that had the same name before a truncation. */
+  /** The checksum of the file's entries. It tells the file from an intact one that had the same name before a truncation. */
   readonly checksum: number
 }
 

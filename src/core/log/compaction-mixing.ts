@@ -1,5 +1,6 @@
-// Decides when a log may take batches from a replica that is compacted to another degree (ADR 58). The mix must not have a deleted
-// value without its tombstone, or a transactional batch without its marker.
+// Decides when a log may take batches from another replica, in replication or in a repair (ADR 58). Each replica compacts on its own, so
+// one may already have removed a tombstone or a transaction marker that the other's records still need. A mix of the two logs must not have
+// a deleted value without its tombstone, or a transactional batch without its marker.
 import type { Offset } from '../../model/ids.ts'
 
 export interface CompactionLevel {
@@ -14,8 +15,9 @@ interface FollowerLog extends Pick<CompactionLevel, 'removedBelow'> {
 }
 
 /**
- * Whether the leader may have removed a tombstone or a marker that the follower's records need, and that it has yet to fetch. The
- * follower must then copy the whole log again. This is never true at the high watermark, so no in-sync replica empties its log.
+ * Whether the leader may have removed a tombstone or a marker that the follower has not fetched yet, and that the follower's records need.
+ * The follower must then copy the whole log again. This is never true for a follower that has reached the high watermark, so no in-sync
+ * replica empties its log.
  */
 export function hasMissedRemovals(
   follower: FollowerLog,

@@ -1,3 +1,14 @@
+// Decides when a log is compacted, and which segments are rewritten. A record is dirty until a compaction has seen it.
+//
+// There are two reasons to compact. `planCompaction` has Kafka's: enough of the log is dirty. `planRemoval` serves the removal of
+// tombstones and transaction markers, on which the replicas must agree (ADR 58). Each replica compacts on its own. If one removed a
+// tombstone before another had fetched it, the deleted value would survive on that other replica. So the replicas follow this protocol:
+// 1. A tombstone or marker expires delete.retention.ms after a compaction has passed it.
+// 2. A replica with expired ones polls the other replicas for how far they have compacted. It removes only those below the lowest answer.
+// 3. The poll also requests that a replica which is behind compact up to a given offset, whatever its dirty ratio. Otherwise a log with few
+//    writes might never get there.
+//
+// The polling is done in broker/upkeep/compaction-peers.ts.
 import type { Offset } from '../../model/ids.ts'
 
 export interface CleanableSegment {
@@ -59,7 +70,7 @@ export function planCompaction<S extends CleanableSegment>(input: CompactionPlan
   return { segments, dirtySegments, cleanBytes, dirtyBytes, dirtyRatio, isDue }
 }
 
-/** What a log that is not due by its dirty records has to do, so that expired tombstones and markers go. */
+/** The facts from which `planRemoval` decides whether to compact a log that is not due by its dirty records. */
 interface RemovalWork {
   /** The first dirty offset, or the log start offset if that is higher. */
   readonly cleanedBelow: Offset
@@ -67,16 +78,23 @@ interface RemovalWork {
   readonly isQuiet: boolean
   /** Whether the log has expired tombstones or markers that no replica needs. */
   readonly canRemove: boolean
-  /** Whether a quiet log has some that would never expire, because the clock was not trusted when they were compacted. */
+  /**
+   * Whether a quiet log has tombstones or markers whose expiry has not begun, because the clock was not trusted when they were compacted.
+   * Another compaction starts it.
+   */
   readonly mustStartExpiry: boolean
-  /** Another replica waits for this one to compact up to this offset. */
+  /** The offset up to which another replica has requested that this one compact, so that it can remove its own tombstones and markers. */
   readonly requestedBelow: Offset
 }
 
 /**
- * Plans a compaction for the sake of tombstones and markers alone. A busy log needs none: its next compaction does the work.
- * @returns the offset up to which it takes dirty records; null if none is due. It takes no more than was requested, or replicas
- * that roll at different offsets would keep overtaking each other, whatever min.cleanable.dirty.ratio says.
+ * Plans a compaction whose only purpose is that tombstones and markers can be removed, here or on another replica. Only a quiet log needs
+ * one, because the next regular compaction of a busy log does the same work.
+ *
+ * The compaction takes dirty records only as far as another replica has requested. If it went further, this replica would be ahead and
+ * would request the same of the others. Replicas that roll at different offsets would then keep overtaking each other, whatever
+ * min.cleanable.dirty.ratio says.
+ * @returns the offset below which to compact, which is `cleanedBelow` if no dirty record is taken; null if no compaction is due
  */
 export function planRemoval(plan: CompactionPlan<CleanableSegment>, work: RemovalWork): Offset | null {
   const { cleanedBelow, requestedBelow } = work

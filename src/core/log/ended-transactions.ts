@@ -1,15 +1,16 @@
-// The offset ranges of a log's ended transactions, in the order of their markers. They say what was open at an earlier offset:
-// at the high watermark, for the last stable offset, and at the new log end, for a truncation.
+// The offset ranges of a log's ended transactions, from the first record to the marker, in the order of their markers. They tell which
+// transactions were still open at an earlier offset. The last stable offset needs that for the high watermark, and a truncation needs it
+// for the new log end.
 //
 // Memory is bounded by merging old neighbours. A merged range errs on the safe side: it covers all of its transactions.
 import type { Offset } from '../../model/ids.ts'
 
 export interface TransactionRange {
-  /** MERGED for a range of several transactions. */
+  /** The producer's id, or MERGED for a range that stands for several transactions. */
   readonly producerId: number
   readonly producerEpoch: number
   readonly firstOffset: Offset
-  /** The marker of an ended transaction. For an open one, none of its records is beyond this offset. */
+  /** For an ended transaction, the offset of its marker. For an open one, none of its records is beyond this offset. */
   readonly lastOffset: Offset
   /** The wall time at which this replica applied the first batch. Record timestamps are not trusted for an age. */
   readonly startedAtMs: number
@@ -17,9 +18,9 @@ export interface TransactionRange {
 
 export const MERGED = -1
 
-/** The latest transactions are never merged. Only uncommitted markers are normally truncated, and there are few of them. */
+/** This number of the latest transactions is never merged. Only uncommitted markers are normally truncated, and there are few of them. */
 export const EXACT_RANGES = 64
-/** Together with the exact ranges, about 10 KB. */
+/** The most ranges that are kept besides the exact ones. All ranges together take about 10 KB. */
 const MERGED_RANGES_MAX = 48
 
 export class EndedTransactions {

@@ -1,6 +1,9 @@
-// Summarises the producers that a log evicted before they expired, as a few id ranges, each with the largest record timestamp of
-// its producers. A retry has the id and timestamps of its original, so every retry of an evicted producer falls into a range. A
-// new batch almost never does: a new producer has a higher id, and an idle one returns with later timestamps (ADR 37).
+// When memory is short, a log evicts the state of idempotent producers before they expire. It can then no longer recognise their retries as
+// duplicates, and must refuse any batch that may be one (ADR 37).
+//
+// For that, it summarises the evicted producers as a few id ranges, each with the largest record timestamp of its producers. A retry has
+// the id and timestamps of its original, so every retry of an evicted producer falls into a range. A new batch almost never does: a new
+// producer has a higher id, and an idle one returns with later timestamps.
 import { PRODUCER_IDS_PER_BLOCK } from '../../model/limits.ts'
 import type { ProducerEntry } from './producer-table.ts'
 

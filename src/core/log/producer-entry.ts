@@ -1,4 +1,5 @@
-// How a batch or a truncation changes the entry of one producer.
+// How a batch or a truncation changes what a log remembers about one idempotent producer: its epoch, its next sequence number and its last
+// five batches. Entries are immutable, so a change makes a new one.
 
 import {
   baseOffsetOf,
@@ -69,7 +70,10 @@ export function entryWithoutSequence(epoch: number, nowMs: number): ProducerEntr
   }
 }
 
-/** A coordinator's batch counts as activity (TX-23). It changes no sequence unless it raises the epoch. */
+/**
+ * Applies a batch that a coordinator wrote for the producer, such as a transaction marker, which has no sequence number. It counts as
+ * activity of the producer (TX-23), and changes the next sequence only if it raises the epoch.
+ */
 function entryWithUnsequencedBatch(
   known: ProducerEntry | undefined,
   { bytes, at, nowMs }: AppliedBatch,
@@ -90,8 +94,9 @@ function entryWithUnsequencedBatch(
 }
 
 /**
- * The producer continues at its first truncated sequence. Older batches need not be re-read, because a producer never retries a
- * batch that five others have followed. Both epochs stay: whoever they fenced is still fenced at the coordinator.
+ * Undoes the batches from `endOffset` on. The producer continues at its first truncated sequence. Older batches need not be read again,
+ * because a producer never retries a batch that five others have followed. The producer epoch and the coordinator epoch stay, because
+ * whoever they fenced is still fenced at the coordinator.
  */
 export function entryTruncatedTo(entry: ProducerEntry, endOffset: Offset): ProducerEntry {
   if (lastOffsetOf(entry) < endOffset) return entry

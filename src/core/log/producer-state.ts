@@ -215,7 +215,10 @@ export class ProducerState implements EvictableProducerState {
     if (this.sizeBytes !== bytesBefore) this.#memoryBudget?.onStateResized(this)
   }
 
-  /** Applies one batch out of order. That cannot work for transactions, which are rebuilt if they have missed it. */
+  /**
+   * Applies a batch that a repair has restored, and which therefore comes out of order. The state of transactions cannot take it that way,
+   * and is rebuilt if it has missed the batch.
+   */
   onBatchRepaired(bytes: Uint8Array, nowMs: number, wallMs: number): void {
     const producerId = producerIdOf(bytes, 0)
     if (producerId < 0) return

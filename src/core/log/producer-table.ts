@@ -26,7 +26,10 @@ export interface ProducerEntry {
   /** When this replica applied the last batch, in whole monotonic milliseconds. Record timestamps are not trusted for expiry. */
   readonly seenAtMs: number
   readonly maxTimestampMs: number
-  /** The highest one of the producer's markers, or -1. Absent, like `markerOffset`, until a coordinator writes for it. */
+  /**
+   * The highest coordinator epoch of the producer's markers, or -1. Like `markerOffset`, it is absent until a transaction coordinator has
+   * written a batch for the producer.
+   */
   readonly coordinatorEpoch?: number | undefined
   /** The offset of the producer's last marker, or -1. After that marker is truncated, an upper bound. */
   readonly markerOffset?: Offset | undefined
@@ -252,9 +255,10 @@ export class ProducerTable implements ProducerEntries {
 }
 
 /**
- * With five batches, the maximum, a row has 14 varints of at most 8 bytes and 18 of at most 5, so its length fits one byte. A
- * negated count marks a batch with an append time, and an inverted epoch a producer with a coordinator, so that others pay nothing
- * for those fields.
+ * The numbers of one row. With five batches, the maximum, a row has 14 varints of at most 8 bytes and 18 of at most 5, so its length fits
+ * one byte.
+ * Optional fields cost nothing where they are absent. A negated count says that the batch has an append time, and an inverted epoch says
+ * that the coordinator epoch and the marker offset follow.
  */
 function valuesToEncodeInRow(producerId: number, entry: ProducerEntry): readonly number[] {
   const values = [producerId, entry.epoch, entry.nextSequence, entry.seenAtMs, entry.maxTimestampMs]

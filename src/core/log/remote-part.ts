@@ -1,5 +1,6 @@
-// How the objects of a partition relate to the log of one replica. Everything in the objects was committed, so where the two
-// disagree after an unclean election, the objects win (OBJ-05).
+// How the part of a partition that is in the object store (its remote log) relates to the log on one replica's disk. The objects normally
+// hold the oldest offsets, and the local log continues them. Everything in the objects was committed, so where the two disagree after an
+// unclean election, the objects win (OBJ-05).
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { RemoteLog, RemoteRange } from '../../model/object-storage/remote-log.ts'
 import type { EpochEntry, ReadonlyEpochHistory } from './epoch-history.ts'
@@ -10,7 +11,7 @@ export interface LocalPart {
   readonly epochs: ReadonlyEpochHistory
 }
 
-/** The objects that are read in place; null if there are none. */
+/** The objects from which reads are served; null if there are none, or if a restore downloads them to the replicas instead. */
 export function rangeInPlace(remoteLog: RemoteLog | null | undefined): RemoteRange | null {
   if (!remoteLog || remoteLog.range.manifest === null || remoteLog.source?.download === true) return null
   return remoteLog.range
@@ -26,7 +27,8 @@ export function lacksRemoteEpochs(log: LocalPart & { readonly logStartOffset: Of
 }
 
 /**
- * What a replica needs from the store before it can lead. It decides by the metadata alone, so that a clean election succeeds while
+ * What a replica must do before it can lead: `download` the rest of a restored log, or `start-at-remote-end` because its log does not
+ * continue the objects; null if it is ready. This depends only on the metadata and the local log, so that a clean election succeeds while
  * the store is down.
  */
 export function leaderPreparation(
@@ -39,7 +41,10 @@ export function leaderPreparation(
   return continuesRange(log, range) ? null : 'start-at-remote-end'
 }
 
-/** A log that has reached the last leader epoch of the objects has their history up to there. Of any other, that is not known. */
+/**
+ * The leader epochs that the log is known to share with the objects, whose last epoch is `lastEpoch`. A log that has that epoch has the
+ * objects' history up to there. For any other log nothing is known, and the result is empty.
+ */
 export function sharedEpochs({ epochs }: LocalPart, lastEpoch: LeaderEpoch): readonly EpochEntry[] {
   return epochs.entries.slice(0, epochs.entries.findIndex(({ epoch }) => epoch === lastEpoch) + 1)
 }

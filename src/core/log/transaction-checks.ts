@@ -5,7 +5,10 @@ import type { TransactionMarker, TransactionVersion } from '../../model/transact
 import type { ProducerEntry } from './producer-table.ts'
 import type { OpenTransaction, TransactionState } from './transaction-state.ts'
 
-/** A log may open this many even if the memory budget is used up, so that one topic cannot stop the transactions of all others. */
+/**
+ * A log may have this number of open transactions even if the memory budget is used up, so that one topic cannot stop the transactions of
+ * all others.
+ */
 export const OPEN_TRANSACTIONS_GUARANTEED = 100
 
 /** @throws VltavaError INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED */
@@ -14,8 +17,9 @@ export function checkMarker(
   { entry, open }: { readonly entry: ProducerEntry | undefined; readonly open: OpenTransaction | undefined },
   version: TransactionVersion,
 ): void {
-  // In version 2 a marker has a higher epoch than its transaction, so one with the same epoch is a late copy of the previous
-  // marker (TX-05). The entry does not count while a transaction is open: it keeps the epoch of a truncated marker (TX-22).
+  // In transaction version 2 (KIP-890), a marker has a higher epoch than its transaction, so a marker with the same epoch is a late copy of
+  // the previous one (TX-05). While a transaction is open, the epoch of the producer's entry is not used, because it may be that of a
+  // marker that was truncated (TX-22).
   const epochMin = open === undefined ? (entry?.epoch ?? 0) : open.producerEpoch + (version === 2 ? 1 : 0)
   if (producerEpoch < epochMin) {
     throw new VltavaError(

@@ -1,6 +1,9 @@
-// The transactions of one log: the open ones, the ended ones and the aborted-transaction index (ADR 57). Every replica derives
-// them from its batches. A producer's first transactional batch opens a transaction, and its next marker ends it. An empty batch
-// does neither.
+// The transactions of one log: the open ones, the ended ones and the aborted-transaction index (ADR 57). Every replica derives them from
+// its batches. A producer's first transactional batch opens a transaction, and its next marker ends it. An empty batch does neither.
+//
+// Sometimes the state cannot be updated from memory: batches were skipped, or a truncation reaches old transactions that are remembered
+// only as a merged range. A rebuild is then pending: the caller must read a part of the log again, and the last stable offset waits until
+// it has.
 
 import {
   baseOffsetOf,
@@ -104,7 +107,7 @@ export class TransactionState {
     return this.#written.lastMarkerOffset
   }
 
-  /** Becomes another object with every change that voids a rebuild in progress. */
+  /** null unless a rebuild is needed. Every change that voids a rebuild in progress replaces the object, so the caller can compare it. */
   get pendingRebuild(): PendingRebuild | null {
     return this.#pendingRebuild
   }
@@ -126,13 +129,16 @@ export class TransactionState {
     return this.#firstOffsetOpenAt(highWatermark)
   }
 
-  /** Counts queued appends. The object is replaced for each batch of the producer, but not for those of others. */
+  /**
+   * The producer's open transaction, including the appends that are queued for the disk. The object is replaced for each batch of this
+   * producer, but not for those of others.
+   */
   openOf(producerId: number): OpenTransaction | undefined {
     const queued = this.#queued.get(producerId)
     return queued === undefined ? this.open.get(producerId) : queued.open
   }
 
-  /** Counts queued appends. */
+  /** Whether at least `count` transactions are open, including the appends that are queued for the disk. */
   hasOpenAtLeast(count: number): boolean {
     if (this.open.size + this.#queued.size < count) return false
     let total = this.open.size
@@ -177,7 +183,10 @@ export class TransactionState {
     this.#requireRebuild(offset, this.#firstOffsetOpenAt(offset))
   }
 
-  /** Give the result all batches from `pendingRebuild.fromOffset` to the log end, and pass it to `finishRebuild`. */
+  /**
+   * Starts a rebuild. Apply all batches from `pendingRebuild.fromOffset` to the log end to the returned scan, and pass it to
+   * `finishRebuild`.
+   */
   beginRebuild({ validBelow }: PendingRebuild): TransactionScan {
     this.#ended.truncateTo(validBelow)
     this.aborted.truncateTo(validBelow)
@@ -198,8 +207,9 @@ export class TransactionState {
   }
 
   /**
-   * Call if the leader has deleted the batches below `offset`, and they may have differed from this log's. A transaction without
-   * a later record may then never get a marker, so it is dropped with its records. Returns whether anything changed.
+   * Call if the leader has deleted the batches below `offset`, and they may have differed from this log's. An open transaction whose
+   * records are all below `offset` may then never get a marker, so it is dropped once those records are deleted. Returns whether anything
+   * changed.
    */
   markUnconfirmedBelow(offset: Offset): boolean {
     if (offset <= this.#unconfirmedBelow) return false

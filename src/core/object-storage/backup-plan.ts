@@ -1,4 +1,9 @@
-// Decides what a leader uploads next for a backup, and whether its log still has what it had at the cut.
+// Decides what a partition's leader uploads next for a backup (ADR 63).
+//
+// A backup first takes a cut, which notes the high watermark and the last stable offset of each partition. The leader then uploads its log
+// up to there, in steps. The objects below the last stable offset are the stable prefix, which can be shared with tiering and with later
+// backups. Meanwhile retention, compaction or an unclean election can change the log. If the log no longer has what it had at the cut, the
+// backup must take a new cut.
 
 import type { Offset } from '../../model/ids.ts'
 import type { PartitionCut, StablePrefix } from '../../model/object-storage/backup-partition.ts'
@@ -18,7 +23,10 @@ export interface BackupLogView {
 }
 
 export type BackupStepPlan =
-  /** `extend`: upload towards the cut's last stable offset. `finish`: upload the rest, if there is any. */
+  /**
+   * `extend`: upload towards the cut's last stable offset. `finish`: upload the rest, if there is any. `cut-again`: the cut can no longer
+   * be completed.
+   */
   | { readonly action: 'extend' | 'finish'; readonly prefix: StablePrefix }
   | { readonly action: 'cut-again'; readonly prefix: StablePrefix | null; readonly reason: string }
 
@@ -41,7 +49,7 @@ export function avoidDamage(
   }
 }
 
-/** @param uploaded from an earlier step or an earlier backup */
+/** @param uploaded the stable prefix from an earlier step or an earlier backup; null if there is none */
 export function planBackupStep(
   cut: PartitionCut,
   uploaded: StablePrefix | null,
@@ -98,7 +106,8 @@ function choosePrefix(cut: PartitionCut, uploaded: StablePrefix | null, log: Bac
 
 function isReusable(prefix: StablePrefix, cut: PartitionCut, log: BackupLogView): boolean {
   const isOfThisCut = prefix.highWatermark === cut.highWatermark && prefix.lastEpoch === cut.lastEpoch
-  // A broker of release 0.3.0 that runs the backup drops the root between two steps, and each would then start over.
+  // A broker of release 0.3.0 that runs the backup drops `tieredManifest`, the root of the tiered objects, between two steps. A prefix of
+  // this cut is accepted without it, or each step would start over.
   const hasSameRoot =
     prefix.tieredManifest === undefined ? isOfThisCut : prefix.tieredManifest === cut.tiered?.manifest
   return (
@@ -109,7 +118,8 @@ function isReusable(prefix: StablePrefix, cut: PartitionCut, log: BackupLogView)
     (cut.tiered === null || hasSameRoot) &&
     // After a compaction the log is uploaded anew, or the backups would keep every value that a key ever had.
     log.compactedBelow <= prefix.compactedBelow &&
-    // That offset rises before the records go, and followers copy it, so it cannot tell whether an erasure was finished.
+    // Erasures need a check of their own. `compactedBelow` rises before the records are removed, and followers copy it, so it cannot tell
+    // whether an erasure was finished.
     (log.erasedBelow ?? 0) <= (prefix.erasedBelow ?? 0) &&
     // The prefix must have no value whose tombstone is missing from the rest.
     log.removedBelow <= Math.max(prefix.removedBelow, prefix.range.endOffset)

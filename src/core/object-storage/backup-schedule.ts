@@ -13,8 +13,9 @@ export interface BackupSchedule {
 }
 
 /**
+ * The time until the next scheduled backup. One that failed, or that left out partitions without a leader, is repeated early.
  * @param backups oldest first
- * @param hasAllLeaders whether a backup that lacked some is worth repeating
+ * @param hasAllLeaders whether every partition has a leader now, so that a backup that left some out is worth repeating
  * @returns 0 if one is due; Infinity without a schedule, or while a backup is running
  */
 export function msUntilScheduledBackup(
@@ -49,8 +50,8 @@ export function isBackupOverdue(
 }
 
 /**
- * The scheduled backups beyond the retention, and the failed ones after which another has ended. Partial and damaged backups never
- * push out an intact one, and partial ones not the last that was whole.
+ * The backups to delete: scheduled ones beyond the retention count, and failed ones after which another backup has ended. A partial or
+ * damaged backup never pushes out an intact one, and partial backups never push out the last one that was whole.
  */
 export function expiredBackups(backups: readonly BackupState[], schedule: BackupSchedule): BackupState[] {
   const ended = backups.filter(({ status }) => status === 'complete' || status === 'failed')

@@ -1,5 +1,6 @@
-// The transactions between a cut's last stable offset and its high watermark. Those that were open at the cut get an abort marker
-// after it, whatever became of them in the log. So a restored partition has no open transaction.
+// Closes the transactions at the end of a partition's backup. The tail of a backup is the part between the cut's last stable offset and its
+// high watermark, where transactions may still be open. Each one that was open at the cut gets an abort marker after the tail, whatever
+// became of it in the log. So a restored partition has no open transaction.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { writeBaseOffsetAndEpoch } from '../../formats/record/batch-format.ts'
 import { buildMarker } from '../../formats/record/transaction-marker.ts'

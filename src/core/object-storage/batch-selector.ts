@@ -1,4 +1,5 @@
-// Picks the batches of one object from what its source returns.
+// Picks the batches for one data object, the unit in which a log is uploaded to the object store. An object is a gapless range of offsets.
+// The bytes that are read for it may begin earlier or end later, so the selector trims them, and checks their framing.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import {
   ATTRIBUTES_POSITION,

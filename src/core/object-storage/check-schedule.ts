@@ -1,4 +1,5 @@
-// When the background check of the store runs, and which data objects it reads in full.
+// Schedules the background check of the object store. Each pass of the check searches for missing objects, and reads a part of the data
+// objects in full. This file decides when a pass is due, and which objects it reads.
 import type { StoreCheckState } from '../../model/object-storage/store-check.ts'
 
 const HOUR_MS = 3_600_000
@@ -39,7 +40,7 @@ export function readingRounds(
   return 2 ** Math.max(0, Math.ceil(Math.log2(storedBytes / bytesPerPass)))
 }
 
-/** The name of a data object ends in random digits. */
+/** Whether the pass with this sequence number reads the object. The random digits at the end of its name assign it to one of the rounds. */
 export function isReadInPass(name: string, sequence: number, rounds: number): boolean {
   return Number.parseInt(name.slice(-12, -4), 16) % rounds === sequence % rounds
 }

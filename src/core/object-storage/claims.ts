@@ -1,4 +1,12 @@
-// Decides from the claims in the store, and from where the brokers run, whether a cluster owns its prefix (ADR 70).
+// Decides whether a cluster owns its prefix in the object store (ADR 70). A copy of a cluster's data directories has the same cluster id,
+// and so the same prefix. If both clusters used it, each would delete the other's objects as garbage.
+//
+// So the owner writes claims: objects whose names have a rising generation and a random token, which its metadata records too. A cluster
+// that finds a later claim which it did not make has a rival. A claim is firm or tentative. A tentative one allows no deletion, and becomes
+// firm after a wait. The established owner may outbid tentative claims; in every other case, a cluster with a rival gives way.
+//
+// The kind of claim depends on the brokers' sites. A site identifies a broker's data directory and machine, and so tells a restart from a
+// possible copy.
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import type { BrokerSite, ClaimKind, StoreOwnership } from '../../model/object-storage/store-ownership.ts'
 
@@ -8,7 +16,13 @@ export interface Claim {
   readonly token: string
 }
 
-/** Best first: `restarted` in place, `moved` with its directory, `replaced` files in the same place, or a `copy`. */
+/**
+ * How a broker's site compares with that of its last claim, best first.
+ * - `restarted`: the same directory in the same location, without a reboot.
+ * - `moved`: the same directory, in another location or after a reboot.
+ * - `replaced`: another directory in the same location.
+ * - `copy`: another directory in another location.
+ */
 const SITE_MATCHES = ['restarted', 'moved', 'replaced', 'copy'] as const
 
 export type SiteMatch = (typeof SITE_MATCHES)[number]
@@ -34,8 +48,8 @@ export function parseClaimName(name: string): Claim | null {
 }
 
 /**
- * The claims of other clusters that count. One of the confirmed generation or below does not: it was outbid, or it was written
- * after this cluster's listing, so that its writer has seen this cluster's claim.
+ * The claims of other clusters that compete with this one's. A claim at or below this cluster's confirmed generation does not compete.
+ * Either it was outbid, or it was written after this cluster listed the claims, and then its writer has seen this cluster's claim.
  */
 export function rivalClaims(claims: readonly Claim[], { generation, pending }: StoreOwnership): Claim[] {
   const ownTokens = new Set(pending.map(({ token }) => token))

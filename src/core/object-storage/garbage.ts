@@ -1,11 +1,17 @@
-// Decides which objects of a partition are garbage: nothing refers to them, and nothing ever can. Garbage stays garbage, so a
-// deletion is safe however late it lands, and so are two collectors at once (OBJ-11).
+// Decides which objects of a partition are garbage: nothing refers to them, and nothing ever can. An object is uploaded first, and counts
+// only once the metadata commits a manifest that reaches it. Its name has the leader epoch and the version of that commit, so the name
+// shows when the commit has become impossible.
+//
+// Garbage stays garbage, so a deletion is safe however late it lands, and so are two collectors at once (OBJ-11).
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
 import type { ManifestEntry } from './manifest.ts'
 import { indexNameOf, parseObjectName, type WriterTag } from './object-names.ts'
 
-/** A partition in metadata that is newer than the listing, and in which no backup is running. */
+/**
+ * The partition to which the objects belong. It must come from metadata that is newer than the listing of the objects, and in which no
+ * backup is running.
+ */
 export type ObjectOwner =
   | { readonly leaderEpoch: LeaderEpoch; readonly remoteLog?: RemoteLog | undefined }
   | 'deleted'
@@ -18,7 +24,10 @@ function mayStillBeCommitted({ leaderEpoch, version }: WriterTag, owner: ObjectO
   return leaderEpoch >= owner.leaderEpoch && version > (owner.remoteLog?.version ?? 0)
 }
 
-/** Starts with the listed names that no commit can introduce any more, and loses those that a range refers to. */
+/**
+ * The objects that may be garbage. It starts with the listed names that no commit can introduce any more. The caller then walks the
+ * manifests that are in use, and calls `keep` for each entry. The names that remain are garbage.
+ */
 export class GarbageCandidates {
   readonly #names = new Set<string>()
   readonly #visitedManifests = new Set<string>()

@@ -1,5 +1,6 @@
-// Verifies the batches of a new object and derives its index. The local copies are deleted after the upload, so damage that
-// passed here would be permanent (OBJ-20).
+// Verifies the batches of a new data object before they are uploaded to the object store, and derives its index: a list of blocks of whole
+// batches, each with its end offset, largest timestamp and checksum. The local copies are deleted after the upload, so damage that passed
+// here would be permanent (OBJ-20).
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import {
   ATTRIBUTES_POSITION,

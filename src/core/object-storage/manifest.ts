@@ -1,5 +1,8 @@
-// The manifests of a range form an immutable tree whose leaves are data objects. The root lists the newest objects itself, after
-// the manifests of the older ones. So an append usually writes one small manifest, however long the range is.
+// Manifests say which objects in the store hold a range of a partition's offsets. They form an immutable tree whose leaves are data
+// objects, which hold the record batches. The metadata names only the root.
+//
+// The root lists the newest data objects itself, after the manifests of the older ones. So an append usually writes one small manifest,
+// however long the range is.
 import { concatBytes } from '../../base/bytes.ts'
 import { countWhile } from '../../base/count-while.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -29,9 +32,9 @@ export interface ManifestEntry {
   readonly maxTimestampMs: number
   /** The wall time of the upload, for records whose timestamps cannot be trusted. */
   readonly writtenAtMs: number
-  /** The size of the first section of the `.index` object; 0 for a manifest. */
+  /** The size of the first section of the data object's `.index` object, which has its index; 0 for a manifest. */
   readonly indexBytes: number
-  /** The size of its second section; 0 if there is none. */
+  /** The size of the second section of the `.index` object, which has the producer state; 0 if there is none. */
   readonly producerStateBytes: number
 }
 

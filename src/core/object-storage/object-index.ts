@@ -1,5 +1,6 @@
-// The index of a data object divides it into blocks of whole batches. One table serves as offset index, time index and list of
-// checksums. Unlike a batch's own CRC, these also cover its base offset, length and leader epoch (OBJ-20).
+// The index of a data object, which holds a range of a partition's batches in the object store. The index divides the object into blocks of
+// whole batches. One table of the blocks serves as offset index, time index and list of checksums. Unlike a batch's own CRC, these
+// checksums also cover its base offset, length and leader epoch (OBJ-20).
 import { concatBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { baseOffsetOf, batchSizeOf, HEADER_BYTES, nextOffsetOf } from '../../formats/record/batch-format.ts'

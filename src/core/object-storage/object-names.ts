@@ -1,5 +1,8 @@
-// The keys of a partition's objects. A name says who wrote the object and for which commit, so that the collector can prove from
-// the name alone that it will never be committed. Its random part ensures that no key is written twice (OBJ-01).
+// The keys of a partition's objects in the object store. An object is uploaded first, and then committed: the metadata moves the
+// partition's remote log to a new version that includes it.
+//
+// A name says in which leader epoch the object was written, and for which version. So the garbage collector can prove from the name alone
+// that an object will never be committed. The name's random part ensures that no key is written twice (OBJ-01).
 import type { Random } from '../../base/random.ts'
 import type {
   ClusterId,
@@ -15,7 +18,7 @@ export interface WriterTag {
   readonly leaderEpoch: LeaderEpoch
   /** The version of the remote log that the commit will create. No other version may introduce the object. */
   readonly version: number | 'backup'
-  /** Not part of a parsed name, which does not say whether it has one. */
+  /** Replaces the first digits of the name's random part. A parsed name lacks it, because a name does not show whether it has one. */
   readonly writerId?: number
 }
 
@@ -70,7 +73,7 @@ export function parseObjectName(name: string): ParsedObjectName | null {
   return { baseOffset: Number(match[1]), leaderEpoch: Number(match[2]), version }
 }
 
-/** Random if the name was written without one. */
+/** The writer id in a name. If the name was written without one, the result is random. */
 export function writerIdOf(name: string): number {
   const start = name.lastIndexOf('-') + 1
   return Number.parseInt(name.slice(start, start + WRITER_ID_DIGITS), 16)

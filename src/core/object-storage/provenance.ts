@@ -1,12 +1,19 @@
-// Decides which listed objects may stand in for a lost manifest. A deposed leader, or another history of the cluster, can have left
-// other records under the same offsets, and the latter even under the same leader epochs.
+// Decides which objects in the store may have belonged to a manifest that is lost. A manifest lists the objects of a range of offsets, so
+// without it, a repair has only the names in a listing to go by. A name has the object's leader epoch, the version of the remote log for
+// which it was written, and usually the id of its writer.
+//
+// Matching offsets are not enough. A deposed leader can have left other records under the same offsets. Another history of the cluster,
+// such as a copy or the cluster before a recovery, can have done so even under the same leader epochs.
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
 import { parseObjectName, writerIdOf } from './object-names.ts'
 
 export interface LostManifest {
   readonly name: string
   readonly remoteLog: Pick<RemoteLog, 'writers' | 'restoredEpoch'>
-  /** The objects that were unknown at a takeover or a recovery, and the manifests that were lost by then; null without such a list. */
+  /**
+   * The list made when the cluster took over the store or was recovered: the objects that its metadata did not name, and the manifests that
+   * were lost by then. null if there is no such list.
+   */
   readonly kept: { has(name: string): boolean } | null
 }
 
@@ -14,7 +21,7 @@ export function mayBelongTo({ name: manifestName, remoteLog, kept }: LostManifes
   const object = parseObjectName(name)
   const manifest = parseObjectName(manifestName)
   if (object === null || manifest === null) return false
-  // The names of restored objects have the versions of another partition.
+  // Objects from before `restoredEpoch` come from a backup. Their names have the versions of another partition, which prove nothing here.
   if (object.leaderEpoch >= (remoteLog.restoredEpoch ?? 0)) {
     const { version } = object
     // The objects of a backup may have abort markers that the log never had.
@@ -24,6 +31,6 @@ export function mayBelongTo({ name: manifestName, remoteLog, kept }: LostManifes
       remoteLog.writers?.findLast(({ fromVersion }) => fromVersion <= version)?.writerId ?? null
     if (writerId !== null) return writerIdOf(name) === writerId
   }
-  // An object of this history was unknown only if its manifest was lost already.
+  // An object on the list is from another history, unless it was unknown only because this manifest was lost already.
   return kept === null || !kept.has(name) || kept.has(manifestName)
 }

@@ -1,6 +1,8 @@
-// Recognises sequential readers by their offsets, and divides the cache among them. A point read fetches only what it needs, and
-// the read-ahead of a consumer grows with what it has read. With many readers each gets less, or they would evict each other's
-// data before it is used (OBJ-13).
+// Decides how much to read ahead from the object store. A stream is a sequence of reads of which each begins where the previous one ended,
+// as a consumer's do.
+//
+// A single read fetches only what it needs, and the read-ahead of a stream grows with what it has read. The streams share the cache, so
+// with many of them each gets less. Otherwise they would evict each other's data before it is used (OBJ-13).
 import type { Offset } from '../../model/ids.ts'
 import {
   REMOTE_CHUNK_BYTES,
@@ -18,7 +20,7 @@ export interface ReadStream {
   offset: Offset
   nextOffset: Offset
   readBytes: number
-  /** The size of the reads before it. */
+  /** The total size of the reads before the latest one. */
   consumedBytes: number
   usedAtMs: number
   /** The cache key of the chunk in which the latest read began. */

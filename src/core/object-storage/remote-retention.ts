@@ -1,4 +1,5 @@
-// Applies the retention rule of segments to the objects of a partition, so that both tiers compare alike (OBJ-09).
+// Applies retention.ms and retention.bytes to a partition's objects in the store. It uses the same rule as for local segments, so that a
+// record is kept equally long in either tier (OBJ-09).
 
 import type { Offset } from '../../model/ids.ts'
 import type { RemoteRange } from '../../model/object-storage/remote-log.ts'
@@ -24,7 +25,10 @@ export interface KnownObjects {
   readonly sinceMs: number
 }
 
-/** Keeps one time for all objects until they are gone. Ages that depend on it are never too high. */
+/**
+ * Keeps `known` until all of its objects are deleted, and then starts anew with the current range. The time gives an age to objects whose
+ * timestamps cannot be trusted, and that age is never too high.
+ */
 export function updateKnownObjects(
   known: KnownObjects | null,
   range: RemoteRange,

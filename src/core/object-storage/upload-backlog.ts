@@ -1,5 +1,5 @@
-// The stable records of a partition that are not in the store yet: how long they have waited, and when to upload them. Ages come
-// from the monotonic clock, because record timestamps say nothing about when a record arrived.
+// The records of a partition that are below the last stable offset and not in the object store yet: how long they have waited, and when to
+// upload them. Ages come from the monotonic clock, because record timestamps say nothing about when a record arrived.
 import type { Offset } from '../../model/ids.ts'
 import { BACKLOG_SAMPLES_MAX } from '../../model/object-storage/upload-limits.ts'
 
@@ -26,7 +26,10 @@ export class UploadBacklog {
   #isInherited = false
   readonly #epochStartOffset: Offset
 
-  /** Records of earlier leaders are due at once. Otherwise frequent elections could postpone their upload for ever. */
+  /**
+   * @param epochStartOffset where the current leadership began. Records below it are due at once, or frequent elections could postpone
+   * their upload for ever.
+   */
   constructor(epochStartOffset: Offset) {
     this.#epochStartOffset = epochStartOffset
   }
