@@ -1,3 +1,5 @@
+// Collects the anomalies that the history checker finds, and decides which are errors and which are tolerated. The names are those of
+// Jepsen's Kafka workload; G0 and G1c are cycles of dependencies between operations.
 import {
   type AnomalyExemption,
   type AnomalyReport,

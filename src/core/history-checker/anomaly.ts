@@ -1,4 +1,8 @@
-// The anomalies ("findings") that the history checker reports.
+// The anomalies ("findings") that the history checker reports. A history is the list of what test clients did and observed, and a process
+// is one such client.
+//
+// Most names are those of Jepsen's Kafka workload. The prefix `int-` means within one operation. G1a is a read of a value whose send
+// failed, and G0 and G1c are cycles of dependencies between operations.
 import type { HistoryValue, SeenRecord, TopicPartitionKey } from './history.ts'
 import type { ObservedValue } from './version-order.ts'
 

@@ -1,4 +1,5 @@
 // CHK-17: checks that the committed transactions of a group consumer consume no record twice.
+// The input is a history: the list of what test clients did and observed. A process is one such client.
 import { type EmitAnomaly, EVIDENCE_ITEMS_MAX, formatHistoryValue, formatTruncatedList } from './anomaly.ts'
 import type { HistoryValue } from './history.ts'
 import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index.ts'

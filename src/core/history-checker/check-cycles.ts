@@ -1,6 +1,7 @@
 // CHK-15: finds dependency cycles between operations, which no correct log can produce. In Adya's terms, G0 is a cycle of
 // write-write edges, and G1c a cycle with write-read edges. The suffix -process means that the cycle also needs the order within
 // a process, and -realtime that it needs real-time order.
+// The input is a history: the list of what test clients did and observed. A process is one such client.
 import type { AnomalyExemption, AnomalyReport, CycleAnomalyName, CycleEdge, EmitAnomaly } from './anomaly.ts'
 import { eventIndex, type HistoryIndex } from './history-index.ts'
 import { EDGE_KIND_BITS, type OperationGraph, operationGraph } from './operation-graph.ts'

@@ -1,3 +1,6 @@
+// Finds lost records in a history, the list of what test clients sent and read. Each value is sent to a partition only once, so it
+// identifies its record. The rank of an offset is its index among all offsets that were observed in the partition. The final phase is the
+// end of a test, in which all faults are healed and the consumers catch up.
 import { type EmitAnomaly, EVIDENCE_ITEMS_MAX, formatHistoryValue, formatTruncatedList } from './anomaly.ts'
 import type { HistoryValue } from './history.ts'
 import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index.ts'

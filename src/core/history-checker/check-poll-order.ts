@@ -1,4 +1,5 @@
 // Checks that a consumer gets the records of a partition in order, without gaps or repeats.
+// The input is a history: the list of what test clients did and observed. A process is one such client.
 import {
   type ConsecutiveRecords,
   type EmitAnomaly,

@@ -1,4 +1,5 @@
 // Checks that a process's records appear in the log in the order in which it sent them.
+// The input is a history: the list of what test clients did and observed. A process is one such client.
 
 import type { EmitAnomaly } from './anomaly.ts'
 import type { LogCleanupState } from './check-losses.ts'

@@ -1,4 +1,5 @@
 // Checks that each offset has one value, each value has one offset, and each value that was read was also sent.
+// The input is a history: the list of what test clients did and observed. A process is one such client.
 import { type EmitAnomaly, EVIDENCE_ITEMS_MAX, formatHistoryValue, formatTruncatedList } from './anomaly.ts'
 import type { SeenRecord } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'

@@ -1,5 +1,6 @@
 // Validates the order of events: a process runs one operation at a time, and each completion matches its invocation. Shared by
 // the recorder, the file parser and the checker.
+// The input is a history: the list of what test clients did and observed. A process is one such client.
 import type { HistoryEvent, HistoryOperation, SendOrPollMicroOp } from './history.ts'
 
 export class EventOrderValidator {

@@ -1,5 +1,6 @@
-// The index that all checks share, built in two passes: the operations with their outcomes, and for each partition its writers,
-// reads and reconstructed log.
+// Turns a history, the list of what test clients did and observed, into the form that all checks share. The first pass pairs each
+// operation's invocation with its outcome: `ok`, `fail`, or `info` for an unknown one. The second pass reconstructs the log of each
+// partition from the offsets that were acknowledged or read.
 import { VltavaError } from '../../model/errors.ts'
 import { formatHistoryValue } from './anomaly.ts'
 import { EventOrderValidator } from './event-order-validator.ts'

@@ -1,4 +1,5 @@
 // The graph of operations. An edge means that one operation must precede another (CHK-15, after Elle by K. Kingsbury).
+// The input is a history: the list of what test clients did and observed. A process is one such client.
 import type { HistoryValue, TopicPartitionKey } from './history.ts'
 import type { HistoryIndex, IndexedOperation } from './history-index.ts'
 import type { CompressedSparseRowGraph } from './strong-components.ts'

@@ -1,4 +1,5 @@
-// Log compaction may remove a record once a later one has the same key. The checks must not report such a record as lost.
+// Tells the history checker which records compaction may have removed, so that it does not report them as lost. A record is superseded once
+// a later one has the same key.
 import type { HistoryValue, TopicPartitionKey } from './history.ts'
 import type { HistoryIndex, ObservedLog } from './history-index.ts'
 

@@ -54,7 +54,7 @@ export const RAFT_DEFAULTS: RaftConfig = Object.fromEntries(
 
 /** An idle leader stretches its heartbeat interval by up to this factor. */
 const IDLE_HEARTBEAT_INTERVALS_MAX = 2.5
-/** Even an idle leader sends this many heartbeats in an election timeout, so that a lost one or a pause causes no election. */
+/** Even an idle leader sends this number of heartbeats in an election timeout, so that a lost one or a pause causes no election. */
 const HEARTBEATS_PER_ELECTION_TIMEOUT_MIN = 4
 
 export function chooseIdleHeartbeatIntervalMs(

@@ -1,5 +1,8 @@
-// The leader's replication targets: the other voters, and learners that sent a join request. Learners are tracked only in the
-// leader's memory, so a learner without a leader sends join requests again.
+// The leader's replication targets: the other voters, and the learners that sent a join request. A learner follows the log without a vote.
+// Learners are tracked only in the leader's memory, so a learner without a leader sends join requests again.
+//
+// A node is identified by its id together with the id of its data directory. With a new disk, it has lost its log and its vote, so it does
+// not count as the same follower or voter.
 
 import type { Message, ReceivedMessage, VoterKey } from './messages.ts'
 import { Progress } from './progress.ts'

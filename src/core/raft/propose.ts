@@ -1,3 +1,4 @@
+// How a Raft leader appends a new entry to its log: either data for the state machine, or a change of the voters.
 import { assert } from '../../base/assert.ts'
 import { isCaughtUp, mapVoterProgress, trackNewVoters } from './followers.ts'
 import { VOTERS_ABSOLUTE_MAX, type VoterKey } from './messages.ts'

@@ -1,5 +1,8 @@
 // The in-memory Raft log, with its written, durable, committed and applied indexes. A snapshot covers a prefix of the log; the
 // last few entries of that prefix may be retained.
+//
+// The log does no I/O. The `take` methods hand new work to a Ready, the batch that the node's driver persists and applies. An entry counts
+// as written once it was handed over, and as durable once the driver reports that it is on disk.
 import { assert } from '../../base/assert.ts'
 import { APPEND_ENTRIES_MAX, ENTRY_OVERHEAD_BYTES } from './messages.ts'
 import type { Entry, EntryId, Snapshot } from './types.ts'

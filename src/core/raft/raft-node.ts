@@ -1,5 +1,8 @@
-// One Raft node as a synchronous state machine without I/O. Inputs are messages, time, connection events and completed writes.
-// Outputs are Ready values, which the Raft driver executes.
+// One Raft node as a synchronous state machine without I/O. Inputs are messages, time, connection events and completed writes. Outputs are
+// Ready values: batches of state to persist, messages to send and entries to apply. The Raft driver, which owns the disk and the network,
+// executes them.
+//
+// The hard state is the current term and the vote cast in it. A learner is a node that follows the log without a vote.
 import { assert } from '../../base/assert.ts'
 import { validateConfig } from './config.ts'
 import { followerStatuses, resetProgress, sendJoinRequests } from './followers.ts'
@@ -206,7 +209,7 @@ export class RaftNode {
     }
   }
 
-  /** The peer may have come back on an old copy of its disk, so a leader forgets what it has acknowledged. */
+  /** A restarted peer may have come back on an old copy of its disk, so a leader forgets what that peer has acknowledged. */
   onPeerRestarted(peer: number, nowMs: number): void {
     this.#advanceTimeTo(nowMs)
     this.#ifLeader((raft) => resetProgress(raft, peer))

@@ -1,4 +1,5 @@
-// The mutable state of a Raft node, including the election timer and the rule for which messages must wait for an fsync.
+// The mutable state of a Raft node, including the election timer and the rule for which messages must wait for an fsync. The hard state is
+// the current term and the vote cast in it, which must survive a crash. A learner is a node that follows the log without a vote.
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { RaftConfig } from './config.ts'
@@ -77,7 +78,10 @@ export interface RaftStateOptions {
   readonly config: RaftConfig
   readonly random: Random
   readonly nowMs: number
-  /** A further condition for a vote and for an own election, given the end of the candidate's log. Default: none. */
+  /**
+   * A further condition that a candidate must meet, given the end of its log. This node applies it before it supports another candidate,
+   * and to itself when it has won a pre-vote. Default: none.
+   */
   readonly mayLead?: (candidate: number, last: EntryId) => boolean
 }
 
@@ -189,8 +193,8 @@ export class RaftState {
   }
 
   /**
-   * Call when the own vote has become durable. If that took long, the votes of the others probably do too, and a campaign before
-   * they arrive would start another term without a winner.
+   * Call when this node's vote has become durable. If that write took long, those of the other voters probably do too. So the next campaign
+   * is delayed, because one that began before their votes arrive would start another term without a winner.
    */
   waitForSlowVotes(): void {
     const writeMs = this.nowMs - this.#hardStateTakenAtMs

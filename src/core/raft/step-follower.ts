@@ -1,3 +1,4 @@
+// How a Raft follower handles the appends and heartbeats of the current term's leader.
 import { assert } from '../../base/assert.ts'
 import type { MessageOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'
@@ -35,8 +36,10 @@ function onAppend(raft: RaftState, message: MessageOf<'append'>): void {
 }
 
 function onHeartbeat(raft: RaftState, message: MessageOf<'heartbeat'>): void {
-  // Ignore a commitIndex meant for a previous disk of this node. The response reports the current directory id (RAFT-27).
-  // A rolled-back disk has the same id, but not what it acknowledged. Only a log that ends in this term is a prefix of the leader's.
+  // The heartbeat's commitIndex relies on what this node has acknowledged, which holds only if the disk is still the same.
+  // - A new disk has another directory id. The response reports the current id to the leader (RAFT-27).
+  // - A disk that was rolled back has the same id, but may lack acknowledged entries. So the log must also end in this term, which makes it
+  //   a prefix of the leader's.
   const { last } = raft.log
   if (message.toDirectoryId === raft.directoryId && last.term === raft.term)
     raft.log.commitTo(Math.min(message.commitIndex, last.index))

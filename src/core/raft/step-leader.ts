@@ -1,3 +1,5 @@
+// How a Raft leader handles the responses of its followers and the passing of time: it advances the commit index, confirms linearizable
+// reads, sends heartbeats, and steps down when it loses its majority.
 import { assert } from '../../base/assert.ts'
 import { untilNextTickMs } from '../../base/ticks.ts'
 import { dropExpiredLearners, mapVoterProgress, senderProgress } from './followers.ts'

@@ -1,5 +1,5 @@
-// A follower assembles the chunks of the leader's snapshot. The complete snapshot replaces the log, and is then persisted and
-// applied through a Ready (RAFT-28).
+// A Raft follower assembles the chunks of the leader's snapshot. The complete snapshot replaces the log in memory. The next Ready, the
+// batch of work that the node hands to its driver, then has it persisted, and a later one has it applied (RAFT-28).
 import { concatBytes } from '../../base/bytes.ts'
 import type { MessageOf } from './messages.ts'
 import type { IncomingSnapshot, RaftState } from './raft-state.ts'

@@ -1,5 +1,5 @@
-// Leadership transfer: the leader sends timeout-now to a caught-up voter, which campaigns immediately. The other voters grant
-// their votes despite the leader lease (RAFT-16).
+// Raft's leadership transfer: the leader sends timeout-now to a caught-up voter, which campaigns immediately. A voter normally refuses its
+// vote while it hears from a leader (the leader lease), but grants it in a transfer (RAFT-16).
 import { isCaughtUp, progressOfVoter } from './followers.ts'
 import type { Progress } from './progress.ts'
 import type { RaftState } from './raft-state.ts'

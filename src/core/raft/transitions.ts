@@ -73,8 +73,8 @@ export function recordVote(raft: RaftState, vote: { voter: number; granted: bool
 }
 
 /**
- * A vote is sent only after an fsync, which may take longer than every election timeout. It still counts during the next pre-vote,
- * because that changes neither the term nor the own vote.
+ * Counts a vote that arrives after this node's election has timed out. A vote is sent only after an fsync, which may take longer than every
+ * election timeout. It still counts during the next pre-vote, because that changes neither the term nor this node's vote.
  */
 export function recordLateVote(raft: RaftState, vote: { voter: number; granted: boolean }): void {
   const votes = raft.roleState.role === 'pre-candidate' ? raft.roleState.electionVotes : null

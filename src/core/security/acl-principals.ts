@@ -1,5 +1,5 @@
-// Searches the principals of all ACLs. Records and configs do not say who wrote them, so code that acts on one with higher
-// permissions must consider everyone who could have.
+// Answers whether any principal has a given combination of permissions. Records and configs do not say who wrote them. So before the broker
+// acts on one with its own, higher permissions, it must consider everyone who could have written it.
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../../model/acls.ts'
 import { AclIndex } from './acl-index.ts'
 import type { Operation } from './operations.ts'

@@ -1,4 +1,5 @@
-// Which keys of a topic the `topic-key` scopes of a token grant.
+// A login token can limit its client to certain record keys of a topic, with `topic-key` scopes that name a key or a key prefix. This file
+// decides which keys those scopes grant.
 import { equalBytes } from '../../base/bytes.ts'
 import type { Scope } from '../../model/login.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
@@ -14,7 +15,10 @@ export function keyScopesOf(scopes: readonly Scope[], topic: string): readonly S
   )
 }
 
-/** It compares bytes: decoding would turn different invalid keys into the same text. */
+/**
+ * Returns a test for whether the scopes grant a key. It compares bytes, because decoding would turn different invalid keys into the same
+ * text.
+ */
 export function grantedKeys(keyScopes: readonly Scope[]): KeyPredicate {
   const encoder = new TextEncoder()
   const exact = keyScopes.flatMap(({ key }) => (key ? [encoder.encode(key)] : []))

@@ -1,3 +1,4 @@
+// Finds the quota that applies to a client, and the token bucket that counts the client's usage against it.
 import { QUOTA_DEFAULT, type Quota, type QuotaEntity, type QuotaName, quotaKey } from '../../model/quotas.ts'
 
 export interface ResolvedQuota {

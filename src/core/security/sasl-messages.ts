@@ -14,7 +14,7 @@ const BASE64 = '[A-Za-z0-9+/]{1,2048}={0,2}'
 const EXTENSIONS = '(?:,[A-Za-z]+=[^,]*)*'
 /** The GS2 header. A client that requires channel binding (`p=`) does not match. */
 const GS2_HEADER = `[ny],(?:a=(${SASL_NAME}))?,`
-// The calls let bundlers drop the server's patterns from the reader.
+// The patterns that only a server needs are built in pure calls, so that bundlers can drop them from the browser client (`Reader`).
 const CLIENT_FIRST_PATTERN = /* @__PURE__ */ (() =>
   new RegExp(`^(${GS2_HEADER})(n=(${SASL_NAME}),r=(${NONCE})${EXTENSIONS})$`))()
 const SERVER_FIRST_PATTERN = new RegExp(`^r=(${NONCE}),s=(${BASE64}),i=(\\d{1,20})${EXTENSIONS}$`)

@@ -1,3 +1,4 @@
+// What a transaction coordinator stores for each transactional id. The owner of an id is the producer that currently uses it.
 import type { TopicName, TopicPartition } from '../../model/ids.ts'
 import type {
   ProducerIdAndEpoch,
@@ -35,7 +36,7 @@ export interface TransactionMetadata extends TransactionView {
   readonly previous: PreviousProducer | null
   /** In a prepare state at the last epoch: the producer id of the next transaction. */
   readonly nextProducerId: number | null
-  /** 2 if the last decision raised the epoch. */
+  /** The transaction version (KIP-890) of the last commit or abort. It is 2 if that decision raised the producer epoch. */
   readonly version: TransactionVersion
   /** How long the transaction had been open when this state was written, by monotonic clocks (TX-28). */
   readonly elapsedMs: number

@@ -1,8 +1,11 @@
-// Times the ongoing transactions of a shard on the monotonic clock, so that a jump of the wall clock neither ends nor prolongs one
-// (TX-28). The elapsed time is stored periodically, and the next coordinator continues from it.
+// Times the ongoing transactions of one partition of __transaction_state. It uses the monotonic clock, so that a jump of the wall clock
+// neither ends nor prolongs a transaction (TX-28). The elapsed time is stored periodically, and the next coordinator continues from it.
 import type { TransactionMetadata } from './transaction-metadata.ts'
 
-/** A failover prolongs a transaction by its own duration, plus at most this fraction of the timeout. */
+/**
+ * The elapsed time is stored at intervals of about this fraction of the timeout. So a failover prolongs a transaction by its own duration,
+ * plus at most one interval.
+ */
 const CHECKPOINT_FRACTION = 1 / 4
 const CHECKPOINT_INTERVAL_MIN_MS = 1_000
 const CHECKPOINT_INTERVAL_MAX_MS = 30_000

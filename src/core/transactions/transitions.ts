@@ -1,6 +1,10 @@
 // The state machine of one transactional id (docs/adr/0056-the-stored-decision-ends-a-transaction.md):
 //   empty -> ongoing -> prepare-commit | prepare-abort -> complete-commit | complete-abort -> ongoing | empty
 // A request that is refused throws a VltavaError.
+//
+// From the stored state and a request, a transition computes what the coordinator must store and do next. The stored prepare state is
+// the decision; the markers in the partitions follow it. In transaction version 2 (KIP-890), each commit or abort raises the producer
+// epoch. In version 1 it does not, and the client adds each partition itself.
 import { VltavaError } from '../../model/errors.ts'
 import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
 import {
@@ -34,7 +38,7 @@ export interface TransitionContext {
 export type Transition =
   /** Store `next`, then respond with its current producer. */
   | { readonly kind: 'respond'; readonly next: TransactionMetadata }
-  /** Store `next`, which is prepared, and repeat the request when it is complete. */
+  /** Store `next`, which is in a prepare state, and repeat the request once its markers are written. */
   | { readonly kind: 'await-markers'; readonly next: TransactionMetadata }
   /** Repeat the request with `newProducerId`. */
   | { readonly kind: 'allocate-producer-id' }
@@ -182,7 +186,10 @@ export function isExpired(stored: TransactionMetadata, wallMs: number, expiratio
   return !isOpen(stored) && stored.updatedAtMs + keptMs <= wallMs
 }
 
-/** Whether the stored outcome is that of the request's epoch. Version 1 cannot learn a new epoch, so an abort fences it. */
+/**
+ * Whether the transaction of the request's epoch has already been decided, so that the request gets the stored outcome. After an abort by
+ * the coordinator, that holds only for version 2: a version 1 client cannot learn the new epoch, and is fenced.
+ */
 function hasEndedEpoch({ previous }: TransactionMetadata, request: EndRequest): boolean {
   if (!isSameProducer(previous, request)) return false
   return previous?.cause === 'end' || (previous?.cause === 'abort' && request.version === 2)
@@ -202,7 +209,8 @@ function repeatOutcome(
     throw new VltavaError('INVALID_TXN_STATE', detail)
   }
   if (currentProducer(stored).producerEpoch <= ASSIGNED_EPOCH_MAX) return { kind: 'respond', next: stored }
-  // The coordinator aborted at the last epoch. It allocates no id then, so that a timeout never waits for the controller.
+  // The coordinator's abort used up the last epoch, so the producer needs a new id. The abort itself allocates none, so that a timeout
+  // never waits for the controller.
   if (isPrepared(stored)) return { kind: 'await-markers', next: stored }
   const producer = nextProducer(stored, ctx)
   return producer === null ? ALLOCATE_PRODUCER_ID : { kind: 'respond', next: { ...stored, ...producer } }
