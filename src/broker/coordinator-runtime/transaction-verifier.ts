@@ -1,5 +1,5 @@
-// Before a transaction's first write to a partition, the partition's leader checks with the transaction coordinator that the transaction is
-// open and includes the partition (KIP-890). This file sends those requests, batched for each coordinator.
+// Before a transaction's first write to a partition, the partition's leader has the transaction coordinator confirm that the partition is
+// part of the transaction, or add it (KIP-890). This file sends those requests, batched for each coordinator.
 
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'

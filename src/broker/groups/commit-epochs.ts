@@ -1,5 +1,8 @@
-// Finds the leader epoch for a position that comes without one. The applied metadata alone does not do: if it lags behind a clean
-// election, the position would seem to be in a lost tail, and be rewound.
+// Some offsets are committed without a leader epoch, as by a reset or by kafkajs. The coordinator stores the partition's current epoch with
+// them, so that it can rewind the group if an unclean election later loses those records (ADR 97). This file finds that epoch.
+//
+// This broker's metadata alone is not enough. If it lags behind a clean election, the epoch is too low, and the group would be rewound
+// without need. So the epoch is confirmed by a replica that has committed the offset, or else by the controller.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { CommitEpoch } from '../../core/groups/offset-epochs.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'

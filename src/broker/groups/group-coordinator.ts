@@ -1,5 +1,6 @@
-// The group coordinator (docs/adr/0031-groups-live-in-a-compacted-topic.md). It has one shard per partition of the offsets topic
-// that this broker leads. It is protocol-neutral: native-groups.ts and kafka/groups translate requests.
+// The group coordinator (docs/adr/0031-groups-live-in-a-compacted-topic.md). For each partition of the offsets topic that this broker
+// leads, it has a shard with that partition's groups in memory, and routes requests to it. It is protocol-neutral: native-groups.ts and
+// kafka/groups translate requests.
 
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
@@ -61,7 +62,10 @@ import { OffsetValidator } from './offset-validator.ts'
 import { AWAITED_OFFSETS_MAX, type OffsetWait, type WaitingConnection } from './offset-waiters.ts'
 import { ShareGroupCoordinator } from './share-group-coordinator.ts'
 
-/** A healthy transaction ends milliseconds after it commits offsets. A longer wait would delay a Kafka connection's heartbeats. */
+/**
+ * How long a fetch of offsets waits for an open transaction. A healthy transaction ends milliseconds after it commits offsets, and a longer
+ * wait would delay a Kafka connection's heartbeats.
+ */
 const STABLE_OFFSETS_WAIT_MS = 500
 
 export interface GroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
@@ -228,6 +232,7 @@ export class GroupCoordinator {
     return this.#shards.forKey(groupId).find(groupId)?.retryProgress.isEmpty === false
   }
 
+  /** How far the group's log reaches, now and at the last forced recovery. It shows whether a recovery has undone an earlier change. */
   positionOf(groupId: string): CoordinatorPosition {
     const { role } = this.#shards.forKey(groupId)
     const { recovery } = this.#options.registry.appliedImage

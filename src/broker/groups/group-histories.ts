@@ -1,11 +1,15 @@
-// Decides which groups and queues of this coordinator have a history, within the budget `group_history`. No I/O and no timers.
+// The coordinator keeps a history of each group and queue for the console's charts: an hour of its lag and throughput, as a series of
+// steps. This file decides which groups have a history, within the memory budget `group_history`. It has no I/O and no timers.
 import type { Clock } from '../../base/clock.ts'
 import type { TopicName } from '../../model/ids.ts'
 import { LAG_SCAN_PARTITIONS_MAX } from '../../model/limits.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import { type CountedWrite, type GroupExtent, GroupSeries, seriesBytes } from './group-series.ts'
 
-/** A group counts as at least this many scanned partitions, because thousands of small ones may each just miss the budget. */
+/**
+ * `choose` scans a limited number of partitions. Each group costs at least this number, which bounds the work when thousands of small
+ * groups each just miss the memory budget.
+ */
 const SCAN_COST_MIN = 50
 
 export interface HistoryCandidate<Extent extends GroupExtent> {
@@ -20,7 +24,7 @@ export class GroupHistories {
   readonly #limitBytes: number
   #series = new Map<string, GroupSeries>()
   #usedBytes = 0
-  /** Whether a group has been left out since the last choice began. Writes then start no history that the next one would drop. */
+  /** Whether a group has been left out since `choose` last began. Writes then start no history, which the next `choose` would drop. */
   #isFull = false
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, limitBytes: number) {

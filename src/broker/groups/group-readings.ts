@@ -1,5 +1,6 @@
-// Measures groups and queues for their histories. It needs only the coordinator's state and the ends of the logs, so all groups
-// together cost one measure-lag request to each leader, and no queue has to be loaded there.
+// Measures the lag of groups and queues for the histories behind the console's charts. A probe lists the offsets of one group that must be
+// measured, and turns their lags into one reading of the group. That needs only the coordinator's state and the ends of the logs. So all
+// groups together cost one measure-lag request to each leader, and no queue has to be loaded there.
 import type { GroupView } from '../../core/groups/group-view.ts'
 import type { ShareGroupView } from '../../core/groups/queues/share-views.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -28,7 +29,7 @@ export interface GroupProbe extends GroupExtent {
 }
 
 interface Probe extends Omit<GroupProbe, 'read'> {
-  /** The topics with records that are unfinished, although they are below their position. */
+  /** The topics in which a queue has unfinished records below the measured position, which the lag there does not show. */
   readonly busyTopics: readonly TopicName[]
   readonly sum: (lags: readonly (Lag | null)[]) => Figures
 }

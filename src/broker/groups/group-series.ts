@@ -1,4 +1,6 @@
-// The last hour of one consumer group or queue, as its coordinator has seen it. No I/O and no timers.
+// The last hour of one consumer group or queue, as its coordinator has seen it, for the console's charts. The hour is a ring of steps. Each
+// step ends with a reading (a measurement of the lag), and also has the attempts of jobs that a queue's state writes reported during it.
+// The series remembers which topics its figures cover, because a caller must be allowed to describe them all. It has no I/O and no timers.
 import type { ShareStateWrite } from '../../core/groups/share-states.ts'
 import type { GroupHistory, GroupHistoryStep } from '../../formats/protocol/surveys/group-history.ts'
 import { type PartitionKey, partitionKey, type TopicName } from '../../model/ids.ts'
@@ -18,13 +20,13 @@ export interface GroupReading extends Pick<GroupHistoryStep, 'lag' | 'lagMs' | '
 
 export interface CountedWrite
   extends Pick<ShareStateWrite, 'topicId' | 'partition' | 'stateEpoch' | 'state'> {
-  /** Since the leader loaded the partition in this state epoch. A leader of 0.5.0 or earlier does not send it. */
+  /** The attempts since the leader loaded the partition in this state epoch. A leader of 0.5.0 or earlier does not send them. */
   readonly attempts?: AttemptCounts | undefined
 }
 
 /** What a step covers. */
 export interface GroupExtent {
-  /** Without the group's own retry topics. A monitor often has no ACL for those, so they count only when they affect a figure. */
+  /** The group's topics, without its retry topics. A monitor often has no ACL for those, so they count only when they affect a figure. */
   readonly topics: readonly TopicName[]
   readonly partitionCount: number
 }

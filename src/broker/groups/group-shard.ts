@@ -1,4 +1,5 @@
-// The groups of one offsets topic partition, for one leader epoch. Passes each event to the pure `Group` and applies its effects.
+// A shard of the group coordinator: the groups of one partition of the offsets topic, in memory for one leader epoch. It passes each event
+// to the pure `Group`, and applies the effects: it writes records, completes waiting requests and notifies members.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -85,7 +86,7 @@ export class GroupShard {
   readonly offsetWaiters: OffsetWaiters
   readonly #options: GroupShardOptions
   readonly #groups = new Map<string, Group>()
-  /** The groups of which only the progress in retry topics is left. Clients do not see them. */
+  /** Deleted groups that still have progress in their retry topics. Clients do not see them. */
   readonly #deletedGroups = new Map<string, Group>()
   readonly #writer: ShardWriter<GroupRecord>
   readonly #memberConnections = new MemberConnectionTracker((groupId, memberId) =>

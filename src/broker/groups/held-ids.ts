@@ -1,5 +1,6 @@
-// Remembers the jobs whose ids a send or a schedule could not use again, because a queue without workers has not finished them.
-// Nothing is stored: after a change of coordinator, the next skipped send or run is noted again.
+// A job's id can stay taken until every queue has finished the job. A queue without workers then makes senders and schedules skip further
+// jobs with that id. This file remembers such a job for each queue and topic, so that the problem can be reported. Nothing is stored: after
+// a change of coordinator, the next skipped send or run is noted again.
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 
 /** One entry for each queue and topic. The oldest are forgotten first. */

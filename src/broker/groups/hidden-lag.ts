@@ -1,4 +1,4 @@
-// Decides whether the topics that a caller may describe add up to the lag of a group.
+// A caller sees only those topics of a group that its ACLs let it describe. This file decides whether that hides a part of the lag.
 import type { GroupView } from '../../core/groups/group-view.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {
@@ -41,7 +41,7 @@ export async function groupsWithHiddenLag(
       .map((position) => ({ groupId, position }))
   })
   if (unknown.length === 0) return hiding
-  // Only the full measurement subtracts the marker that ends a replay.
+  // Do not skip the ages: only the full measurement subtracts the transaction marker that ends a replay to a retry topic.
   const positions = unknown.map(({ position }) => position)
   const lags = await lagMeter.measure({ relay: true, positions, skipsAges: false })
   for (const [i, { groupId }] of unknown.entries()) if (lags[i]?.lag !== 0) hiding.add(groupId)

@@ -80,7 +80,7 @@ export class LagTrends {
     )
   }
 
-  /** Totals cannot be filtered, so a caller who may not describe one of the history's topics gets none of it. */
+  /** A history has totals over all topics, which cannot be filtered. So a caller who may not describe one of them gets no history. */
   async history(groupId: string, isVisible: (topic: string) => boolean): Promise<GroupHistoryResponse> {
     const { groups } = this.#options
     const probe = probeGroup(await groups.viewOf(groupId), this.#partitionsCount)
@@ -94,7 +94,10 @@ export class LagTrends {
   readonly #partitionsCount = (topicId: TopicId): number =>
     this.#options.registry.appliedImage.topics.get(topicId)?.partitions.length ?? 0
 
-  /** A trend needs only the high watermarks, so it takes those that a step of the histories measures anyway. */
+  /**
+   * Takes one sample for the trends, and with `endsStep` also ends a step of the charts' histories. A trend needs only the high watermarks,
+   * so it reuses those that the histories measure anyway.
+   */
   async #measure(endsStep: boolean): Promise<void> {
     const { environment, lagMeter } = this.#options
     const measure = async (positions: Positions, skipsAges: boolean): Promise<Lags> =>

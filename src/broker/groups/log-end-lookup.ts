@@ -20,7 +20,7 @@ import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 
 /** The wait for one lookup at a near leader. An offset commit waits for at most two: the one already in flight, and its own. */
 const LOOKUP_WAIT_MS = 400
-/** A request outlasts that wait, because only a late response tells a distant leader from a dead one. */
+/** The request stays open after `LOOKUP_WAIT_MS`, because only a late response tells a distant leader from a dead one. */
 const REQUEST_TIMEOUT_MS = 5_000
 
 interface Query extends TopicPartition {

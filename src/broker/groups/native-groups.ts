@@ -1,3 +1,4 @@
+// The native protocol's handlers for consumer groups. They translate requests for the `GroupCoordinator`.
 import { wireErrorOrNone } from '../../formats/protocol/error-schema.ts'
 import { awaitOffsets, offsetsAwaited } from '../../formats/protocol/groups/await-offsets.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../formats/protocol/groups/group-admin.ts'
@@ -50,7 +51,7 @@ export function addGroupHandlers(
   })
   router.handle(fetchPositions, async ({ body }) => {
     groups.refuseShareGroup(body.groupId)
-    // Read first: another member's initial commit may turn that progress into offsets.
+    // Read the progress in retry topics before the offsets, because another member's first commit may turn it into offsets.
     const hasRetryProgress = groups.hasRetryProgress(body.groupId)
     const positions = await groups.fetchOffsets(body.groupId, body.topics, body.requireStable)
     const keepsMetadata = parts.image().metadataVersion >= REPLAY_MARKS_METADATA_VERSION || undefined

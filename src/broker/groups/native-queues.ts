@@ -1,3 +1,5 @@
+// The native protocol's handlers for queues at their coordinator: for workers, for operators, and for the partition leaders that load and
+// store the state of share partitions.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { toWireError } from '../../formats/protocol/error-schema.ts'
 import {
@@ -20,7 +22,10 @@ import type { AuthorizingRouter } from '../../security/acl/native-authorization.
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
 
-/** Leaders send their delayed writes at the same wall time. This covers the usual differences of their clocks and links. */
+/**
+ * How long state writes that are not urgent wait for others, to share one append. Leaders send such writes at the same wall time, and this
+ * covers the usual differences of their clocks and links.
+ */
 const GATHER_WRITES_MS = 5
 
 export function addQueueHandlers(

@@ -1,6 +1,6 @@
-// The transactions that write offsets to one group shard. The shard's memory runs ahead of its log and is never rolled back, so
-// whatever the log would refuse is refused here first. A producer has one write in flight at a time: the log's state of that
-// producer is then current when it is checked, and stays so until the append.
+// Handles the transactions that commit offsets to one partition of the offsets topic. The coordinator's memory runs ahead of its log and is
+// never rolled back, so whatever the log would refuse must be refused here first. For that, a producer has only one write in flight at a
+// time: the log's state of that producer is then current when it is checked, and stays so until the append.
 
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { CoordinatorContext } from '../../core/groups/context.ts'
@@ -47,7 +47,10 @@ export interface OffsetTransactionsOptions {
 
 export class OffsetTransactions {
   readonly #options: OffsetTransactionsOptions
-  /** Separate from the leader role's guards, which see a marker only when it is appended. */
+  /**
+   * A guard keeps a write from following the marker of its transaction. These are separate from the leader role's guards, which see a
+   * marker only when it is appended, and not while it is buffered.
+   */
   readonly #guards = new VerificationGuards()
   /** By producer id, the groups for which its open transaction wrote offsets. */
   #open = new Map<number, Set<string>>()
@@ -84,7 +87,7 @@ export class OffsetTransactions {
     }
   }
 
-  /** Accepted in every state of the groups, and whatever their budgets say (TX-24). */
+  /** Ends a transaction. Neither the state of its groups nor their memory budgets can refuse the marker (TX-24). */
   async writeMarker(marker: TransactionMarker, version: TransactionVersion): Promise<void> {
     const { cpu, role, writer, counts, applyNow } = this.#options
     const { producerId, commit } = marker

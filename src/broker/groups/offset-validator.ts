@@ -1,5 +1,9 @@
-// Does for committed offsets without a leader epoch what KIP-320 makes a consumer do for the others (ADR 97). After each election,
-// an offset is compared with the new leader's log: in the background, and at the latest before it is fetched or overwritten.
+// After an unclean election, new records take the offsets of lost ones, so a committed offset may skip records. A consumer that commits
+// leader epochs detects that itself (KIP-320). This file does it for offsets that are committed without an epoch (ADR 97).
+//
+// The coordinator stamps such an offset with the partition's current epoch. After each election, it compares the offset with the new
+// leader's log: in a background sweep, and at the latest before the offset is fetched or overwritten. If the logs have diverged, it rewinds
+// the offset, and removes the members that read the topic, so that they rejoin and fetch it again.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -24,7 +28,7 @@ import type { GroupShard } from './group-shard.ts'
 import type { LogEndLookup } from './log-end-lookup.ts'
 
 const RETRY_MS = 500
-/** An offset beyond the end gets its epoch once the log has reached it. */
+/** An offset beyond the log end gets its epoch once the log has reached it, which is checked at this interval. */
 const BEYOND_END_RETRY_MS = 30_000
 const GROUPS_IN_FLIGHT_MAX = 64
 /** A commit waits this long for a new leader to take its role, before the client has to retry. */
@@ -51,7 +55,7 @@ export class OffsetValidator {
   readonly #options: OffsetValidatorOptions
   readonly #sweep: TaskLoop
   readonly #sweepTimer: WakeTimer
-  /** The leader epoch whose log an offset was found to be in. A new coordinator just checks again. */
+  /** The latest leader epoch in which each offset was found to be valid. It is not stored, so a new coordinator checks again. */
   readonly #validInEpoch = new WeakMap<CommittedOffset, LeaderEpoch>()
   /** The rewound offsets that no consumer has fetched yet. */
   readonly #unfetched = new WeakMap<CommittedOffset, { readonly hadMembers: boolean }>()
@@ -73,7 +77,10 @@ export class OffsetValidator {
     if (this.#sweptTopics !== null && hasNewLeaderEpoch(before, this.#sweptTopics)) this.#sweep.wake()
   }
 
-  /** A fetch does not wait for a silent leader: if the offset is rewound later, its consumer has to rejoin. */
+  /**
+   * Validates the offsets that are about to be fetched. It does not wait for a leader that does not respond: if an offset is rewound later,
+   * its consumer has to rejoin.
+   */
   async beforeFetch(groupId: string, requested: PartitionSet | null, ignoresEpochs: boolean): Promise<void> {
     const group = this.#options.shards.forKey(groupId).find(groupId)
     if (group === undefined) return
@@ -98,8 +105,8 @@ export class OffsetValidator {
   }
 
   /**
-   * Returns the commit with an epoch for each offset. The offsets that it replaces are validated first: their consumer may have
-   * read on in another log without noticing. It is then no member any more, so its commit fails.
+   * Returns the commit with an epoch for each offset. The offsets that it replaces are validated first, because their consumer may have
+   * read on after an unclean election without noticing. The rewind then removes that member, so its commit fails.
    */
   async prepareCommit(
     groupId: string,
@@ -164,7 +171,7 @@ export class OffsetValidator {
     return delayMs
   }
 
-  /** Gives an epoch to the resets of release 0.4.0. The leader of a queue's partition does the validation itself. */
+  /** Gives an epoch to a queue's resets that release 0.4.0 stored without one. The partition's leader validates those itself. */
   async #stampQueue({ groupId, share }: Group): Promise<number> {
     const { epochs, shards } = this.#options
     const resets = share?.resetsWithoutEpoch() ?? []
@@ -184,7 +191,7 @@ export class OffsetValidator {
     return committed?.topicId === topicId ? { topic, topicId, partition, committed } : undefined
   }
 
-  /** Leaves out partitions without a leader, because they get no new records. */
+  /** The offsets that are due for validation. It leaves out partitions without a leader, because they get no new records. */
   #unvalidated(groupId: string, targets: readonly Target[]): StoredOffset[] {
     const { shards, registry } = this.#options
     const hasClassicMembers = (shards.forKey(groupId).find(groupId)?.classic?.size ?? 0) > 0
@@ -204,7 +211,10 @@ export class OffsetValidator {
     return [...found.values()]
   }
 
-  /** A classic member may be in a lost tail although its committed offset is not. Newer protocols always validate epochs. */
+  /**
+   * A member of the classic protocol may have read records that were lost, although its committed offset is still valid. Members of the
+   * newer protocols always validate epochs themselves.
+   */
   #mayHaveReadLostRecords(groupId: string, stored: StoredOffset): boolean {
     const { shards, registry } = this.#options
     const { committed } = stored
@@ -214,7 +224,7 @@ export class OffsetValidator {
     return (shards.forKey(groupId).find(groupId)?.classic?.size ?? 0) > 0
   }
 
-  /** Requests leave the offsets without any epoch to the background, so that a read needs no write. */
+  /** The due offsets that have an epoch to compare. Those without one are left to the sweep, so that a read needs no write. */
   #comparable(groupId: string, targets: readonly Target[]): StoredOffset[] {
     return this.#unvalidated(groupId, targets).filter(({ committed }) => epochOf(committed) >= 0)
   }
@@ -237,8 +247,9 @@ export class OffsetValidator {
   }
 
   /**
-   * A leader on a rolled-back disk is replaced once a longer log returns (ADR 92), and a rewind would then repeat records. So an idle
-   * group keeps its offset until a decision, a new record or the agreement of all replicas makes the loss final.
+   * Whether the sweep should postpone a rewind. A leader on a rolled-back disk is replaced once a longer log returns (ADR 92), and a rewind
+   * would then repeat records. So an idle group keeps its offset until the loss is final: it was accepted, the leader has committed new
+   * records, or all replicas are in sync.
    */
   #awaitsLongerLog(groupId: string, stored: StoredOffset): boolean {
     const { shards, registry } = this.#options
@@ -258,7 +269,7 @@ export class OffsetValidator {
     const { shards, registry } = this.#options
     const { topic, partition, committed } = stored
     const { leaderEpoch } = report
-    // Either is stale otherwise, and only the metadata says whether the election was clean.
+    // If the epochs differ, the report or the metadata is stale. Only the metadata says whether the election was clean.
     if (leaderEpoch !== partitionOf(registry.appliedImage, stored)?.leaderEpoch) return RETRY_MS
     const verdict = judgeOffset(committed, report)
     const shard = shards.forKey(groupId)
@@ -289,7 +300,9 @@ export class OffsetValidator {
     }
   }
 
-  /** The members go first: whatever prefix of the records is stored, none of them can commit over the rewound offset. */
+  /**
+   * Removes the members before it writes the offset. Then no member can overwrite the rewind, whatever part of this survives a failover.
+   */
   #rewind(groupId: string, stored: StoredOffset, rewound: CommittedOffset): Promise<void> {
     const { shards, environment } = this.#options
     const { topic, partition, committed } = stored

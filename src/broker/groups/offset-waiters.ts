@@ -1,5 +1,6 @@
-// The requests that wait for the groups of one shard to commit an offset (ADR 76). This only decides when a wait ends, from state
-// that may not be replicated yet. The response is a separate read, which waits for replication.
+// Serves requests that wait until a group has committed a given offset (ADR 76), for one partition of the offsets topic. It also notifies
+// the members, so that they commit as soon as they get there. This file only decides when a wait ends, from state that may not be
+// replicated yet. The response is a separate read, which waits for replication.
 
 import { deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'

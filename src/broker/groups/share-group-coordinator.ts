@@ -1,4 +1,8 @@
-// The group coordinator's requests for share groups. It is protocol-neutral: native-queues.ts and kafka/share translate them.
+// The group coordinator's requests for share groups, which are the queues. It is protocol-neutral: native-queues.ts and kafka/share
+// translate them.
+//
+// Older releases cannot read the records of queues or of their newer options. So the first use of each opens a version gate, which keeps
+// such releases out of the cluster from then on.
 
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import type { TopicCatalog } from '../../core/groups/context.ts'
@@ -51,7 +55,7 @@ import {
 
 /** The broker cannot push an assignment to a Kafka client, so it heartbeats at this interval while one is due. */
 const PENDING_ASSIGNMENT_HEARTBEAT_MS = 250
-/** Admin clients do not retry a config change that a loading coordinator fails. */
+/** How long a request waits for a loading coordinator. Admin clients would not retry a config change that failed because of it. */
 const LOAD_WAIT_MS = 3_000
 
 export const SHARE_GROUPS: GatedFeature = {
@@ -179,7 +183,10 @@ export class ShareGroupCoordinator {
       .apply(groupId, (group, ctx) => group.requireShare().read(partition, this.#configOf(groupId), ctx))
   }
 
-  /** What the responses to state writes say from now on. */
+  /**
+   * Whether the queue is paused, and whether it is pinned, which means that its configs override the options of its workers. Leaders learn
+   * of a change from the response to their next state write.
+   */
   switchesOf(groupId: string): { readonly isPaused: boolean; readonly isPinned: boolean } {
     const { isPaused, pinned } = this.#configOf(groupId)
     return { isPaused: isPaused === true, isPinned: pinned !== undefined }

@@ -1,4 +1,5 @@
-// The share groups of one group shard.
+// The operations on the share groups (queues) in one partition of the offsets topic: those of members and operators, and those with which a
+// partition's leader loads and stores the state of a share partition.
 
 import type { CoordinatorContext } from '../../core/groups/context.ts'
 import type { Group } from '../../core/groups/group.ts'
@@ -86,7 +87,10 @@ export class ShareGroupShard {
     )
   }
 
-  /** @param onOffer called before the commit, since an offer grants nothing */
+  /**
+   * Stores the state of a share partition.
+   * @param onOffer called for each partition that may now request permits. That is safe before the commit, since an offer grants nothing.
+   */
   write(
     groupId: string,
     request: ShareStateWrite,
@@ -158,8 +162,9 @@ export class ShareGroupShard {
   }
 
   /**
-   * Each epoch is stored in a record at that offset or a later one, and is revealed only once that is committed. So the log of
-   * any successor ends beyond it, even if the group has been deleted and compacted away (Q-24).
+   * A state epoch fences the earlier writers of a share partition, so none may ever be used again. Each epoch is stored in a record whose
+   * offset is at least that number, and is revealed only once the record is committed. So the log of any successor ends beyond it, even if
+   * the group has been deleted and compacted away (Q-24).
    */
   #newStateEpoch(): number {
     this.#lastStateEpoch = Math.max(this.#lastStateEpoch + 1, this.#options.role.log.logEndOffset)

@@ -52,7 +52,10 @@ export async function measureShareGroups(
   return groups
 }
 
-/** Keeps the blockages that matter, and adds the one that a leader cannot see: that no fetch arrives. */
+/**
+ * A blockage is the reason why workers get none of a partition's waiting records. This keeps the blockages that have lasted, and adds the
+ * one that a leader cannot see: that no fetch arrives.
+ */
 function settleBlockages({ members, topics }: Group, unfetched: ReadonlyMap<Progress, NodeId>): void {
   const subscribed = new Set(members.flatMap((member) => member.topics))
   for (const { topic, partitions } of topics)

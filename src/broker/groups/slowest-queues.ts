@@ -1,4 +1,5 @@
-// The coordinator's side of retention that waits for queues (ADR 84). It writes nothing, so it also works on a full disk.
+// Retention can wait until every queue has finished a record (ADR 84). For that, a partition's leader asks all coordinators for the queue
+// that is furthest behind, and this file responds. It writes nothing, so it also works on a full disk.
 import { groupBy } from '../../base/group-by.ts'
 import type { Group } from '../../core/groups/group.ts'
 import { progressIn, type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
@@ -59,7 +60,7 @@ export function requireShards(coordinator: GroupCoordinator, shards: Request['sh
   })
 }
 
-/** A retry topic has one owner. Once that is deleted or has become a consumer group, there is no queue to wait for. */
+/** A retry topic belongs to one queue. Once that is deleted or has become a consumer group, there is no queue to wait for. */
 function isFormerQueueOf({ groupId, offsets, retryProgress }: Group, log: RequestedLog): boolean {
   if (retryProgress.get(log) !== null) return true
   if (!offsets.includes(log.topic, log.partition)) return false

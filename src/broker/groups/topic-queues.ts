@@ -1,4 +1,4 @@
-// Serves `find-queues` at a coordinator.
+// Serves `find-queues` at a coordinator: lists its queues that read a topic.
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { findQueues } from '../../formats/protocol/queues/find-queues.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'

@@ -13,7 +13,10 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { TopicLimits } from '../partition/topic-limits.ts'
 
-/** Up to this size, gzip and zstd take a few milliseconds at any level, and usually less than a hand-over to a thread. */
+/**
+ * Batches up to this size are compressed on the main thread. That takes a few milliseconds at any level of gzip and zstd, and usually less
+ * than a hand-over to another thread.
+ */
 const INLINE_MAX_BYTES = 32 * 1024
 
 /** What a topic converts batches to. */

@@ -84,8 +84,9 @@ export class DeleteRecordsHandler {
   }
 
   /**
-   * Lost objects can keep an elected leader from taking its role, and this is the way out. Their records are committed and stable,
-   * and every leader starts at the committed log start offset. Returns null in any other case.
+   * Deletes tiered records although this broker has no leader role. Lost objects can keep an elected leader from taking its role, and
+   * deleting their records is the way out. That is safe because those records are committed and stable, and every leader starts at the log
+   * start offset in the metadata. Returns null in any other case.
    */
   #giveUpObjects(partition: Partition, beforeOffset: Offset | null): Promise<void> | null {
     const { remoteRange, settings } = partition.log

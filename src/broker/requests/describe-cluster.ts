@@ -1,3 +1,4 @@
+// Builds the response to a metadata request of the native protocol from the metadata image.
 import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import { expiresRecords } from '../../core/metadata/settings/topic-configs.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

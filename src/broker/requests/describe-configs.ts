@@ -1,3 +1,4 @@
+// Describes the configs of a topic, a group, this broker or all brokers: each value, its default, and where it comes from.
 import { type ClusterImage, mayTakeReplicas, topicNamed } from '../../core/metadata/cluster-image.ts'
 import type { CurrentSettings } from '../../core/metadata/settings/current-settings.ts'
 import {

@@ -1,4 +1,5 @@
-// Reports this broker's logs to the controller, which compares the replicas of a partition that has no complete one.
+// Reports this broker's logs to the controller. When no replica of a partition is known to have all committed records, the controller
+// compares their logs to choose a leader.
 import { leaderPreparation } from '../../core/log/remote-part.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { describeLogEnds } from '../../formats/protocol/unclean-elections.ts'

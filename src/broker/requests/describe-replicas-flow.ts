@@ -1,3 +1,4 @@
+// Serves `describe-replicas`: a leader reports the lag of its replicas, and how much of a tiered log is local and how much is remote.
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { describeReplicas } from '../../formats/protocol/describe-replicas.ts'

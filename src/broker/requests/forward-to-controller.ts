@@ -1,3 +1,4 @@
+// Passes a client's admin request to the active controller. Some APIs respond only once this broker has applied the change.
 import type { Clock } from '../../base/clock.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { MetadataOffset } from '../../model/ids.ts'

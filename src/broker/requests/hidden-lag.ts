@@ -1,4 +1,5 @@
-// Finds how much of a consumer's lag is transaction markers, aborted records and erased ones.
+// Finds how much of a consumer's lag is hidden offsets, which no consumer receives: transaction markers, aborted records and erased ones.
+// That takes a scan of the log, so the results are cached.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { CACHED_RECORD_TIMESTAMPS_MAX } from '../../model/limits.ts'

@@ -6,7 +6,10 @@ import type { TopicPartition } from '../../model/ids.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
-/** An index catches up with this many records in one step. With less, each would write more and smaller files. */
+/**
+ * The lag that an index may have before responses are delayed. It catches up with this number of records in one step, and a lower limit
+ * would make it write more and smaller files.
+ */
 const LAG_MAX_RECORDS = 1_000
 /** Far below the timeouts of clients and transactions. */
 const DELAY_MAX_MS = 5_000
@@ -27,7 +30,7 @@ interface Response {
 
 export class IndexBackpressure {
   readonly #options: IndexBackpressureOptions
-  /** Of the requests whose responses are delayed. They still count against the request memory of all clients. */
+  /** The size of the requests whose responses are delayed. They still count against the request memory of all clients. */
   #heldBytes = 0
 
   constructor(options: IndexBackpressureOptions) {
@@ -57,7 +60,7 @@ export class IndexBackpressure {
   async #hold(behind: readonly KeyIndex[], sizeBytes: number, deadlineMs: number): Promise<void> {
     const { indexes, environment } = this.#options
     const requestMemory = environment.listenerCapacity?.memoryPool.memory
-    // The other half is for the producers of other topics.
+    // Delayed requests may hold only half of the request memory. The other half is for the producers of other topics.
     if (requestMemory !== undefined && this.#heldBytes + sizeBytes > requestMemory.limitBytes / 2) return
     const targets = behind.map((index) => ({ index, offset: index.log.logEndOffset - LAG_MAX_RECORDS }))
     this.#heldBytes += sizeBytes

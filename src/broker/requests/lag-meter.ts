@@ -1,4 +1,6 @@
-// Measures consumer lag. The lag in offsets needs no I/O. Subtracting markers and the lag in time need reads, within a time budget.
+// Measures consumer lag, in records and in time. The lag in offsets needs no I/O. Two further steps read the log, within a time budget:
+// they subtract the hidden offsets (transaction markers, aborted and erased records), and find the age of the oldest unread record. With
+// `relay`, partitions that this broker does not lead are measured by their leaders.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { startOfLaterEpochs } from '../../core/log/epoch-history.ts'

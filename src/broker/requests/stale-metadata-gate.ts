@@ -1,6 +1,8 @@
-// Clients of all releases prefer a connected broker for metadata, and try the others only after an error. So a cut-off broker must
-// refuse, or they would never find the new leader. It cannot refuse for good: a new client needs the list of brokers, and if the
-// others are really down, this metadata is the best there is. So each connection gets refusals and responses in turns.
+// Decides whether a broker that is cut off (its leader's lease has expired) responds to metadata requests.
+//
+// Clients of all releases prefer a connected broker for metadata, and try the others only after an error. So a cut-off broker must refuse,
+// or they would never find the new leader. It cannot refuse for good: a new client needs the list of brokers, and if the others are really
+// down, this metadata is the best there is. So each connection gets refusals and responses in turns.
 import type { Clock } from '../../base/clock.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -8,7 +10,7 @@ import type { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaseKeeper } from '../cluster/lease-keeper.ts'
 
-/** Outlasts a client's backoff, so that all brokers on this side of a cut refuse it in the same round. */
+/** Outlasts a client's backoff, so that all brokers on this side of a network partition refuse it in the same round of attempts. */
 const REFUSE_MS = 2_000
 const RESPOND_MS = 250
 

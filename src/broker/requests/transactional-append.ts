@@ -1,4 +1,5 @@
-// What a transactional batch needs before a leader appends it.
+// Before a leader appends a transaction's first batch, the coordinator must confirm the transaction (KIP-890). The leader first creates a
+// guard, which the transaction's marker invalidates. So a batch is never appended after that marker.
 
 import {
   HEADER_BYTES,

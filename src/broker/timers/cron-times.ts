@@ -7,8 +7,8 @@ import { VltavaError } from '../../model/errors.ts'
 import { DEFAULT_TIME_ZONE } from '../../model/timers/schedule.ts'
 
 /**
- * `nextRun(after)` is `_nextTarget(after, new Date())`. It ignores that second time, but reading it fails a simulation. The method is
- * private, so croner's version is pinned.
+ * croner's public `nextRun(after)` calls `_nextTarget(after, new Date())`. The second argument is ignored, but reading the real clock fails
+ * a simulation, so this file calls `_nextTarget` directly. That method is private, so croner's version is pinned.
  */
 export interface CronInternals {
   _nextTarget(after: Date, now: Date): Date | null

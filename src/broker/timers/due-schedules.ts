@@ -1,4 +1,5 @@
-// Gives each due schedule of a round its successor, before the round's transaction begins.
+// A schedule is a timer that repeats: when it is published, it is replaced by its successor, the timer of its next run (ADR 85). This file
+// computes the successors for one round of publishing, before that round's transaction begins.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { type DueTimer, describeProblem, type PublicationPlan } from '../../core/timers/publication.ts'
 import { planRun } from '../../core/timers/schedule-runs.ts'
@@ -6,11 +7,11 @@ import { decodeSchedule } from '../../core/timers/stored-timer.ts'
 import { SCHEDULES_PER_ROUND_MAX } from '../../model/timers/schedule.ts'
 import type { ScheduleCalculator, TimeCache } from './schedule-calculator.ts'
 
-/** The skipped runs of one pattern are counted in one slice. */
+/** The most skipped runs that are counted for one schedule, because the counting does not yield to the event loop. */
 const COUNTED_RUNS_MAX = 100
 
 export interface PlannedTimers extends Pick<PublicationPlan, 'blocked'> {
-  /** In their order, with the timers that do not repeat. */
+  /** The timers to publish, in their original order. This includes those that do not repeat. */
   readonly ready: readonly DueTimer[]
   /** The schedules that only move on to their next run. */
   readonly tooLate: readonly DueTimer[]
@@ -26,7 +27,7 @@ export async function planSuccessors(
   const tooLate: DueTimer[] = []
   const blocked: { timer: DueTimer; reason: string }[] = []
   const cache: TimeCache = new Map()
-  // Counting may cost a round about as much as the successors of a full one.
+  // Counting skipped runs may cost about as much as computing the successors of a full round.
   const countMax = Math.min(COUNTED_RUNS_MAX, Math.ceil(SCHEDULES_PER_ROUND_MAX / timers.length))
   for (const due of timers) {
     const { entry, timer } = due

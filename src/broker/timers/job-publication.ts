@@ -1,5 +1,8 @@
-// Publishes due timers as jobs with an id (ADR 107). The order is: write the timer again, append the job, end the timer. The first
-// step proves that this broker still leads, and rules out a cancellation. The append is idempotent, so a new leader repeats it.
+// Publishes due timers as jobs with an id, without a transaction (ADR 107). There are three steps:
+//
+// 1. Write the timer again, as a mark that it is being published. This proves that this broker still leads, and rules out a cancellation.
+// 2. Append the job to its target topic. The id makes the append idempotent, so a new leader can repeat it.
+// 3. End the timer, with a tombstone or with the next timer of its schedule.
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { toJobBatch } from '../../core/timers/job-timer.ts'
@@ -14,7 +17,7 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TimerLog } from './timer-log.ts'
 import type { WriteResult } from './timer-transaction.ts'
 
-/** With the longest keys, they still fit into the header of a request. */
+/** Even with the longest keys, this number of items fits into the header of a request. */
 const ITEMS_PER_REQUEST_MAX = 200
 const UNCONDITIONAL = {
   isIdGenerated: false,
@@ -25,7 +28,7 @@ const UNCONDITIONAL = {
 
 export interface PublishedJobs {
   readonly stored: DueTimer[]
-  /** Their id was taken. */
+  /** The timers whose job was not stored, because its id was taken. */
   readonly duplicates: DueTimer[]
   readonly failed: WriteResult[]
 }
@@ -68,7 +71,7 @@ export async function publishJobs(
   return published
 }
 
-/** Leaves alone the timers that were replaced meanwhile. */
+/** Writes a tombstone for each timer, or the next timer of its schedule. It leaves alone the timers that were replaced meanwhile. */
 export function endTimers(
   { environment: { cpu } }: BrokerContext,
   log: TimerLog,

@@ -1,4 +1,5 @@
-// A broker's requests about delayed jobs, to the leaders of their timers.
+// A delayed job with an id waits as a timer, whose id is derived from the job's key and id. A broker uses this file to look up, add or
+// cancel such timers at the leaders of the timer topic.
 import { toByteString } from '../../base/byte-string.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -21,7 +22,7 @@ export type JobTimer = NonNullable<JobTimersResponse['results'][number]['timer']
 export interface JobTimerRequest extends Partial<Omit<Operation, 'timerId'>> {
   readonly key: Uint8Array | null
   readonly id: Uint8Array
-  /** With `add`. */
+  /** The job's record batch. Required with `add`. */
   readonly batch?: Uint8Array
 }
 
@@ -75,7 +76,7 @@ export async function requestJobTimers(
   return results
 }
 
-/** Readable where it fits, for the list of timers. */
+/** The id of a job's timer. It is readable, for the list of timers, unless it would be too long and must be hashed. */
 async function jobTimerId(
   { cpu, hashing }: BrokerEnvironment,
   { key, id }: JobTimerRequest,

@@ -1,4 +1,5 @@
-// Serves `update-job-timers` for one partition of the timer topic.
+// Serves `update-job-timers` for one partition of the timer topic: looks up, adds and cancels the timers of delayed jobs that have an id
+// (ADR 107). It responds only with committed state, and only once a write or a check has confirmed that this broker still leads.
 import { idHeaderOf } from '../../core/keys/index-batches.ts'
 import { readDueTime } from '../../core/timers/due-time.ts'
 import { cancelled, replaces, sendIdOf } from '../../core/timers/job-timer.ts'

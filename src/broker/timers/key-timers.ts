@@ -1,5 +1,8 @@
-// Serves `erase-timers` for one partition of the timer topic. The index has a hash of each timer's target key, so this reads from
-// the log only the timers that it is about to end.
+// Serves `erase-timers` for one partition of the timer topic: before a key is erased, this ends the timers that would publish a record with
+// that key (ADR 117). The index has a hash of each timer's target key, so only the timers that are about to end are read from the log.
+//
+// Each item of a request names a key, and may end only timers below its offset `endBelow`, so that a late request spares newer timers. An
+// item is reported as remaining if its key may still have a timer, and the caller then repeats it.
 import { toByteString } from '../../base/byte-string.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { cancelled, publishesJob, sendIdOf } from '../../core/timers/job-timer.ts'
@@ -99,7 +102,10 @@ class TopicErasure {
     return found
   }
 
-  /** Whether the item may end the timer. If not, the item remains, unless a client wrote the timer after the erasure began. */
+  /**
+   * Whether the item may end the timer. If not, it also marks the item as remaining, unless the timer is certainly one that a client wrote
+   * after the erasure began.
+   */
   #covers(item: Item, { offset }: IndexedTimer): boolean {
     const { endBelow } = item
     if (endBelow !== null && offset < endBelow) return true
@@ -126,7 +132,7 @@ class TopicErasure {
       const key = toByteString(timer.key!)
       if (!this.#itemsOf(entry).some((item) => toByteString(item.key) === key && this.#covers(item, entry)))
         continue
-      // A tombstone would also override the record of an open transaction, which is none of this key's.
+      // An open transaction may replace the timer by one for another key, and a tombstone would override that one too.
       if (this.#log.index.mayGetAnotherKey(entry) || this.#mayStillArrive(stored)) this.#keep(entry)
       // As after a cancellation, the job's send id stays, so that a retry of the send stores nothing.
       else if (timer.job?.state === 'pending')
@@ -140,8 +146,9 @@ class TopicErasure {
   }
 
   /**
-   * Whether an append of the job may be in flight, also from a deposed leader. Nothing can recall it, so the dispatcher must finish
-   * the publication, which makes that append a duplicate. The mark of a schedule is a record that was written at or after its due time.
+   * Whether an append of the job may be in flight, also from a deposed leader. Nothing can recall it, so the dispatcher must finish the
+   * publication, which makes that append a duplicate. Before such an append, a job's timer is marked as `publishing`, and a schedule's
+   * timer is written again with a timestamp at or after its due time.
    */
   #mayStillArrive({ entry, timer, timestampMs }: ReadTimer): boolean {
     const { environment, newestImage } = this.#options
@@ -159,6 +166,7 @@ class TopicErasure {
     return this.#itemsByHash.get(keyHash) ?? []
   }
 
+  /** Reports the items of this timer's key as remaining. */
   #keep(entry: Pick<IndexedTimer, 'keyHash'>): void {
     for (const item of this.#itemsOf(entry)) this.#remaining.add(item)
   }

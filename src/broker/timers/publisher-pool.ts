@@ -1,7 +1,9 @@
-// The transactional ids with which one partition of the timer topic publishes. There are several, because an id cannot begin a
-// transaction until every partition of its last one has the marker, and one unavailable target must not stop the others.
+// Due timers are published in transactions. This pool has the transactional ids, called publishers, of one partition of the timer topic.
+// There are several, because an id cannot begin a transaction until every partition of its last one has the marker, and one unavailable
+// target topic must not stop the others.
 //
-// No id needs to be fenced for safety: a deposed leader cannot commit its tombstones, and so never writes to a target.
+// No id needs to be fenced for safety: a transaction first commits tombstones in the timer topic, which a deposed leader cannot do, so it
+// never writes to a target.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

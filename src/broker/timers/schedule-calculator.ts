@@ -1,4 +1,4 @@
-// Computes the times of schedules in slices, between which the event loop runs (JOB-13). A pattern takes about 0.2 ms, and up to
+// Computes the times of schedules in time slices, between which the event loop runs (JOB-13). A cron pattern takes about 0.2 ms, and up to
 // 20 ms if it never matches. All partitions of a broker share one calculator, so their slices do not add up.
 import type { Clock } from '../../base/clock.ts'
 import { intervalTimes, type NextTime } from '../../core/timers/schedule-runs.ts'

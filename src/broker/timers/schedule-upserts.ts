@@ -1,4 +1,4 @@
-// Computes the first runs of the schedules in a client's batch.
+// An upsert is a record with which a client creates or replaces a schedule. This file computes when each such schedule first runs.
 
 import { planUpsert, type ScheduleProgress } from '../../core/timers/schedule-runs.ts'
 import { invalid, type Refusal } from '../../core/timers/target-topic.ts'
@@ -18,7 +18,7 @@ export interface ScheduleUpsertOptions extends Pick<BrokerContext, 'image' | 'fr
   readonly scheduleGate: VersionGate
 }
 
-/** By the index of the record. A refusal fails the whole batch, so the others may then be missing. */
+/** The first run of each schedule, by the index of its record. A refusal fails the whole batch, so the others may then be missing. */
 export type FirstRuns = ReadonlyMap<number, ScheduleProgress | Refusal>
 
 /**
@@ -51,7 +51,7 @@ export async function planFirstRuns(
     if (typeof run === 'string') return new Map([[recordIndex, invalid(run)]])
     runs.set(recordIndex, run)
   }
-  // Last, because it cannot be undone: an invalid pattern must not rule out a downgrade.
+  // Opening the gate locks out releases without schedules for good. So it comes last: an invalid pattern must not rule out a downgrade.
   const refusal = scheduleGate.isOpen ? null : await toRefusal(scheduleGate.open())
   return refusal === null ? runs : new Map(upserts.map(({ recordIndex }) => [recordIndex, refusal]))
 }

@@ -1,5 +1,8 @@
-// The time by which timers become due. It is the earlier of this broker's clock and that of most controllers, and there is none while
-// the clock is in doubt: a timer may be late, but never early (Q-26). The controllers are asked only when a timer needs the time.
+// The time by which timers become due. It is the earlier of this broker's clock and that of most controllers, and there is none while the
+// clock is in doubt: a timer may be late, but never early (Q-26).
+//
+// A reading is one query of the controllers' clocks. It gives a lower and an upper bound of their time, as offsets from this broker's
+// monotonic clock. The controllers are asked only when a timer needs the time.
 
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
@@ -9,7 +12,10 @@ import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 
 const REFRESH_INTERVAL_MS = 1_000
-/** A broker without records distrusts its clock, which ends with the first timer. */
+/**
+ * The pause between readings while the clock is distrusted. It starts short, because a broker without any record distrusts its clock only
+ * until the first timer is stored.
+ */
 const BACKOFF: Backoff = { baseMs: 20, maxMs: REFRESH_INTERVAL_MS }
 /** The best of the readings of this period counts, so that one slow response makes no timer late. */
 const READING_LIFETIME_MS = 5_000
@@ -121,7 +127,8 @@ export class TimerClock {
     const bounds = quorumTimeBounds(voters)
     if (bounds !== null) this.#lastReading = { ...bounds, monotonicMs, localOffsetMs }
     this.#readings = [...this.#currentReadings(), ...(bounds === null ? [] : [this.#lastReading!])]
-    // The check's verdict is cached, and may be from before a jump. Markers written now would even seem to confirm the new time.
+    // `clockCheck` caches its result, which may be from before a jump of the clock. Timers must not be published on that basis: their
+    // transaction markers would carry the new time, and so seem to confirm it.
     const isCheckCurrent = Math.abs(checked.wallMs - checked.monotonicMs - localOffsetMs) <= JUMP_MIN_MS
     this.#isTrusted = checked.isTrusted && isCheckCurrent && this.#readings.length > 0
   }

@@ -1,5 +1,6 @@
-// Delayed delivery (docs/adr/0061-timers-live-in-a-compacted-topic.md). The leader of each partition of the timer topic indexes
-// its timers, and publishes them when they are due. Without that topic, nothing here runs.
+// Delayed delivery (docs/adr/0061-timers-live-in-a-compacted-topic.md). The leader of each partition of the timer topic keeps an index of
+// its timers in a shard, and publishes them when they are due. This class routes produced batches and requests to the shards. Without that
+// topic, nothing here runs.
 
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers/timers.ts'

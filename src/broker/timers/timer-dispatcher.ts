@@ -1,5 +1,10 @@
-// Publishes the due timers of one partition of the timer topic, in rounds of one transaction each. A target is in one round at a
-// time, so its timers keep their order. Timers that their target does not take are set aside, and tried again later.
+// Publishes the due timers of one partition of the timer topic to their target topics. It works in rounds: each round selects due timers,
+// reads them from the log, and writes them in one transaction, with a transactional id (a publisher) from a pool. Jobs with an id need no
+// transaction, and go through `publishJobs`.
+//
+// A target is in one round at a time, so its timers keep their order. Timers that their target does not take are blocked: they are set
+// aside, and tried again later. After a failed write the target is suspect, and gets rounds of its own, so that it cannot hold up the
+// others.
 
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER } from '../../base/async/task-scope.ts'
@@ -46,7 +51,7 @@ const STALLED_WARN_AFTER_MS = 10_000
 
 export interface TimerCounts {
   published: number
-  /** The sum over the published timers. */
+  /** The sum of the lateness of all published timers. */
   latenessMs: number
   dropped: number
   /** The runs of schedules; the published ones are part of `published`. */
@@ -62,7 +67,7 @@ export interface TimerDispatcherOptions extends PublisherPoolOptions, TimerTrans
 
 interface TroubledTarget {
   readonly backoff: TargetBackoff
-  /** As it was when the first timer was blocked. */
+  /** The topic's metadata when its first timer was blocked. A change may have removed the cause. */
   topic: TopicImage | undefined
   /** The publisher of its last failed transaction. Another try before that has ended would get the next one stuck too. */
   stuckPublisher: number | null
@@ -98,7 +103,7 @@ export class TimerDispatcher {
     })
   }
 
-  /** Also aborts what the previous leader left open, which would otherwise hold its timers until the transaction times out. */
+  /** Also aborts the transactions that the previous leader left open, which would otherwise hold their timers until they time out. */
   start(): void {
     for (const number of this.#log.index.openPublishers) this.#pool.reset(number)
     this.wake()
@@ -332,7 +337,7 @@ export class TimerDispatcher {
     })
   }
 
-  /** The targets take turns, so that each gets its share if the round cannot read them all. */
+  /** Selects the due timers of a round. It interleaves the targets, so that each gets its share if the round cannot read them all. */
   #select(topicIds: readonly TopicId[], nowMs: number): IndexedTimer[] {
     const limit = Math.ceil(TIMER_ROUND_MAX / topicIds.length)
     const ranked = topicIds.flatMap((topicId) => {
@@ -421,7 +426,7 @@ export class TimerDispatcher {
     }
   }
 
-  /** Nothing can be published for a reason that is not a target's. That is normal during a failover, so it is logged only later. */
+  /** Call when nothing can be published, and no target is the cause. That is normal during a failover, so it is logged only if it lasts. */
   #stall(reason: string): void {
     const nowMs = this.#options.environment.clock.monotonicMs()
     this.#stalledSinceMs ??= nowMs

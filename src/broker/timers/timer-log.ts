@@ -1,5 +1,6 @@
-// One leadership of a partition of the timer topic: its log together with its index. Every append goes through here, so the index
-// always reflects the end of the log, and a check of the index followed by an append is atomic.
+// One partition of the timer topic during one leadership: its log, together with the in-memory index of its pending timers. An index entry
+// has little more than the hash of a timer's id, its offset and its due time, so the rest is read from the log. Every append goes through
+// here, so the index always reflects the end of the log, and a check of the index followed by an append is atomic.
 
 import type { DueTimer } from '../../core/timers/publication.ts'
 import { readTimer, TOPIC_ID_BYTES } from '../../core/timers/stored-timer.ts'
@@ -27,7 +28,7 @@ const KEPT_MAX_BYTES = 4 * 1024 * 1024
 const YIELD_AFTER_BYTES = 1024 * 1024
 
 export interface ReadTimer extends DueTimer {
-  /** Of its record. */
+  /** The timestamp of the timer's record. */
   readonly timestampMs: number
 }
 
@@ -72,7 +73,10 @@ export class TimerLog {
     return this.#loader.hasEnded
   }
 
-  /** From this offset on, no record is a broker's copy of an earlier timer. Any record of an earlier leader may be one. */
+  /**
+   * A broker sometimes writes an existing timer again. From this offset on, no record is such a copy, so each timer there is new. Any
+   * record of an earlier leader may be a copy.
+   */
   get copiedBelow(): Offset {
     return this.#copiedBelow
   }

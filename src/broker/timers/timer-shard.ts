@@ -1,4 +1,5 @@
-// The timers of one partition of the timer topic, during one leadership.
+// The timers of one partition of the timer topic, during one leadership. The shard builds the index from the log, and connects its parts:
+// the writer appends what clients produce, the dispatcher publishes due timers, and the upkeep does background writes.
 
 import { decodeSchedule, idOf } from '../../core/timers/stored-timer.ts'
 import { TimerIndex } from '../../core/timers/timer-index.ts'
@@ -36,7 +37,7 @@ export class TimerShard implements Shard {
   readonly #options: TimerShardOptions
   readonly #loader: ShardLoader
   readonly #reload: () => void
-  /** Only markers are appended during the load. They are applied after it, which is harmless for those that it has read. */
+  /** Only transaction markers are appended during the load. They are applied after it, which is harmless if the load has read them too. */
   readonly #markersDuringLoad: { readonly marker: TransactionMarker; readonly endOffset: number }[] = []
   #loaded: Loaded | null = null
 

@@ -1,6 +1,6 @@
-// Publishes due timers in one transaction. Their tombstones are committed in the timer topic before any target is written, which
-// proves that this broker still leads it. The marker then ends the timers, or releases them: the index needs no other outcome.
-// The next timer of a schedule follows the tombstones, so it exists exactly if the run was published.
+// Publishes due timers in one transaction. Their tombstones are committed in the timer topic before any target topic is written, which
+// proves that this broker still leads. The transaction's marker then decides for the index: a commit ends the timers, and an abort makes
+// them pending again. The next timer of a schedule is in the same transaction, so it exists exactly if the run was published.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { buildSuccessors, fillBatch, type PartitionWrite } from '../../core/timers/publication.ts'

@@ -1,5 +1,6 @@
-// The background writes to one partition of the timer topic, one small step at a time. None of them changes a pending timer of an
-// existing target.
+// The background writes to one partition of the timer topic, one small step at a time. They drop the timers of deleted target topics, split
+// scattered batches (large ones whose timers are due at very different times), and write a daily record that keeps the clock trusted. None
+// of them changes a pending timer of an existing target.
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { buildTombstones, packTimers } from '../../core/timers/stored-timer.ts'
@@ -105,7 +106,10 @@ export class TimerUpkeep {
     return true
   }
 
-  /** Copies the pending timers of a large batch into small ones, by due time. Compaction then removes the original. */
+  /**
+   * Publishing a timer reads its whole batch. So this copies the pending timers of a large batch into small ones, by due time. Compaction
+   * then removes the original.
+   */
   async #rewriteBatch(baseOffset: number): Promise<void> {
     const { cpu } = this.#options.environment
     const timers = (await this.#log.readBatch(baseOffset)).filter(({ entry }) =>

@@ -1,6 +1,12 @@
-// Appends what clients produce to one partition of the timer topic, in the order of arrival. A batch may wait briefly: for the
-// index to load, for the time from which delays count, or for the metadata of a target that was created a moment ago.
-// A batch with schedules is converted twice: to find and check them, and again once their first runs are computed.
+// Appends what clients produce to one partition of the timer topic, in the order of arrival. Each batch is first converted to the stored
+// form: its records are checked and authorized, a delay becomes a due time, and the key becomes the target's topic id and the timer id.
+//
+// A batch may wait briefly: for the index of timers to load, for the controllers to confirm the time from which delays count, or for the
+// metadata of a target topic that was created a moment ago. Each wait counts from the arrival of the batch, so the waits of queued batches
+// do not add up.
+//
+// A record that creates or replaces a schedule is an upsert. A batch with upserts is converted twice: once to find and check them, and
+// again once the times of their first runs are computed.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
@@ -34,7 +40,7 @@ const CLOCK_WAIT_MAX_MS = 500
 const TARGET_WAIT_MAX_MS = 250
 const PUBLICATION_WAIT_MAX_MS = 2_000
 
-/** What a conversion lacked. */
+/** Why a batch cannot be appended yet: it names target topics that are unknown here, or has upserts that need their first runs. */
 interface Needs {
   readonly missingTargets: string[]
   readonly upserts: ScheduleUpsert[]
@@ -65,7 +71,7 @@ export class TimerWriter {
     this.#waits.wake()
   }
 
-  /** Call when the metadata has changed, and after a marker. */
+  /** Lets the waiting batches check again. Call when the metadata has changed, and after a transaction marker. */
   wake(): void {
     this.#waits.wake()
   }
@@ -107,7 +113,11 @@ export class TimerWriter {
     return 'written' in outcome ? outcome : await this.#appendSchedules(append, outcome.upserts, arrivedAtMs)
   }
 
-  /** Whether a schedule still owes the run that is being published is known only from the marker (JOB-08). */
+  /**
+   * Computes the first runs of the upserts, and appends their batch. A replaced schedule keeps a run that is due and not yet published. If
+   * a transaction is publishing that run, only its commit or abort tells whether the run is still needed. So this waits for the
+   * transaction's marker, and keeps further runs of these schedules from starting meanwhile (JOB-08).
+   */
   #appendSchedules(
     append: ConverterAppend,
     upserts: readonly ScheduleUpsert[],
@@ -141,7 +151,10 @@ export class TimerWriter {
       await this.#waits.sleep(Math.ceil(deadlineMs - clock.monotonicMs()))
   }
 
-  /** @returns without `firstRuns`, the schedules of the batch; if `mayWait`, the missing targets instead of refusing the batch. */
+  /**
+   * Validates, converts and appends the batch. It appends nothing, and returns `Needs` instead, in two cases: the batch has upserts and
+   * `firstRuns` is not given, or a target topic is unknown and `mayWait` is set. Without `mayWait`, an unknown target is an error.
+   */
   #tryAppend(append: ConverterAppend, mayWait: boolean, firstRuns?: FirstRuns): LeaderAppendResult | Needs {
     const { batches, acks, isPipelined, transactionVersion } = append
     append.requireWritable()
@@ -187,6 +200,7 @@ export class TimerWriter {
         'POLICY_VIOLATION',
         `Open transactions may hold ${TIMER_UNCOMMITTED_MAX} timers in a partition of ${TIMERS_TOPIC}. Commit smaller transactions.`,
       )
+    // null if the controllers have never confirmed the time. A delay cannot begin then, because the local clock may be behind.
     const confirmedMs = timerClock.delayStartMs()
     return toStoredBatch(batches, decompressed, {
       cpu: environment.cpu,
@@ -206,7 +220,7 @@ export class TimerWriter {
       firstRunOf(upsert) {
         const run = firstRuns?.get(upsert.recordIndex)
         if (run !== undefined) return run
-        // A batch with such a placeholder is not appended.
+        // The first conversion only collects the upserts. Its result has this placeholder, and is not appended.
         if (needs.upserts.push(upsert) <= SCHEDULES_PER_BATCH_MAX) return { dueMs: 0, doneUntilMs: 0 }
         throw new VltavaError(
           'MESSAGE_TOO_LARGE',
@@ -216,7 +230,10 @@ export class TimerWriter {
     })
   }
 
-  /** The budget only refuses new timers: stored ones always load, and can always be replaced or cancelled. */
+  /**
+   * Returns a function that says why a timer cannot be stored, or null if it can. The limits refuse only new timers: stored ones always
+   * load, and can always be replaced or cancelled.
+   */
   admission(index: TimerIndex): IntakeContext['shortageFor'] {
     const { usedBytes, limitBytes } = this.#options.memory()
     const newTargets = new Set<TopicId>()

@@ -1,5 +1,6 @@
-// The transactional ids of one partition of __transaction_state, for one leader epoch. Passes each request to the pure state
-// machine, stores the result, and carries out decisions and timeouts.
+// A shard of the transaction coordinator: the transactional ids of one partition of __transaction_state, in memory for one leader epoch. It
+// passes each request to the pure state machine, and stores the result. It also has the markers of each stored commit or abort sent, and
+// aborts the transactions that time out.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import {
