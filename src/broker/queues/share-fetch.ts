@@ -30,7 +30,10 @@ import type {
   ShareFetchResult,
 } from './share-sessions-api.ts'
 
-/** However short its `maxWaitMs`, a fetch waits this long for a load, a lease, permits or a read. An empty response would only bring it back. */
+/**
+ * However short its `maxWaitMs`, a fetch waits this long for the partition's state to load, and for a lease, permits or a read. After an
+ * empty response, the member would only send the same fetch again.
+ */
 const PREPARATION_WAIT_MS = 1_000
 /**
  * How long the slots that a response leaves free still count toward the demand for permits. The member reports when it fills them
