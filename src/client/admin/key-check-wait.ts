@@ -1,3 +1,5 @@
+// When `key.index=true` is set on an existing topic, the index is not added at once. The brokers first check the topic's keys, and may
+// refuse it. `alterConfigs` polls the topic's metadata here until that *key check* has ended.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { describeKeyCheck } from '../../model/key-check.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
@@ -6,8 +8,8 @@ import { fetchTopic } from '../cluster/routes.ts'
 import { awaitPropagation } from './propagation.ts'
 
 /**
- * Waits for the outcome of a request for the key index, unless the caller may not describe the topic.
- * @throws VltavaError INVALID_CONFIG; KEY_INDEX_LOADING at the deadline
+ * Resolves once the topic has its key index. It resolves at once if the caller may not describe the topic.
+ * @throws VltavaError INVALID_CONFIG if the index was refused or cancelled; KEY_INDEX_LOADING at the deadline
  */
 export function awaitKeyCheck(call: Call, name: string): Promise<void> {
   return call.retry<void>(async () => {

@@ -1,4 +1,7 @@
-// `cluster.moveTo`: asks the active controller for one step after another (ADR 116). It keeps no state that a repetition would need.
+// `cluster.moveTo` moves all replicas, leaders and votes of a running cluster to a given set of nodes, usually standbys in another region,
+// and makes the other nodes standbys (ADR 116). The active controller works out each next *step* from the metadata, and this loop only asks
+// for one step after another. It keeps no state, so an interrupted move can simply be repeated. An *obstacle* is a refusal of a step that
+// may end by itself, so the loop waits for a while before it gives up.
 import { transferController } from '../../formats/protocol/quorum-admin.ts'
 import { moveCluster } from '../../formats/protocol/standby.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
@@ -15,14 +18,17 @@ import { TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
 import { requireNodeIds } from './standby-admin.ts'
 
 const METHOD = 'cluster.moveTo'
-/** Writes to a partition wait for both regions until the step after its targets have caught up. */
+/**
+ * The pause between steps. It is short, because once a partition's new replicas have caught up, its writes wait for both regions until the
+ * next step.
+ */
 const PAUSE_MS = 50
-/** A step reads all partitions, so a move that waits for long asks less often. */
+/** After this long without progress, the pause grows to LONG_PAUSE_MS, because each step makes the controller read all partitions. */
 const LONG_WAIT_MS = 5_000
 const LONG_PAUSE_MS = 250
 /** How long an obstacle may last before the first step. A new active controller needs a moment to hear from every node. */
 const OBSTACLE_AT_START_MAX_MS = 5_000
-/** How long an obstacle may last later. A restart takes less. */
+/** How long an obstacle may last after the first step. The restart of a node takes less than that. */
 const OBSTACLE_MAX_MS = 60_000
 
 /** The refusals of a step that may end by themselves. */
@@ -102,7 +108,7 @@ async function step(call: Call, nodeIds: readonly NodeId[]): Promise<MoveProgres
     return progress
   } catch (thrown) {
     const error = toVltavaError(thrown)
-    // An election, or an earlier attempt, has made the target the active controller.
+    // ELECTION_NOT_NEEDED means that an election, or an earlier attempt, has already made that node the active controller.
     if (OBSTACLES.includes(error.code) || error.code === 'ELECTION_NOT_NEEDED') return error
     if (error.code !== 'UNSUPPORTED_VERSION' || !error.message.includes(moveCluster.name)) throw thrown
     const detail =

@@ -1,3 +1,5 @@
+// The controller commits a metadata change before the brokers have applied it. Admin calls wait here, so that the caller's next request
+// finds the change at whichever broker it reaches.
 import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import { ERRORS } from '../../model/error-codes.ts'
 import type { MetadataOffset } from '../../model/ids.ts'

@@ -1,3 +1,5 @@
+// `admin.planRecordLoss` and `admin.acceptRecordLoss`, the last resort for corrupt records that no replica has intact. The plan lists their
+// offsets. Accepting it gives those records up for good, so that readers can continue after them.
 import {
   acceptRecordLoss,
   describeCorruptRanges,

@@ -24,7 +24,7 @@ import { TIMEOUT_OPTIONS } from './admin-options.ts'
 import { followMoves } from './follow-moves.ts'
 import { awaitPropagation } from './propagation.ts'
 
-/** Each look makes the controller read all partitions of the topic, so a large topic is asked about less often. */
+/** The pause between polls is at least 1 ms for this many partitions, because each poll makes the controller read all of them. */
 const PARTITIONS_PER_PAUSE_MS = 20
 
 /** How far a change of the replication factor is. */

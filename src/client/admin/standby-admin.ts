@@ -12,7 +12,10 @@ import { attemptWithin, startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import { staleFlag } from './metadata-freshness.ts'
 
-/** In a disaster, each broker of the lost region would otherwise cost a timeout before the standby is asked. */
+/**
+ * How long `list` waits for the controller before it also asks the standbys directly. After the loss of a region, each of its brokers would
+ * otherwise cost a timeout first.
+ */
 const CONTROLLER_WAIT_MS = 1_000
 
 /** A standby, and what a recovery on it would lose. */
@@ -46,7 +49,10 @@ export interface AddStandbysOptions extends TimeoutOptions {
   readonly nodeIds: readonly NodeId[]
 }
 
-/** The options for several nodes, if a call has `nodeIds`. In a fake of `add`, `Ids` is its constraint, so a fake of 0.5.0 still compiles. */
+/**
+ * `AddStandbysOptions` if a call has `nodeIds`. In a user's mock of `add`, `Ids` is its own constraint. The result is then
+ * `StandbyOptions`, so that a mock written for release 0.5.0 still compiles.
+ */
 type IfSeveral<Ids> = Ids extends unknown
   ? NonNullable<unknown> extends Ids
     ? StandbyOptions
@@ -123,7 +129,7 @@ export class StandbyAdmin {
    */
   async list(options: TimeoutOptions = {}): Promise<readonly StandbyDescription[]> {
     const call = startCall(this.#context, options, 'standbys.list')
-    // The request's own error says more than that of the limit, and its last dial can outlast its deadline.
+    // Let the limit outlast the request, whose own error says more than a timeout. Its last attempt to connect can end after its deadline.
     const limitMs = call.remainingMs + this.#context.settings.connectTimeoutMs
     const response = await attemptWithin(call, limitMs, (part) => {
       const viaController = part.send(describeStandbys, {}, CONTROLLER)

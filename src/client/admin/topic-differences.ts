@@ -1,5 +1,6 @@
-// With `ifNotExists`, creating a topic leaves an existing one as it is. Without a warning, someone who adds partitions or a longer
-// retention to that call would learn only from idle workers or lost records that it had no effect.
+// Warns if `createTopic` with `ifNotExists` finds a topic that differs from its options. The call leaves that topic as it is. Without a
+// warning, someone who adds partitions or a longer retention to the call would learn only from idle workers or lost records that it had no
+// effect.
 
 import { toVltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'

@@ -22,7 +22,10 @@ const WAITS_MAX = 50_000
 export const WATCHES_MAX = 256
 /** How long a call that has timed out may take to find the cause. */
 const DIAGNOSIS_MAX_MS = 500
-/** The pause before a group is described to explain a timeout. Waits for a stalled group time out in large numbers, and then share it. */
+/**
+ * The pause before a group is described to explain a timeout. Waits for a stalled group time out in large numbers, and the pause lets them
+ * share one description.
+ */
 const DIAGNOSIS_DELAY_MS = 50
 
 interface Wait extends Waiter {

@@ -344,7 +344,10 @@ export class Producer {
     return this.#withoutLinger(this.#accepted.drained())
   }
 
-  /** Turns lingering off while it waits for records to reach a batch. They may need the buffer space of batches that still linger. */
+  /**
+   * Turns lingering off while it waits for records to reach a batch. Those records may need the buffer space of the lingering batches. They
+   * may also never arrive, and must then not hold those batches up.
+   */
   async #withoutLinger(waiting: Promise<unknown>): Promise<void> {
     this.#accumulator.waitingFlushes++
     this.#sender.loop.wake()

@@ -5,7 +5,7 @@
 //
 // 1. It applies new metadata, and fails the batches that have passed their delivery deadline.
 // 2. For each partition whose next batch is due, it finds the leader and checks that the connection can take more bytes.
-// 3. It gives the batch a sequence number, by which the leader recognizes a retry and keeps the batches in order.
+// 3. With idempotence, it gives the batch a sequence number, by which the leader recognizes a retry and keeps the batches in order.
 // 4. It sends the batches in produce requests, and sleeps until the next batch is due or an event wakes it.
 //
 // The loop never waits for a response. `ProduceResultHandler` gets the responses, and completes, retries or fails each batch. At the

@@ -242,7 +242,8 @@ export class TransactionalProducer implements TransactionalEpochs {
     const body = { transactionalId, transactionTimeoutMs: this.#timeoutMs, current, automatic }
     try {
       await this.#requestEpoch(call, ({ send }) => send(initTransactions, body))
-      // The coordinator initializes an id only after its last transaction's markers are written, so even a slow response leaves it free.
+      // The coordinator initializes an id only after its last transaction's markers are written. So however long that took, the id is not
+      // blocked any more.
       this.#mayBeBlocked = false
     } catch (thrown) {
       const error = toVltavaError(thrown)

@@ -1,4 +1,4 @@
-// The problems that the brokers report themselves. No I/O.
+// Turns the problems that the brokers report themselves into findings of the health check. No I/O.
 
 import { fromReportedProblem } from '../../../formats/protocol/surveys/problems.ts'
 import type { Finding } from '../../../model/problems.ts'
@@ -6,11 +6,11 @@ import type { ObservedCluster } from './observation.ts'
 
 export function* reportedProblems({ brokers }: Pick<ObservedCluster, 'brokers'>): Iterable<Finding> {
   for (const { brokerId, contact } of brokers) {
-    // A broker that does not serve, hides its state or lacks all surveys is a finding of another area.
+    // Other parts of the health check report a broker that does not serve, whose state ACLs hide, or that is too old to have statistics.
     if (contact.kind !== 'serving' || typeof contact.stats === 'string') continue
     const { problems = [] } = contact
     if (problems === 'unsupported') {
-      // Only a warning, or the check could not gate an upgrade from that release.
+      // This is only a warning. Otherwise the health check could not gate a rolling upgrade from that release.
       yield {
         code: 'problems-unchecked',
         message: `Broker ${brokerId} runs a release that does not report its problems`,

@@ -1,4 +1,5 @@
-// The problems of standbys. None is worse than a warning, because no write and no election depends on a standby. No I/O.
+// The health check's findings about standbys: whether each one runs, and how old its consistent point is, which is how much a recovery on
+// it would lose. No finding is worse than a warning, because no write and no election depends on a standby. No I/O.
 
 import { compareSeverities, type Finding, severityOf } from '../../../model/problems.ts'
 import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
@@ -16,7 +17,7 @@ export function standbyProblems({ standbys = [] }: ObservedCluster): readonly Fi
     const ofRole = [...roleProblems(standby)].map(
       (finding): Finding => ({ ...finding, command, ...(broker && { brokerId: status.nodeId }) }),
     )
-    // What a standby reports without a controller is about its link, or comes from old metadata.
+    // Ignore what a standby reports while it has no contact with the controller: that is about its link, or comes from old metadata.
     if (broker === null || status.state !== 'running') return ofRole
     const ofNode = [
       ...[...diskProblems(broker)].map((finding) => ({ ...finding, brokerId: status.nodeId })),

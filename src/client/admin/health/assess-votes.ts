@@ -1,4 +1,5 @@
-// Controllers that lack their vote, and a quorum that is too small for its cluster. No I/O.
+// The health check's findings about controllers that lack their vote in the Raft quorum, and about a quorum that is too small for its
+// cluster. No I/O.
 import { plural } from '../../../base/number-text.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { FAULT_TOLERANT_COUNT } from '../../../model/limits.ts'
@@ -7,7 +8,10 @@ import type { Finding } from '../../../model/problems.ts'
 import type { NonVoter, QuorumDescription } from '../quorum-admin.ts'
 import type { ObservedQuorum } from './observation.ts'
 
-/** An earlier release does not report the states. There, a learner gets a vote only from an operator. */
+/**
+ * The controllers without a vote, each with the reason. An earlier release does not report the reasons, so they are then inferred: there, a
+ * learner gets a vote only from an operator.
+ */
 export function nonVotersIn({ members, nonVoters }: QuorumDescription): readonly NonVoter[] {
   const voters = new Set(members.filter(({ isVoter }) => isVoter).map(({ nodeId }) => nodeId))
   return (
@@ -32,7 +36,7 @@ export function voteProblems(quorum: ObservedQuorum, brokerIds: readonly NodeId[
   return size < FAULT_TOLERANT_COUNT ? [] : [fragileQuorum(quorum, size)]
 }
 
-/** The recovered cluster refuses such a node as it is, and the node then exits. */
+/** For a former voter that a forced recovery has left out. If it starts with its old data, the cluster refuses it, and the node exits. */
 function leftBehindVoter(nodeId: NodeId, all: readonly NodeId[]): Finding {
   return {
     code: 'voter-missing',

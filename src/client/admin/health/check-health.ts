@@ -1,3 +1,5 @@
+// `cluster.health`. One check first collects facts from the nodes (`observeCluster`), and then judges them without I/O (`assessHealth`).
+// With `waitMs`, it repeats the check until the cluster is healthy.
 import type { ClientContext } from '../../cluster/client-context.ts'
 import {
   booleanOption,
@@ -13,7 +15,9 @@ import type { ClusterHealth } from './health-report.ts'
 import { observeCluster } from './observe-cluster.ts'
 
 const RECHECK_INTERVAL_MS = 500
-/** How long a wait outlasts refused logins: a new cluster accepts connections just before it has created its first user. */
+/**
+ * How long `waitMs` still applies while logins are refused. A new cluster accepts connections just before it has created its first user.
+ */
 const REFUSAL_GRACE_MS = 3_000
 
 export const HEALTH_TIMEOUT_RANGE_MS = { min: 500, max: 300_000 } as const

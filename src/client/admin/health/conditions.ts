@@ -62,7 +62,7 @@ export function partitionFindings(topics: readonly TopicCounts[]): readonly Part
   })
 }
 
-/** A leading dash would read as an option, and quoting replaces control characters. */
+/** Whether a suggested command can contain the name. A leading dash would read as an option, and quoting replaces control characters. */
 function isTypable(name: string): boolean {
   return printableLine(name) === name && !name.startsWith('-')
 }

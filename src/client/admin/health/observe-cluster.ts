@@ -49,7 +49,7 @@ interface Check {
   readonly startMs: number
   readonly stepMs: number
   readonly isRestricted: boolean
-  /** These are reported anyway, so the check does not wait for their votes. */
+  /** The brokers that did not respond. They are reported anyway, so the check does not wait for them to respond as voters. */
   readonly silentBrokers: readonly NodeId[]
 }
 
@@ -128,7 +128,7 @@ function withContacts(brokers: readonly BrokerView[], probes: readonly Probe[]):
     .toSorted((a, b) => a.brokerId - b.brokerId)
 }
 
-/** Without a controller, only a standby itself knows its point. */
+/** Asks a broker that has contact with the controller, or else a standby: without a controller, only the standby knows its own point. */
 async function observeStandbys(call: Call, probes: readonly Probe[]): Promise<readonly StandbyStatus[]> {
   const sources = probes.flatMap(({ broker, contact }) =>
     contact.kind === 'serving' && typeof contact.stats !== 'string' ? { ...contact, broker } : [],

@@ -54,7 +54,9 @@ export async function observeGroups(call: Call, check: GroupCheck): Promise<Obse
   }
 }
 
-/** The survey omits hidden groups silently, but `describe` on the cluster lists their names. */
+/**
+ * Finds out whether ACLs hide groups from the lag survey. The survey omits them silently, but `describe` on the cluster lists their names.
+ */
 async function findHiddenGroups(call: Call, surveyed: ReadonlySet<string>): Promise<ObservedGroups['gap']> {
   const nextRequest = (): Call => call.renewed(Math.max(TIMEOUT_MIN_MS, call.remainingMs))
   try {

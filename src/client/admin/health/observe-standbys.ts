@@ -1,4 +1,4 @@
-// The standbys' part of a health check.
+// Collects the status of each standby for a health check. A standby reports its status to the active controller in its heartbeats.
 
 import { describeStandbys } from '../../../formats/protocol/standby.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -8,7 +8,10 @@ import type { BrokerView } from '../../cluster/cluster-view.ts'
 import { queryBroker } from '../admin-call.ts'
 import type { ObservedBroker, ObservedStandby } from './observation.ts'
 
-/** Returns nothing if the broker fails. Waits for the heartbeat of a running standby, which a new controller has not had yet. */
+/**
+ * Asks a broker for the statuses; the list is empty if that fails. It repeats the request while a running standby has no report, because a
+ * newly elected controller has not had that standby's heartbeat yet.
+ */
 export async function fetchStandbyStatuses(
   call: Call,
   broker: BrokerView,

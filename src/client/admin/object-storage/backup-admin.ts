@@ -44,7 +44,7 @@ import {
 const POLL_MIN_MS = 50
 const POLL_MAX_MS = 1_000
 const REMOVAL_WAIT_MS = 5_000
-/** Outlasts a brief outage. A wrong key should not take the whole timeout to show. */
+/** How long the start of a backup retries an unavailable store. It outlasts a brief outage, yet reports a wrong access key early. */
 const STORE_WAIT_MS = 5_000
 const STORE_ERRORS_MAX = 5
 const PROBLEMS_MAX = 1_000
@@ -207,7 +207,7 @@ export class BackupAdmin {
   }
 }
 
-/** All attempts have the same token, so that they start one backup. */
+/** Returns the function that makes one attempt to start a backup. All attempts send the same random token, so they start only one. */
 function backupRequest(
   call: Call,
   isFull: boolean,
@@ -240,7 +240,7 @@ async function waitWhileRunning(
   }
 }
 
-/** Needs no pause, because the broker waits before it responds without a result. */
+/** Repeats a request until its response has a result. That needs no pause, because the broker waits before it responds without one. */
 export async function pollResult<Request, Result>(
   call: Call,
   api: Api<Request, { readonly result: Result | null }>,

@@ -34,7 +34,7 @@ const POLL_MIN_MS = 50
 const POLL_MAX_MS = 1_000
 /** A wrong URL or key looks like an outage, and should not take the whole timeout to be reported. */
 const STORE_RETRY_MS = 5_000
-/** These end the start itself. Any other error may concern only one poll, while the start goes on. */
+/** These errors mean that the restore was not started. Any other error may concern only one poll, while the broker goes on starting it. */
 const START_REFUSALS: readonly ErrorName[] = [
   'RESTORE_REFUSED',
   'TOPIC_ALREADY_EXISTS',

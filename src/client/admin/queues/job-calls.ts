@@ -175,7 +175,7 @@ export async function purgeJobs(call: Call, scope: JobScope, includesBackoff: bo
   return { purged: await sumOver(partitions, 'purged', purge), warnings }
 }
 
-/** For the requests that need a broker with `find-jobs`. */
+/** Sends a request to the partition's leader, which must run a release with the API `find-jobs`. Otherwise throws UNSUPPORTED_VERSION. */
 export function atJobLeader<Result>(
   call: Call,
   queue: string,

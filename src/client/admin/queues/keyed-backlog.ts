@@ -1,5 +1,6 @@
-// Finds out whether the backlog of a queue has a job with a key. It walks the log instead of listing the jobs of each state, because
-// a job that changes its state between two listings would be in neither.
+// Finds out whether a queue has an unfinished job with a key in one partition. Adding partitions moves keys, so with `orderByKey` later
+// jobs could overtake such a job. It reads the log and asks for the state of each keyed record. Listing the jobs of each state would not
+// do: a job that changes its state between two listings would be in neither.
 import { findJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'

@@ -1,3 +1,5 @@
+// Guards `createPartitions`. A queue with `orderByKey` runs the jobs of one key in order, which works only within a partition. Adding
+// partitions moves keys, so a key's new jobs could overtake its unfinished ones in the old partition.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import {
   describeOrderRisk,
@@ -16,8 +18,8 @@ import { hasKeyedJob } from './keyed-backlog.ts'
 import { fetchQueues } from './queue-admin.ts'
 
 /**
- * A queue that cannot be described only causes a warning, because most topics have no ordered queue, and adding partitions needs no
- * coordinator. But an ordered backlog is refused unless none of its jobs turns out to have a key.
+ * Throws if an ordered queue has unfinished jobs in the topic, unless it can show that none of them has a key. A queue that cannot be
+ * described only causes a warning: most topics have no ordered queue, and adding partitions should not depend on a coordinator.
  * @throws VltavaError POLICY_VIOLATION, ABORTED, CLOSED
  */
 export async function requireOrderedQueuesDrained(call: Call, growth: TopicGrowth): Promise<void> {

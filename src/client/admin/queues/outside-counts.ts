@@ -1,12 +1,12 @@
-// Counts the records of a queue that are outside its topics: dead letters and timers. They have ACLs and leaders of their own, so
-// a count that fails is unknown, and the description stands.
+// For `queues.describe`: counts the records of a queue that are outside its topics, which are its dead letters and its timers. Their topics
+// have ACLs and leaders of their own. So if a count fails, it is reported as unknown, and the rest of the description is still returned.
 import { VltavaError } from '../../../model/errors.ts'
 import type { Call } from '../../cluster/call.ts'
 import { attemptWithin } from '../admin-call.ts'
 import { countPendingTimers } from '../timers/timer-queries.ts'
 import { type CountsByTopic, type DescribeQueueResponse, retrySources } from './queue-description.ts'
 
-/** Leaves the caller a description in good time while a dead-letter or timer partition has no leader. */
+/** Limits each count, so that the caller gets a description in good time even if a dead-letter or timer partition has no leader. */
 const COUNT_TIMEOUT_MS = 5_000
 
 export interface PendingLettersQuery {

@@ -1,5 +1,6 @@
-// Pauses and pins a queue. Both are group configs, which reach the coordinator with the metadata, and each partition's leader with
-// the response to its next state write.
+// Pauses a queue, or pins its policy so that joining workers cannot change it. Both *switches* are group configs. A change reaches the
+// coordinator with the metadata. Each partition's leader learns of it from the response to its next write of the queue's state to the
+// coordinator. The calls wait until the change is in effect.
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { QUEUE_PAUSED_CONFIG, QUEUE_PINNED_CONFIG } from '../../../model/queues/queue-config.ts'
 import type { Call } from '../../cluster/call.ts'
@@ -8,7 +9,7 @@ import { changeConfigs, fetchConfigs } from '../config-calls.ts'
 import { fetchQueue, olderNodeError } from './fetch-queue.ts'
 import type { DescribeQueueResponse } from './queue-description.ts'
 
-/** A leader delivers for 1 s after a state write began. The rest is a margin for its clock. */
+/** Each state write gives a leader a lease: it may deliver jobs for 1 s after the write began. The rest is a margin for its clock. */
 const LEASE_WAIT_MS = 1_250
 const POLL_MS = 100
 
