@@ -1,4 +1,4 @@
-// The high watermark is the offset below which all records are committed. The leader's and the follower's state machines share this class.
+// The high watermark is the offset below which all records are committed. PartitionLeader and PartitionFollower share this class.
 
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
