@@ -1,3 +1,5 @@
+// The active controller's handlers for admin requests: topics, configs, elections, reassignments and the removal of brokers. Most handlers
+// only run the matching command from src/core/metadata/decisions/, and respond once its records are committed.
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import type { Random } from '../base/random.ts'
@@ -63,7 +65,10 @@ import { RefusedTopics } from './refused-topics.ts'
 import type { ReplicaAdjuster } from './replica-adjuster.ts'
 import type { ReplicaRemovals } from './replica-removals.ts'
 
-/** Small logs are checked within this time, so their replicas are gone when the reassignment is acknowledged. */
+/**
+ * How long the response to a reassignment waits for the check that precedes the removal of replicas (replica-removals.ts). Small logs are
+ * checked within this time, so their reassignment is complete when the response arrives.
+ */
 const REMOVAL_WAIT_MS = 1_000
 
 export interface AdminHandlersOptions {

@@ -1,5 +1,6 @@
-// Observes the other controllers, and runs the steps of auto-join on the active one. It needs no timer: a learner responds to
-// every heartbeat, and each of its messages is an occasion for the next step.
+// Runs auto-join, by which the active controller gives a learner (a controller without a vote) its vote without an operator (ADR 65). This
+// file tracks when each controller was last heard from, and decide-auto-join.ts chooses each step. It needs no timer: a learner responds to
+// every Raft heartbeat, and each of its messages triggers the next step.
 
 import type { TaskRun } from '../base/async/task-monitor.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
@@ -18,7 +19,10 @@ import type { Controller } from './controller.ts'
 import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
 import type { RaftDriver } from './raft-driver.ts'
 
-/** A running voter that gets no heartbeats campaigns at least every two election timeouts, so it would have been heard. */
+/**
+ * A voter's directory counts as lost after this many election timeouts of silence. A running voter that gets no heartbeats campaigns at
+ * least every two election timeouts, so it would have been heard.
+ */
 const LOST_DIRECTORY_ELECTION_TIMEOUTS = 3
 
 export interface AutoJoinerOptions extends Pick<QuorumObservation, 'initialVoters' | 'configured'> {
@@ -38,7 +42,7 @@ interface LastMessage extends Pick<Sender, 'url' | 'isNewcomer'> {
 
 export class AutoJoiner {
   readonly #options: AutoJoinerOptions
-  /** By directory, because two processes may claim one node id. The least recently heard comes first. */
+  /** Keyed by directory id, because two processes may claim one node id. The directory that was heard least recently comes first. */
   readonly #lastMessages = new Map<DirectoryId, LastMessage>()
   /** An inactive controller hears only its leader, so silence counts from when this node became active. */
   #activeSince: { readonly term: number; readonly atMs: number } | null = null
@@ -66,7 +70,7 @@ export class AutoJoiner {
     tasks.spawn({ name: 'auto-join', onError: 'fatal' }, (run) => this.#step(run))
   }
 
-  /** Only the active controller knows who follows. */
+  /** What this node knows about the controllers. Call it on the active controller, since only that one knows who follows the log. */
   observe(): QuorumObservation {
     const { initialVoters, configured, own, driver } = this.#options
     const followers = driver.followers.map(({ id: nodeId, directoryId, isCaughtUp }): ObservedController => {
@@ -77,7 +81,7 @@ export class AutoJoiner {
     return { initialVoters, configured, controllers, isSilent: (directoryId) => this.#isSilent(directoryId) }
   }
 
-  /** According to the committed metadata. */
+  /** The controllers that have no vote in the committed metadata, each with the reason. */
   nonVoters(): readonly NonVoter[] {
     const { controller } = this.#options
     const nodesBelowVersion = (version: number): readonly NodeId[] =>

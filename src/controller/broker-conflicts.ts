@@ -1,5 +1,7 @@
-// Refuses brokers that have applied metadata which this controller's log lacks. Following the older history would make them delete
-// or truncate logs by assignments and leaders that were replaced long ago.
+// Refuses brokers that have applied metadata which this controller's log lacks, as happens when a controller starts on an old copy of its
+// disk (ADR 93). A broker's requests name the last entry that it has applied, and this file looks that entry up in the controller's
+// lineage, a summary of its log. A broker that followed the older history would delete or truncate logs because of assignments and leaders
+// that were replaced long ago.
 
 import { isStandbyNode } from '../core/metadata/cluster-image.ts'
 import type { Connection } from '../io/net/connection.ts'
@@ -38,7 +40,8 @@ export class BrokerConflicts {
   }
 
   /**
-   * Runs the handler of a broker's request. Without `applied`, the verdict on the connection's earlier requests counts.
+   * Runs the handler of a broker's request, unless this controller lacks `applied`, the last entry that the broker has applied. Once a
+   * request was refused, so is every later request on its connection, including those without `applied`.
    * @throws VltavaError INCONSISTENT_CLUSTER_ID
    */
   unlessInConflict<T>(
@@ -57,7 +60,7 @@ export class BrokerConflicts {
     const { nodeId, controller, driver } = this.#options
     if (controller.activeTerm === null) throw controller.notControllerError()
     if (this.#refused.get(brokerId) !== connection) {
-      // A deposed controller lacks the entries of its successor too.
+      // A deposed controller also lacks entries, those of its successor. So confirm first that this node still leads.
       await driver.readBarrier(COMMAND_TIMEOUT_MS)
       this.#refused.set(brokerId, connection)
     }

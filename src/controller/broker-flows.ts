@@ -1,4 +1,5 @@
-// The active controller's handlers for broker requests. The broker id comes from the authenticated connection (SEC-33).
+// The active controller's handlers for the requests of brokers: registration, heartbeats, ISR changes, producer ids, and fetches of the
+// metadata log. The broker id comes from the authenticated connection, so that no broker can speak for another (SEC-33).
 
 import type { Log } from '../base/log.ts'
 import {
@@ -142,7 +143,8 @@ export class BrokerHandlers {
         `Metadata offset ${fromOffset} is outside of the log, which has 1 to ${committedLog.lastOffset}.`,
       )
     }
-    // A controller on a rolled-back disk can have lost the empty entries of some elections, and used their offsets again.
+    // The broker says how many of the entries before `fromOffset` were empty, as the first entry of each term is. A controller on an old
+    // copy of its disk can have lost those entries, and used their offsets for records. The response then starts at those records.
     const firstOffset = committedLog.firstWithRecords(fromOffset - (body.emptyEntries ?? 0), fromOffset)
     if (firstOffset === undefined) await committedLog.waitForEntries(fromOffset, body.maxWaitMs)
     if (controller.activeTerm !== activeTerm) throw controller.notControllerError()

@@ -1,5 +1,12 @@
-// Tracks broker heartbeats and connections on the active controller, and fences brokers whose session expires. Pending socket
-// input is read before fencing, since heartbeats may have queued up during a local stall.
+// Notices that a broker is gone, which is the first step of a failover. Each broker sends heartbeats to the active controller, which keeps
+// a session for every unfenced broker. The session expires if no heartbeat arrives within the session timeout. It expires sooner if the
+// broker's connection closes, and the broker does not reconnect within a short grace period. The controller then fences the broker, which
+// takes it out of every ISR and elects new leaders for its partitions.
+//
+// `BrokerLiveness` computes when the sessions expire. This file is its shell: it watches the connections, runs the timer, and starts the
+// fencing. Sessions are only in memory, so each new active controller begins them anew.
+//
+// An incarnation is one run of a broker's process. A broker that restarts keeps its id, but has a new incarnation id and broker epoch.
 
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
@@ -26,20 +33,21 @@ export interface BrokerSessionsOptions {
   readonly nodeId: NodeId
   readonly term: number
   readonly settings: LivenessSettings
-  /** Whether this node's connection to that broker incarnation closed or was refused. */
+  /** Whether this node's own connection to the broker's registered incarnation has closed or was refused. */
   readonly isDisconnected: (broker: BrokerImage) => boolean
-  /** Resolves to true once the broker is fenced or no longer needs to be. Never rejects. */
+  /** Fences the broker. Resolves to true once it is fenced or no longer needs to be, and to false if that failed. Never rejects. */
   readonly fence: (expired: ExpiredBroker) => Promise<boolean>
 }
 
-/** The connections and the latest request of one broker process. `lastRequestConnection` may have closed since. */
+/** The connections and the latest request of one incarnation. `lastRequestConnection` may have closed since that request. */
 interface BrokerConnectionActivity {
   lastRequestConnection: Connection
   lastRequestAtMs: number
-  /** The broker process's open connections: several while it switches between a direct one and one relayed by another node. */
+  /** There are several while the broker switches between a direct connection and one that another node relays. */
   readonly openConnections: Set<Connection>
 }
 
+/** The sessions of all brokers, and what their heartbeats report, for one term of the active controller. */
 export class BrokerSessions {
   readonly health = new BrokerHealth()
   readonly leaderHandover = new LeaderHandover(this.health)
@@ -56,8 +64,8 @@ export class BrokerSessions {
   #stopped = false
 
   /**
-   * Every unfenced broker starts with a full session timeout, or only the disconnect grace period if this node's connection to it
-   * is down: whatever killed the previous controller may have killed that broker too.
+   * Gives every unfenced broker a full session timeout in which to find this controller. A broker to which this node has lost its
+   * connection gets only the grace period, because whatever killed the previous controller may have killed that broker too.
    */
   constructor(options: BrokerSessionsOptions, image: ClusterImage) {
     this.#options = options
@@ -79,7 +87,7 @@ export class BrokerSessions {
     this.#expiryCheckTimer?.cancel()
   }
 
-  /** A broker with a new epoch starts with a full session timeout. */
+  /** Call with each committed image. Starts a session for each newly unfenced broker, and ends the sessions of fenced brokers. */
   onImage(image: ClusterImage): void {
     this.standbyReports.onImage(image)
     const unfencedBrokers = new Map<NodeId, BrokerImage>()
@@ -101,6 +109,10 @@ export class BrokerSessions {
     this.#scheduleExpiryCheck()
   }
 
+  /**
+   * Notes that an incarnation has sent a request, and watches the connection on which it came. If the connection of the latest request
+   * closes, the broker's grace period begins. A request on another connection cancels the grace period.
+   */
   recordBrokerRequest(peer: PeerIdentity, lastRequestConnection: Connection): void {
     const { nodeId, incarnationId } = peer
     const lastRequestAtMs = this.#options.clock.monotonicMs()
@@ -147,17 +159,22 @@ export class BrokerSessions {
     return connection?.isOpen === true ? connection : null
   }
 
-  /** Like `isAlive`, but returns `unknown` instead of `silent` until this controller has been active for a session timeout. */
+  /**
+   * Like `isAlive`, but with a third answer. Until this controller has been active for a session timeout, an incarnation that it has not
+   * heard from is `unknown` instead of `silent`.
+   */
   incarnationLiveness(incarnationId: IncarnationId): IncarnationLiveness {
     if (this.isAlive(incarnationId)) return 'heard'
     const { clock, settings } = this.#options
     return clock.monotonicMs() - this.#startedAtMs < settings.sessionTimeoutMs ? 'unknown' : 'silent'
   }
 
+  /** This controller's clock. A standby echoes it in its next report, so that a delayed report does not look newer than it is. */
   get controllerTime(): ControllerTime {
     return this.standbyReports.timeAt(this.#options.clock.monotonicMs())
   }
 
+  /** Renews the session of an unfenced broker, and records what its heartbeat reports. Ignores a heartbeat of another broker epoch. */
   heartbeat(
     broker: { readonly brokerId: NodeId; readonly brokerEpoch: number },
     report: HealthReport & {
@@ -191,8 +208,9 @@ export class BrokerSessions {
   }
 
   /**
-   * The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. A broker that stops does not wait
-   * for a standby, which takes over nothing.
+   * The lowest metadata offset that the unfenced brokers other than `brokerId` have applied; Infinity if there are none. A broker in
+   * controlled shutdown waits for this offset, so that its successors know that they lead. Standbys take over no partitions, so they count
+   * only if `brokerId` is null.
    */
   minAppliedOffsetExcluding(brokerId: NodeId | null): MetadataOffset {
     let lowest = Number.POSITIVE_INFINITY
@@ -204,9 +222,9 @@ export class BrokerSessions {
   }
 
   /**
-   * After one of a broker's connections closes, checks whether the broker is alive on another: a recovering direct connection may
-   * deliver old requests and then close while the broker still uses one relayed by a third node.
-   * An open socket may belong to a dead broker, so only a response cancels the disconnect grace period.
+   * Asks a broker whether it is alive on a connection that is still open, after the connection of its latest request has closed. A direct
+   * connection that recovers from an outage may deliver old requests and then close, while the broker still uses a relayed connection. An
+   * open socket may belong to a dead broker, so only a response cancels the grace period.
    */
   #checkAliveOnConnection(peer: PeerIdentity, connection: Connection): void {
     const timeoutMs = this.#options.settings.sessionTimeoutMs
@@ -228,7 +246,9 @@ export class BrokerSessions {
     if (isClosed) this.#liveness.onDisconnect(broker.brokerId, nowMs)
   }
 
-  /** Forgets broker processes that a restart replaced. One whose connection is still open is forgotten when it closes. */
+  /**
+   * Forgets the incarnations that are no longer registered. An incarnation whose connection is still open is forgotten when that closes.
+   */
   #forgetOldIncarnations(image: ClusterImage): void {
     for (const { brokerId, incarnationId } of this.#registeredBrokers.values()) {
       if (image.brokers.get(brokerId)?.incarnationId === incarnationId) continue
@@ -237,6 +257,10 @@ export class BrokerSessions {
     }
   }
 
+  /**
+   * Sets the timer for the next session that can expire. The timer lets Node read pending socket input first: if this process has stalled,
+   * heartbeats that arrived in time may still be waiting there.
+   */
   #scheduleExpiryCheck(): void {
     this.#expiryCheckTimer?.cancel()
     this.#expiryCheckTimer = null
@@ -263,7 +287,10 @@ export class BrokerSessions {
     this.#scheduleExpiryCheck()
   }
 
-  /** Such a broker is silent only while the process is paused. Nobody could take over, so fencing would just end the locks of its jobs. */
+  /**
+   * Whether the broker is the cluster's only one, runs on this node, and is still connected. Such a broker misses heartbeats only while the
+   * whole process is paused. No other broker could take over, so fencing it would only end the locks on the jobs of its queues.
+   */
   #isOnlyBrokerInThisProcess({ brokerId }: ExpiredBroker): boolean {
     const broker = this.#registeredBrokers.get(brokerId)
     if (broker === undefined || brokerId !== this.#options.nodeId) return false
@@ -271,7 +298,10 @@ export class BrokerSessions {
     return this.#activityByIncarnation.get(broker.incarnationId)?.lastRequestConnection.isOpen === true
   }
 
-  /** Starts a new session for a broker that was fenced and unfenced within one metadata commit, which `onImage` misses. */
+  /**
+   * Starts a new session if the broker is unfenced again when its fencing resolves. The fencing and the unfencing can be committed
+   * together. `onImage` then never sees the broker fenced, and so does not start the session.
+   */
   #restartSession({ brokerId }: ExpiredBroker): void {
     const broker = this.#unfencedBrokers.get(brokerId)
     if (this.#stopped || broker === undefined || this.#liveness.isTracked(brokerId)) return
@@ -279,6 +309,7 @@ export class BrokerSessions {
     this.#scheduleExpiryCheck()
   }
 
+  /** Tracks the broker again as disconnected, so that it expires once more unless it is heard from first. */
   #retryFencing({ brokerId, brokerEpoch }: ExpiredBroker): void {
     const broker = this.#unfencedBrokers.get(brokerId)
     if (this.#stopped || broker?.brokerEpoch !== brokerEpoch) return

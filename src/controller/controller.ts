@@ -1,5 +1,11 @@
-// The metadata state machine. Every quorum member maintains the committed image. The quorum leader is the active controller: it
-// runs commands against an image that includes uncommitted records, proposes their records, and responds after the commit.
+// Keeps the cluster's metadata, and commits every change to it through Raft. It is the counterpart of Kafka's QuorumController.
+//
+// Every controller applies the committed entries of the Raft log to its metadata image. Only the Raft leader, the active controller, makes
+// changes. Each change is a command: a pure function from src/core/metadata/ that reads the image, and returns metadata records and a
+// response. `run` proposes the records as one Raft entry, and returns the response once that entry is committed.
+//
+// A command does not wait for earlier commands to commit. It reads the speculative image, which is the committed image plus all records
+// that this controller has proposed. If the controller loses its leadership, it discards that image and fails the waiting commands.
 import { assert } from '../base/assert.ts'
 import type { TaskRun } from '../base/async/task-monitor.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
@@ -54,6 +60,7 @@ export interface ControllerOptions {
   readonly snapshotFiles: SnapshotFiles
 }
 
+/** The state that exists only while this node is the active controller. It is created anew for each term. */
 interface ActiveControllerState {
   readonly term: number
   readonly tasks: TaskScope
@@ -64,6 +71,7 @@ interface ActiveControllerState {
   readonly uncleanElections: UncleanElections
 }
 
+/** A command. It must not change anything itself, and it refuses a request by throwing a VltavaError. */
 export type DecideCommand<Response> = (context: DecisionContext) => Decision<Response>
 
 export class Controller implements StateMachine {
@@ -100,11 +108,12 @@ export class Controller implements StateMachine {
     })
   }
 
+  /** The committed metadata. */
   get image(): ClusterImage {
     return this.#image
   }
 
-  /** Of the entries that `image` reflects. */
+  /** A summary of the log entries that `image` reflects. Nodes compare lineages to detect that they have different histories. */
   get lineage(): Lineage {
     return this.#lineage
   }
@@ -114,6 +123,7 @@ export class Controller implements StateMachine {
     return this.#imageWithUncommitted.metadataVersion
   }
 
+  /** The brokers and controllers that are not known to support this metadata version, and so keep its records from being written. */
   nodesBelowMetadataVersion(version: number): readonly NodeId[] {
     return nodesBelowMetadataVersion(this.#imageWithUncommitted, version, this.#otherQuorumMembers())
   }
@@ -139,7 +149,7 @@ export class Controller implements StateMachine {
     return this.#activeTermState.uncleanElections
   }
 
-  /** The unclean elections that were committed while this node was the active controller. */
+  /** The number of unclean elections that were committed while this node was the active controller. */
   get uncleanElectionCount(): number {
     return this.#uncleanElectionCount
   }
@@ -149,6 +159,7 @@ export class Controller implements StateMachine {
     return () => this.#imageListeners.delete(listener)
   }
 
+  /** Replaces the image with a snapshot that the Raft leader has sent. */
   restore(snapshot: Snapshot): void {
     assert(this.#activeTermState === null, 'INV-21: the active controller loads a snapshot')
     const { environment } = this.#options
@@ -161,6 +172,7 @@ export class Controller implements StateMachine {
     this.#publishImage()
   }
 
+  /** Applies committed entries to the image. On the active controller, this also resolves the commands that waited for them. */
   apply(entries: readonly Entry[]): void {
     for (const entry of entries) {
       const records = entry.data === null ? [] : decodeWire(metadataBatchSchema, entry.data)
@@ -184,6 +196,7 @@ export class Controller implements StateMachine {
     this.#publishImage()
   }
 
+  /** Makes this node the active controller once it leads Raft and has applied all earlier terms, and steps down when that term ends. */
   updateRole(): void {
     const { isLeaderReady, term } = this.#driver()
     if (this.#activeTermState !== null && !(isLeaderReady && term === this.#activeTermState.term))
@@ -192,9 +205,13 @@ export class Controller implements StateMachine {
   }
 
   /**
-   * Runs a command synchronously against the image that includes uncommitted records, and resolves once its records are
-   * committed. Errors and read-only results also wait, because the uncommitted records behind them could be lost. Throws
-   * NOT_CONTROLLER on an inactive controller, or when leadership is lost (outcome unknown if records were proposed).
+   * Runs a command on the speculative image, and resolves to its response once its records are committed. The command runs and its records
+   * are proposed before the first `await`, so each command sees the records of all earlier ones.
+   *
+   * A refusal, or a response without records, also waits until the speculative image is committed. It may depend on proposed records, and
+   * those could still be lost.
+   * @throws VltavaError NOT_CONTROLLER if this node is not the active controller, or stops being it; REQUEST_TIMED_OUT if the commit takes
+   * too long. If the records had been proposed by then, they may still take effect.
    */
   async run<Response>(decide: DecideCommand<Response>, timeoutMs?: number): Promise<Response> {
     const active = this.#activeTermState
@@ -224,8 +241,8 @@ export class Controller implements StateMachine {
   }
 
   /**
-   * Like `run`, for non-idempotent commands. Clients retry NOT_CONTROLLER, so losing leadership after the records were proposed
-   * is reported as REQUEST_TIMED_OUT (outcome unknown) instead.
+   * Like `run`, for a command that must not run twice. Clients retry after NOT_CONTROLLER. So if this node loses its leadership after it
+   * has proposed the records, it throws REQUEST_TIMED_OUT instead, which says that the outcome is unknown.
    */
   async runNonIdempotent<Response>(decide: DecideCommand<Response>, timeoutMs: number): Promise<Response> {
     try {
@@ -283,7 +300,8 @@ export class Controller implements StateMachine {
     const { voterSet, followers } = this.#driver()
     const ids = new Set([...voterSet.ids, ...followers.map(({ id }) => id)])
     ids.delete(own)
-    // A new cluster has nothing to roll back to, so only a voter that is known to be older keeps it from starting finalized.
+    // A new cluster has no earlier release to roll back to, so it starts with the newest metadata version. Only a voter that is known to be
+    // older prevents that; a voter that has not connected yet is assumed to be current.
     const assumed = this.#imageWithUncommitted.clusterId === null ? METADATA_VERSION : null
     return [...ids].map((nodeId) => ({ nodeId, metadataVersion: peers.metadataVersionOf(nodeId) ?? assumed }))
   }
@@ -331,6 +349,7 @@ export class Controller implements StateMachine {
     }
   }
 
+  /** Hands the records to Raft as one entry. They become part of the speculative image only if Raft accepts the entry. */
   #propose(
     { speculativeImage, term }: ActiveControllerState,
     { records, voterChange }: Decision<unknown>,

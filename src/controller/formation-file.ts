@@ -21,11 +21,12 @@ export interface QuorumMembership {
    */
   readonly takesPart: boolean
   /**
-   * Stands for the directory id in the quorum, if the directory belonged to the cluster before it had this Raft state. It may have
-   * voted under its own id, which must never vote again (RAFT-23). The broker keeps that id, and with it the trust in its logs.
+   * The id that the quorum knows this directory by, in place of its own id. It is set if the directory belonged to the cluster before it
+   * had its present Raft state. The directory may have voted under its own id and forgotten that, so that id must never vote again
+   * (RAFT-23). The node's broker keeps the directory's own id, so the controller still trusts its logs.
    */
   readonly voterDirectoryId?: DirectoryId
-  /** See `ControllerIdentity`. Absent means false. */
+  /** Whether the directory joined under a release with auto-join, and so cannot have lost a vote unrecorded. Absent means false. */
   readonly isNewcomer?: boolean
 }
 
@@ -62,7 +63,7 @@ export class FormationFile {
 
   async write(membership: QuorumMembership): Promise<void> {
     const { formation, isVoter, voterDirectoryId, isNewcomer } = membership
-    // An earlier release ignores voterDirectoryId, and would vote under the directory's own id.
+    // An earlier release ignores voterDirectoryId, and would vote under the directory's own id. Storing false keeps it out of the quorum.
     const takesPart = membership.takesPart && voterDirectoryId === undefined
     const { clusterId, voters } = formation
     const orderedVoters = voters.map(({ nodeId, directoryId }) => ({ nodeId, directoryId }))

@@ -1,7 +1,11 @@
-// Cluster bootstrap and discovery for a node with an empty data directory. A new cluster forms only if all configured voters
-// respond, are empty, and have the same voter list. The lowest node id then generates the cluster id, and the others copy it from
-// its probe responses. The voter set is durable before any other node learns it (RAFT-23). An empty node that finds an existing
-// cluster joins as a learner, and the active controller then gives it a vote (ADR 65).
+// Decides which cluster a controller belongs to. The answer is the formation: the cluster id and the initial voters, each with the id of
+// its data directory. A node that has stored a formation loads it. Any other node probes the configured voters until one case applies:
+// - A voter already has a formation, and the node copies it. Unless its directory is one of the initial voters, the node joins as a
+//   learner, which follows the Raft log without a vote. The active controller gives it a vote later (ADR 65).
+// - All configured voters respond, are empty, and have the same voter list. The node with the lowest id then founds the cluster, and the
+//   others copy its formation with their next probe.
+//
+// A node stores the formation durably before it tells any other node about it (RAFT-23).
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { randomId } from '../base/random.ts'
 import { sameMembers } from '../core/metadata/partition-change.ts'
@@ -17,7 +21,7 @@ import { type Formation, FormationFile, type QuorumMembership } from './formatio
 
 /** Maximum backoff between polls of the other voters, and thus the bootstrap delay after the last node has started. */
 const BACKOFF_MAX_MS = 500
-/** Nodes redial a voter at least once a second. */
+/** How long a node waits for `Callers` before it founds a cluster. Nodes redial a voter at least once a second. */
 const CALLER_WAIT_MS = 1_500
 const WARNING_INTERVAL_MS = 10_000
 /** The files that exist before the node has stored anything of the metadata log. */
@@ -45,11 +49,14 @@ export interface FormationOptions {
   readonly callers?: Callers | undefined
 }
 
-/** A voter list may be outdated, but the nodes of an existing cluster keep dialing the address of each of their voters. */
+/**
+ * The nodes that connect to this node. Its configured voter list may be outdated, so that its probes miss an existing cluster. But the
+ * nodes of that cluster keep dialing each of their voters, and such a connection keeps this node from founding a second cluster.
+ */
 interface Callers {
   /** An authenticated node that has connected as a member of a cluster, if there was one. */
   readonly member: () => { readonly nodeId: NodeId; readonly clusterId: ClusterId | null } | null
-  /** Whether this node gives them the time to connect before it founds a cluster. */
+  /** Whether this node waits CALLER_WAIT_MS for such a connection before it founds a cluster. */
   readonly areAwaited: boolean
 }
 
@@ -89,7 +96,14 @@ export class ClusterFormation {
     return membership
   }
 
-  /** Call when this directory has a vote that no `vote-changed` record explains: it may lose that vote without a record too. */
+  /**
+   * Stores that this directory is no longer a newcomer. The metadata normally has a `vote-changed` record for each vote that is given or
+   * taken away. A newcomer is a directory that cannot have lost a vote without such a record, so auto-join may give it a vote unless a
+   * record says that an operator removed it.
+   *
+   * Call this when the directory has got its vote without a record, as happens while nodes of an earlier release are in the cluster. An
+   * operator could then also remove the vote without a record, and auto-join must not undo that.
+   */
   async endNewcomerStatus(): Promise<void> {
     if (this.#membership?.isNewcomer !== true) return
     this.#membership = { ...this.#membership, isNewcomer: false }
@@ -188,8 +202,9 @@ export class ClusterFormation {
   }
 
   /**
-   * The directory belongs to the cluster but has no Raft state to trust: it lost its metadata, or served a broker alone. It joins
-   * under a new identity. Remains of a metadata log keep it out instead, because they may be the last copy of some entries.
+   * Joins with a directory that belongs to the cluster, but has no Raft state to trust: it lost its metadata, or its node was only a
+   * broker. It may have voted and forgotten that, so it joins as a learner under a new directory id. If files of a metadata log remain, the
+   * node stays out of the quorum instead, because they may hold the last copy of some entries.
    */
   async #rejoinAfterMetadataLoss(formation: Formation): Promise<QuorumMembership> {
     const { environment, directory, metadataPath } = this.#options
@@ -304,7 +319,10 @@ export class ClusterFormation {
   }
 }
 
-/** A controller finds its cluster from an empty disk only through another voter in its list. */
+/**
+ * Reports a configured voter list that names none of the other current voters. A controller that loses its disk finds its cluster again
+ * only through a node in that list.
+ */
 export function voterListProblems(
   nodeId: NodeId,
   { listed, voters }: Record<'listed' | 'voters', readonly { readonly nodeId: NodeId }[]>,

@@ -1,5 +1,9 @@
-// Stands between the other controllers and Raft, which assumes that no disk ever goes back in time. It keeps a leader of another
-// history away from this node's log, and withholds the vote from a candidate that lacks committed entries.
+// Protects the metadata from a controller that was started on an old copy of its disk (ADR 93). Raft assumes that no disk goes back in
+// time. If one does, it can help to elect a leader that lacks committed entries, and the log then has two histories.
+//
+// So candidates and new leaders send a summary of their log with their Raft messages. It has the last committed entry and the lineage,
+// which is the last entry of each term with a checksum. This guard reads the summaries before Raft sees the messages. It drops the messages
+// of a leader of another history, and withholds the vote from a candidate that lacks committed entries.
 
 import type { Task, TaskScope } from '../base/async/task-scope.ts'
 import { isStandbyNode } from '../core/metadata/cluster-image.ts'
@@ -22,7 +26,7 @@ import type { Controller } from './controller.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 import type { RaftDriver } from './raft-driver.ts'
 
-/** A peer may be starting too. */
+/** The request for a peer's summary is retried after any error, because the peer may still be starting. */
 const SURVEY: Task<Error> = { name: 'voter-survey', onError: { retry: Error, backoff: 50 } }
 
 export interface LineageGuardOptions {
@@ -36,9 +40,9 @@ export interface LineageGuardOptions {
 /** What is known of one process run of a peer. */
 interface PeerRun {
   readonly incarnationId: IncarnationId
-  /** The term in which this node has accepted it as the leader. */
+  /** The term in which this node has accepted the peer as the leader. */
   leaderTerm?: number
-  /** The term in which it has accepted this node as the leader. */
+  /** The term in which the peer has accepted this node as the leader. */
   followerTerm?: number
 }
 
@@ -69,15 +73,15 @@ export class LineageGuard {
     return metadataConflictAdvice(isStandbyNode(controller.image, nodeId))
   }
 
-  /** A node that is part of a working quorum is not the one in conflict. */
+  /** Reports a conflict only while this node has no leader, since a member of a working quorum is not the node in conflict. */
   get problems(): readonly NodeFinding[] {
     if (this.#conflict === null || this.#options.driver.leader !== null) return []
     return [{ code: 'metadata-conflict', message: this.#conflict, advice: this.#advice }]
   }
 
   /**
-   * Call at the start. This disk may be an old copy, so the node elects nobody until the others have said what they have committed,
-   * or the time is up.
+   * Asks the other controllers for their summaries; call it at the start. This node's disk may be an old copy, so the node elects nobody
+   * until all of them have said what they have committed, or the timeout has passed.
    */
   survey(
     peerIds: readonly NodeId[],
@@ -97,7 +101,10 @@ export class LineageGuard {
       })
   }
 
-  /** Among intact disks, a candidate that this refuses after the survey could not have won anyway. */
+  /**
+   * Whether this node may support a candidate whose log ends in `last`. It supports none during the survey, and afterwards none that lacks
+   * an entry which this node or a peer has committed. If no disk is an old copy, such a candidate could not have won anyway.
+   */
   mayLead(candidate: NodeId, last: EntryId): boolean {
     if (this.#isSurveying) return false
     const committed = lastPositionOf(this.#options.controller.lineage)
@@ -106,7 +113,10 @@ export class LineageGuard {
     return ![...this.#summaries.values()].some((peer) => isBehindPeer(last, peer, committed))
   }
 
-  /** A candidate always describes its log, and a leader until the receiving process has accepted it. */
+  /**
+   * The summary to send with a message, if any. Every vote request has one. A leader's messages have one until the receiving process has
+   * accepted this node as the leader of the term.
+   */
   summaryFor(message: Message, receiver: IncarnationId | undefined): LogSummary | undefined {
     if (!isLeaderMessage(message)) return isVoteRequest(message) ? this.summary : undefined
     const run = this.#runs.get(message.to)

@@ -1,4 +1,5 @@
-// Requests the logs of leaderless partitions from their live replicas and standbys, like GetReplicaLogInfo in KIP-966.
+// Before an election that compares logs, asks the live replicas and standbys of leaderless partitions to describe their logs: the offsets,
+// the leader epochs and any damage. One such round of requests is a survey. It resembles GetReplicaLogInfo in KIP-966.
 import type { TaskScope } from '../base/async/task-scope.ts'
 import type { Clock } from '../base/clock.ts'
 import { type BrokerImage, type ClusterImage, isBrokerActive } from '../core/metadata/cluster-image.ts'

@@ -1,5 +1,6 @@
-// Whether this controller still waits for its vote, for the in-sync check. Only committed metadata counts, and only once the node
-// has caught up: the log of a disk that was away still shows the vote that it had then.
+// Tells whether this controller has its vote in the quorum, still waits for it, or is not due to get one. The node's in-sync check uses the
+// answer. Only committed metadata counts, and only once the node has caught up: the log on a disk that was away still shows the vote that
+// the node had back then.
 import { type ClusterImage, isStandbyNode } from '../core/metadata/cluster-image.ts'
 import { type ControllerIdentity, hasVote, isRemovedByOperator } from '../core/metadata/vote-changes.ts'
 import type { DirectoryId, NodeId } from '../model/ids.ts'
@@ -20,7 +21,7 @@ export interface OwnVoteFacts extends ControllerIdentity {
   readonly uptimeMs: number
 }
 
-/** `standby`: no vote is due now, but one may be later. */
+/** The state `standby` means that no vote is due now, but one may be later. It is not limited to standby nodes. */
 export type OwnVote =
   | { readonly state: 'voter' | 'removed' | 'standby' }
   | { readonly state: 'pending'; readonly reason: string }

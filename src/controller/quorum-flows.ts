@@ -1,3 +1,5 @@
+// A controller's handlers for requests about the quorum itself: Raft messages from the other controllers, and an operator's requests to
+// describe the quorum, change its voters, transfer its leadership or finalize an upgrade.
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'

@@ -1,6 +1,6 @@
-// Runs RaftNode against real I/O: feeds it messages, time and write completions, and processes each Ready. Writes run
-// asynchronously, one at a time and in order. Messages that depend on durable state, such as votes, wait for their write
-// (RAFT-01).
+// The shell of the pure RaftNode. It feeds the node with messages, the time and completed writes. In return the node hands out Ready
+// batches, which say what to send, what to store and what to apply, and this driver carries them out. Writes run asynchronously, one at a
+// time and in order. Messages that depend on durable state, such as votes, wait for their write (RAFT-01).
 
 import { AdaptiveTimeout } from '../base/async/adaptive-timeout.ts'
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
@@ -71,7 +71,7 @@ export class RaftDriver {
   /** Null while there is no Raft state to write. */
   #writeLoop: Promise<void> | null = null
   #writeStartedAtMs = 0
-  /** If all disks are slow, a fixed limit would depose each leader before its first commit. */
+  /** Raises `diskStallMs` while writes are slow. If all disks are slow, a fixed limit would depose each leader before its first commit. */
   readonly #stallTimeout: AdaptiveTimeout
   #isWriteFailing = false
   readonly #writeRetrySleeper: InterruptibleSleep

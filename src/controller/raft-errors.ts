@@ -1,3 +1,4 @@
+// Turns Raft's refusals of a proposal, a voter change or a leadership transfer into the errors that clients get.
 import type { LeaderTransferResult, VoterChangeRejection, VoterChangeResult } from '../core/raft/types.ts'
 import { VltavaError } from '../model/errors.ts'
 

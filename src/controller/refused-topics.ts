@@ -9,7 +9,7 @@ const REASON_MAX_CHARACTERS = 200
 /** The topics that must not be auto-created, because a request to create them with configs failed. */
 export class RefusedTopics {
   readonly #clock: Clock
-  /** In the order of their last use. */
+  /** By topic name, with the refusal that was least recently added or renewed first. */
   readonly #refusals = new Map<string, { readonly reason: string; readonly untilMs: number }>()
 
   constructor(clock: Clock) {

@@ -1,4 +1,7 @@
-// Takes the active controller's steps toward the replication factor that topics should have, and handles the requests that set it.
+// Brings topics to the replication factor that they should have (ADR 66): after an operator has changed it, or when the cluster has grown
+// enough to give internal topics more replicas. The active controller works in steps. Each step starts a few reassignments, which
+// decide-adjust-replicas.ts chooses. This file schedules the steps, collects what they need from the brokers' heartbeats, and handles the
+// requests that set or describe a replication factor.
 
 import type { TaskRun } from '../base/async/task-monitor.ts'
 import type { Task, TaskScope } from '../base/async/task-scope.ts'
@@ -36,9 +39,9 @@ import type { Controller } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
 
 const STEP: Task<never> = { name: 'adjust-replicas', onError: 'fatal' }
-/** Lets one step see the ends of several moves. */
+/** The delay between a change of the metadata and the next step, so that one step sees several reassignments that have completed. */
 const STEP_DELAY_MS = 50
-/** A step reads all partitions, so heartbeats cause few steps, however many brokers there are. */
+/** Routine heartbeats trigger a step at most this often, however many brokers there are, because a step reads all partitions. */
 const RETRY_INTERVAL_MS = 1_000
 /** After a cancellation, the operator has this long to reassign the topic before it grows by itself again. */
 const PAUSE_AFTER_CANCEL_MS = 10 * 60_000
@@ -66,7 +69,9 @@ export class ReplicaAdjuster {
   readonly #reports = new Map<NodeId, Report>()
   readonly #pausedUntilMs = new Map<TopicId, number>()
   #timer: Timer | null = null
-  /** Whether the last look found work. If so, a heartbeat may bring what it waits for. */
+  /**
+   * Whether the last step found a topic to adjust. If so, heartbeats trigger further steps, since one may report what the topic waits for.
+   */
   #hasWork = false
   #lastStepMs = 0
 
@@ -94,7 +99,10 @@ export class ReplicaAdjuster {
     if (isFirst || (mayRetry && (this.#hasWork || this.#pausedUntilMs.size > 0))) this.#schedule()
   }
 
-  /** Call as the cancellation is decided, so that no step starts the move again in between. */
+  /**
+   * Pauses the automatic growth of a topic after an operator has cancelled one of its reassignments. Call it within the command that
+   * cancels, so that no step can start the reassignment again in between.
+   */
   onCancel(topicName: string): void {
     const { controller, clock } = this.#options
     const topicId = controller.image.topicIds.get(topicName)
@@ -106,7 +114,10 @@ export class ReplicaAdjuster {
     return report?.damagedLogs.has(partitionKey(topicId, partition)) === true
   }
 
-  /** Proposes a step that is due at once, so that a balance or a drain that lists the moves does not plan between two steps. */
+  /**
+   * Runs a scheduled step now. A balance or a drain lists the reassignments before it plans its own, and must not find the list empty only
+   * because it asked between two steps.
+   */
   stepIfDue(): void {
     if (this.#timer !== null) this.#options.tasks.spawn(STEP, (run) => this.#step(run))
   }

@@ -1,5 +1,10 @@
-// Ends the reassignments that could delete a last copy (ADR 94). A replica in the ISR may be corrupt without knowing, so one that stays
-// reads its log, and those that go compare theirs with the result. It keeps no durable state: the next controller checks again.
+// Completes the reassignments that could delete the last intact copy of a record (ADR 94). A replica in the ISR may be corrupt without
+// knowing it. So such a reassignment stays in progress, with all its replicas, until the active controller has run this check:
+// 1. A replica that stays (a kept replica) verifies its log, and reports where it starts and which ranges are damaged.
+// 2. If it has damage, or a part of the log is in the object store, each replica that is to be removed looks for records that only it has.
+// 3. If there are none, the controller commits the end of the reassignment. Otherwise it repeats the check after a pause.
+//
+// Nothing about a check is stored, so the next active controller checks again.
 import { type Deferred, deferred } from '../base/async/deferred.ts'
 import { settledWithin } from '../base/async/settled-within.ts'
 import type { TaskRun } from '../base/async/task-monitor.ts'
@@ -35,7 +40,7 @@ import type { ReplicaAdjuster } from './replica-adjuster.ts'
 
 const REQUEST_TIMEOUT = { timeoutMs: 10_000 } as const
 const BACKOFF: Backoff = { baseMs: 100, maxMs: 30_000 }
-/** A look reads all partitions, so one serves many changes of the metadata. */
+/** The pause before `#look` runs. That method reads all partitions, so one run should cover many changes of the metadata. */
 const LOOK_PAUSE_MS = 50
 
 export interface ReplicaRemovalsOptions {
@@ -45,6 +50,7 @@ export interface ReplicaRemovalsOptions {
   readonly replicaAdjuster: Pick<ReplicaAdjuster, 'isKnownDamaged'>
 }
 
+/** A partition whose reassignment waits only for the check. */
 interface Removal {
   readonly target: TopicPartition
   readonly topic: string
@@ -53,6 +59,7 @@ interface Removal {
   retryAtMs: number
 }
 
+/** One attempt at the check, with the metadata from its start. */
 interface Check {
   readonly image: ClusterImage
   readonly request: TopicPartition & { readonly checkId: number }
@@ -76,7 +83,7 @@ export class ReplicaRemovals {
       this.#look()
       return this.#removals.size === 0 ? NEVER : BACKOFF.baseMs
     })
-    // A new controller publishes its first image just before it becomes active, and looks after that.
+    // A new active controller publishes its first image just before it becomes active. The loop pauses first, so it sees the new role.
     controller.onImage(() => this.#loop.wake())
   }
 
@@ -95,6 +102,7 @@ export class ReplicaRemovals {
     for (const { ended } of this.#removals.values()) ended.resolve()
   }
 
+  /** Finds the partitions that wait for a check in the current metadata, and starts the checks that are due. */
   #look(): void {
     const { image, activeTerm } = this.#options.controller
     const before = this.#removals
@@ -140,7 +148,7 @@ export class ReplicaRemovals {
       removal.ended.resolve()
     } else {
       run.recordFailure(new Error(`${removal.topic}/${removal.target.partition}: ${reason}`))
-      // The pause grows with the check, so that large logs that keep failing leave the disks and the slots to others.
+      // The pause is at least as long as the check took, so that large logs that keep failing do not crowd out the other checks.
       const nowMs = clock.monotonicMs()
       removal.retryAtMs =
         nowMs + Math.max(nowMs - startedAtMs, backoffDelayMs(BACKOFF, ++removal.failureCount))
@@ -160,7 +168,7 @@ export class ReplicaRemovals {
     const check = { image, request: { ...target, checkId: environment.random.u32() } }
     const kept = [...new Set([...addingReplicas(partition), ...partition.reassignment!.target])]
     const reasons: string[] = []
-    // One is enough, because the others can be repaired from it.
+    // One kept replica that passes is enough, because the other kept replicas can be repaired from it.
     for (const brokerId of kept.filter((id) => partition.isr.includes(id))) {
       const reason = await this.#compareWith(brokerId, check).catch(reasonOf)
       if (reason === null) {
@@ -172,7 +180,7 @@ export class ReplicaRemovals {
     return reasons.join(' ')
   }
 
-  /** Resolves to null if this replica and the object store have all that the removed replicas have. */
+  /** Resolves to null if the kept replica and the object store have all that the removed replicas have; otherwise to the problem. */
   async #compareWith(keptId: NodeId, check: Check): Promise<string | null> {
     const { image, request } = check
     const partition = partitionOf(image, request)!
@@ -198,7 +206,7 @@ export class ReplicaRemovals {
     return null
   }
 
-  /** Resolves to null if the broker's release lacks the request. */
+  /** Repeats a request until the broker has its result. Resolves to null if the broker's release lacks the request. */
   async #poll<Result>(
     brokerId: NodeId,
     { image, request }: Check,
@@ -220,7 +228,7 @@ export class ReplicaRemovals {
   }
 }
 
-/** A replica that cannot be asked may have any of these offsets. */
+/** The offsets that the kept replica is known to lack. A removed replica that cannot be asked may have the last copy of any of them. */
 function knownLacks({ remoteLog }: PartitionImage, { localStartOffset, damaged }: KeptLog): OffsetRange[] {
   return [
     ...untrustedRanges(remoteLog?.damage).filter(({ startOffset }) => startOffset < localStartOffset),

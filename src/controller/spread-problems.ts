@@ -1,5 +1,5 @@
-// Finds the partitions whose replicas `cluster balance` would spread better (ADR 114). The active controller reports them, because
-// only it knows the replica limit of every broker. No I/O.
+// Finds the partitions that have more replicas in one rack or on one host than necessary, and that `cluster balance` would spread better
+// (ADR 114). The active controller reports them to the health check, because only it knows the replica limit of every broker.
 import { plural } from '../base/number-text.ts'
 import type { BrokerHealth } from '../core/metadata/broker-health.ts'
 import {
@@ -22,7 +22,7 @@ import {
   topologyOf,
 } from '../model/replica-spread.ts'
 
-/** The topics or brokers that one finding names. */
+/** The most topics or brokers that one finding names. */
 const NAMES_MAX = 5
 
 type Health = Pick<BrokerHealth, 'replicasMax' | 'isDiskFull'>
@@ -49,7 +49,7 @@ export function spreadProblems(image: ClusterImage, health: Health): readonly No
   return [...crowded, ...missingRacks(image)]
 }
 
-/** The topic of each partition that could be spread better, by what it would gain. */
+/** One topic name for each partition that could be spread better, listed by whether it would gain a rack or only a host. */
 function crowdedPartitions(image: ClusterImage, health: Health): Record<'rack' | 'host', readonly string[]> {
   const brokers = ordinaryBrokers(image)
   const topology = topologyOf(brokers)
@@ -76,7 +76,7 @@ function crowdedPartitions(image: ClusterImage, health: Health): Record<'rack' |
   return found
 }
 
-/** A balance leaves the other partitions alone. Those that lack a replica are a problem of their own. */
+/** Whether a balance would consider the partition. A partition with a replica out of sync is reported as a different problem. */
 function mayMove(partition: PartitionImage): boolean {
   const { reassignment, leader, replicas, isr } = partition
   return (

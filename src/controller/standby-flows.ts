@@ -1,3 +1,5 @@
+// The active controller's handlers for the requests that add, remove, promote and describe standbys (ADR 111), and for the steps that move
+// the whole cluster to other nodes (ADR 116).
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'

@@ -1,4 +1,5 @@
-// The files of a stopped controller, as a forced recovery reads and replaces them.
+// Reads the metadata from the files of a stopped controller, and can replace it. A forced recovery (`vltava cluster recover`) uses this to
+// restart a cluster from one surviving node (ADR 68).
 
 import { concatBytes } from '../base/bytes.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'

@@ -1,5 +1,6 @@
-// The active controller's unclean elections. Each surveys the replicas' logs first, and then decides in one synchronous step, which
-// discards the reports that the metadata has outdated meanwhile.
+// Runs the elections that need to know the replicas' logs, because the metadata alone cannot name a safe leader (ADR 67, ADR 92). An
+// operator requests some of them, and a background task starts the others. Each election first asks the replicas to describe their logs,
+// which is called a survey. It then decides in one synchronous command, which ignores the reports that have become outdated meanwhile.
 import { NEVER, type TaskLoop, type TaskScope } from '../base/async/task-scope.ts'
 import { type ClusterImage, partitionOf } from '../core/metadata/cluster-image.ts'
 import { decideElectLeaders } from '../core/metadata/decisions/decide-elect-leader.ts'
@@ -35,7 +36,7 @@ import { type LogSurveyOptions, surveyLogs } from './log-survey.ts'
 
 /** A survey takes at most this long, and at most half of its request's timeout. */
 const SURVEY_MAX_MS = 2_000
-/** Partitions that wait are looked at again after a tenth of their wait so far, within these bounds. */
+/** The bounds of the pause before waiting partitions are examined again. The pause is a tenth of the shortest wait so far. */
 const RECHECK_MS = 500
 const RECHECK_MAX_MS = 10_000
 
@@ -108,7 +109,7 @@ export class UncleanElections {
     )
   }
 
-  /** Any election that elect-leaders requests; only an unclean one needs the logs. */
+  /** Handles an electLeaders request of any kind. Only an unclean election surveys the logs first. */
   async elect(request: RequestOf<typeof electLeaders>): Promise<ElectLeadersResult> {
     const { controller } = this.#options
     const topic = controller.image.topics.get(controller.image.topicIds.get(request.topic) ?? '')
@@ -128,7 +129,7 @@ export class UncleanElections {
     )
   }
 
-  /** Also returns what is left of the timeout. */
+  /** Surveys the logs of the partitions, and also returns what is left of the timeout. */
   async #survey(
     targets: readonly TopicAndPartitionImage[],
     timeoutMs: number,
@@ -141,6 +142,7 @@ export class UncleanElections {
     return { survey, timeoutMs: Math.max(1, Math.floor(timeoutMs - (clock.monotonicMs() - startedAtMs))) }
   }
 
+  /** Elects the leaders that the controller may choose without an operator. Resolves to the pause before the next run. */
   async #recover(): Promise<number> {
     const { environment, controller, sessions } = this.#options
     const { image } = controller

@@ -1,3 +1,5 @@
+// `createHandler()`, which serves topics over HTTP inside a user's own server. This file checks the options, and converts the replies of
+// the `Router`, which does the work, into web `Response` objects.
 import { ASYNC_DISPOSE } from '../base/async/dispose.ts'
 import type { Duration } from '../base/units.ts'
 import type { Client } from '../client/client.ts'
@@ -63,7 +65,7 @@ interface AsyncDisposableHandler {
   [ASYNC_DISPOSE](): Promise<void>
 }
 
-/** By a static method of the class, because the object may come from another copy of the package. */
+/** Recognizes an object by a static method of its class. `instanceof` would fail for an object from another copy of the package. */
 const hasStatic = (value: unknown, name: string): boolean =>
   typeof value === 'object' && value !== null && name in (value.constructor ?? {})
 
@@ -143,7 +145,7 @@ export function createHandler(options: HandlerOptions): Handler {
     isMounted: true,
   })
   const handle = async (request: Request): Promise<Response> => {
-    // The signal must exist before `authorize` reads a clone.
+    // Access the request's signal now, before `authorize` can read a clone of the body. Deno would otherwise never abort it.
     resetSignalOf(request)
     if (eraseExpired) router.eraseExpiredStreams()
     const { status, headers, body } = withEventSourceRetry(request, await router.handle(request))

@@ -11,7 +11,7 @@ export interface HeaderOptions {
   readonly idHeader?: string | undefined
 }
 
-/** Every reader of the topic would see credentials, and Vltava sets the other headers itself. */
+/** The headers that must not be stored. Every reader of the topic would see the credentials, and Vltava sets the others itself. */
 export const UNSTORABLE_HEADERS = 'Authorization, Proxy-Authorization, Cookie, Content-Type and vltava-*'
 
 export const isStorableHeader = (name: unknown): boolean =>

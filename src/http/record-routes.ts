@@ -1,4 +1,8 @@
-// The methods of `/records` and `/keys/{key}`.
+// The HTTP methods of `/records`, which writes and reads a topic's records, and of `/keys/{key}`, which treats an indexed topic as a
+// key-value store. A key's ETag is the version of its latest record.
+//
+// A write uses one of two client calls. An append is atomic, and can have guards: an id that makes a retry harmless, and a condition on the
+// key's version. A send is an ordinary produce, which a POST uses if it is delayed, or if it has no guards and the topic has no key index.
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
 import type { TopicView } from '../client/cluster/cluster-view.ts'
 import { showValue } from '../client/common/options.ts'
@@ -60,7 +64,9 @@ interface Write {
   readonly headers: Readonly<Record<string, string>>
 }
 
-/** `version` is null for an absent key, and `*` for any present one. */
+/**
+ * `version` is what the write requires of its key: a version, null for an absent key, `*` for any present key, or undefined for nothing.
+ */
 interface Guards {
   readonly id: string | undefined
   readonly version: string | null | undefined
@@ -180,7 +186,8 @@ async function append(
   for (;;) {
     const ifVersion = version === '*' ? (await topic.raw.get(key!, { linearizable: true }))?.version : version
     if (ifVersion === undefined && id === undefined) throw absentKeyError()
-    // The key may be absent because of this request's original. The leader finds an id before it checks a condition that never holds.
+    // The key is absent, but this may be the retry of a request that has succeeded, such as a DELETE. So append with a condition that never
+    // holds. The leader looks for the id first, and so still recognizes a duplicate.
     const condition = ifVersion === undefined ? { ifEndOffset: Number.MAX_SAFE_INTEGER } : { ifVersion }
     try {
       return await topic.raw.append(key, values, { ...options, ...condition })
@@ -197,7 +204,10 @@ async function append(
 const absentKeyError = (): VltavaError =>
   new VltavaError('CONDITION_FAILED', 'If-Match: * failed, because the key is absent.')
 
-/** Without an append, the lines go in several batches, so the refusal of one would come after others were stored. */
+/**
+ * Checks before a send that the longest line fits into a batch. The lines may go in several batches, so the brokers could otherwise refuse
+ * one line after they have stored others.
+ */
 function requireEachFits({ topic, key }: AnyCall, view: TopicView, write: Write, isDelayed: boolean): void {
   const { cpu } = topic.context.environment
   const value = write.values.reduce((longest, line) => (line!.length > longest!.length ? line : longest))

@@ -1,5 +1,8 @@
-// Routes and authorizes the requests for one client, and turns errors into responses. `createHandler` has one router, and the
-// gateway one for each token.
+// Routes and authorizes HTTP requests, and turns errors into responses. Below /v1/topics/{topic} there are three resources: /records and
+// /keys/{key} (record-routes.ts), and /streams/{path} (streams/).
+//
+// A router reaches the brokers through one Vltava client, whose permissions apply. `createHandler` has one router, and the gateway has one
+// for each token or password. Each request counts for a caller, and the callers share the limits on memory and concurrency fairly.
 
 import { stackWithCauses } from '../base/error-causes.ts'
 import { RateLimitedLog } from '../base/rate-limited-log.ts'

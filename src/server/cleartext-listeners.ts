@@ -4,8 +4,9 @@ import { describeListener, planListeners } from './listeners/listener-plan.ts'
 import type { LoginConfig } from './security/login-config.ts'
 
 /**
- * The Kafka listeners on which the operator has asked for PLAIN without TLS. Listing PLAIN is not enough, because it may be meant
- * for another listener. Warns of each such listener, and of each that is left without a mechanism.
+ * The names of the Kafka listeners on which the operator has asked for SASL PLAIN without TLS, which sends passwords in clear text. Listing
+ * PLAIN among the mechanisms is not enough, because it may be meant for another listener. Logs a warning for each such listener, and for
+ * each listener that is left without a mechanism.
  */
 export function cleartextListeners(
   config: StaticSettings,

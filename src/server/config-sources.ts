@@ -1,3 +1,5 @@
+// Finds the value of a node setting among its three sources: the command line, the environment and the config file, in that order of
+// precedence. Each value comes with a description of its source, so that an error can say where to correct it.
 import { isNodeSetting, type NodeSettingName } from '../core/metadata/settings/node-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { environmentVariable } from './setting-names.ts'

@@ -38,7 +38,7 @@ export function explainDataDirectoryError(thrown: unknown, dataDir: string, runn
       thrown,
     )
   const error = systemErrorOf(thrown)
-  // An error that words its cause differently has its own remedy.
+  // If the error has another message than its system error, some code has already explained it.
   if (typeof error?.syscall !== 'string' || error.message !== (thrown as Error).message) return thrown
   const problem = findProblem(error, directory, runner ?? currentRunner())
   if (problem === null) return thrown
@@ -116,7 +116,7 @@ function permissionProblem(obstacle: FoundPath, directory: string, runner: Runne
     return `${cause} Run "sudo mkdir -p ${quoted} && sudo chown ${owner} ${quoted}", or ${OTHER_DIRECTORY}.${advice}`
   const content = contentOf(directory)
   if (stats.uid !== ids.uid) {
-    // No command may hand over a directory such as /var/lib or /root with all that it holds.
+    // Never advise a chown that would hand over a directory such as /var/lib or /root with all that it holds.
     if (content === 'other') return `${cause} It holds other files, so ${OTHER_DIRECTORY}.${advice}`
     if (content === 'ours')
       return `${cause} Stop any node that uses the directory, and run "sudo chown -R ${owner} ${quoted}".${advice}`

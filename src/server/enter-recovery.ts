@@ -1,5 +1,6 @@
-// Moves a data directory from before a forced recovery into the recovered history, with its logs. Its old metadata is renamed first,
-// so after a crash it is either still refused or has nothing left of the old quorum.
+// A forced recovery starts a new history of the cluster, which refuses the data directories of the old one (ADR 68). This file lets such a
+// directory join the new history with its partition logs, by setting its old metadata aside and recording the recovery's id. The metadata
+// is renamed first. So after a crash, the directory is either still refused, or has nothing left of the old quorum.
 import { PointFile } from '../broker/standby/point-file.ts'
 import type { FileDependencies } from '../io/storage/files/atomic-file.ts'
 import { joinPath } from '../io/storage/files/file-system.ts'

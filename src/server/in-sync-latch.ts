@@ -36,13 +36,17 @@ export class InSyncLatch {
   outOfSyncReason({ broker, controller }: InSyncRoles): string | null {
     const voteReason = controller === null ? null : this.#voteReason(controller.ownVote)
     if (broker === null || this.#hasBeenInSync) return voteReason
-    // The ISR comes first: a cut link can hold up both, and which one it does depends on where the active controller is.
+    // Report the ISR before the vote. A broken link can delay both, and whether it delays the vote depends on where the active controller
+    // is.
     const reason = this.#isrReason(broker.image) ?? voteReason
     this.#hasBeenInSync = reason === null
     return reason
   }
 
-  /** @param brokerEpoch the last registration from this disk. An image from before it has the ISRs of the previous disk. */
+  /**
+   * Whether the image shows the broker unfenced, and in every ISR that it must join.
+   * @param brokerEpoch the last registration from this disk. An image from before it has the ISRs of the previous disk.
+   */
   hasCaughtUp(image: Pick<ClusterImage, 'brokers' | 'topics'>, brokerEpoch: BrokerEpoch | null): boolean {
     const broker = image.brokers.get(this.#brokerId)
     return broker?.brokerEpoch === brokerEpoch && isBrokerUnfenced(broker) && this.#isrReason(image) === null
@@ -76,7 +80,8 @@ export class InSyncLatch {
     const { leader, replicas, isr, elr, observers, reassignment } = partition
     const brokerId = this.#brokerId
     if (!replicas.includes(brokerId) || isr.includes(brokerId) || observers.includes(brokerId)) return false
-    // The original replicas of a move still serve. Those of a partition that gains replicas are too few to lose one.
+    // A replica that a reassignment adds is normally not waited for, because the original replicas still serve. A new disk does wait if the
+    // partition is gaining replicas, since the original ones are then too few to lose one.
     if (reassignment !== null && isBeingAdded(partition, brokerId))
       return this.#isNewDisk && leader !== null && reassignment.target.length > reassignment.original.length
     if (leader !== null) return true

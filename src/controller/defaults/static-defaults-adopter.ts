@@ -1,4 +1,5 @@
-// Collects the topic defaults that brokers report from their configurations, and writes those they agree on to the metadata.
+// A broker's own configuration can set topic defaults, such as log.retention.ms, but all replicas of a topic need the same value. So each
+// broker reports these static defaults in its heartbeats, and the active controller writes those on which all agree to the metadata.
 import type { Log } from '../../base/log.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {

@@ -1,12 +1,14 @@
-// The recorded decisions that let a replica discard committed records (ADR 92). They are derived from the causes of partition
-// changes, so those of an older controller count too.
+// A replica may discard committed records only after a recorded decision has accepted their loss: an unclean election or a forced recovery
+// (ADR 92). A partition's `acceptedLoss` remembers the last such decision, and which replicas have rejoined the ISR since. Each node
+// derives it from the causes of the partition changes, so an election by a controller of an older release counts too.
 import type { LeaderEpoch, NodeId } from '../../model/ids.ts'
 import type { AcceptedLoss, PartitionImage } from './cluster-image.ts'
 import type { Cause } from './metadata-records.ts'
 
 /** Updates `acceptedLoss` of a partition that has just changed. */
 export function trackAcceptedLoss(partition: PartitionImage, cause: Cause['kind']): PartitionImage {
-  // Not `longest-log`: nobody has accepted a loss there, and a snapshot of a busy broker has a torn tail too.
+  // A `longest-log` election does not count. Nobody has accepted a loss there, and an old snapshot of a busy broker's disk has a torn tail
+  // just as a crashed disk has.
   if (cause === 'unclean-election') return withAcceptedLoss(partition)
   const { acceptedLoss, replicas, isr } = partition
   if (acceptedLoss === undefined) return partition
@@ -14,7 +16,7 @@ export function trackAcceptedLoss(partition: PartitionImage, cause: Cause['kind'
   return { ...partition, acceptedLoss: { leaderEpoch: acceptedLoss.leaderEpoch, rejoined } }
 }
 
-/** Makes the log of the current leader epoch authoritative. In epoch 0 there is no other. */
+/** Records that the log of the current leader epoch overrules those of earlier epochs. Epoch 0 has no earlier log to overrule. */
 export function withAcceptedLoss(partition: PartitionImage): PartitionImage {
   const { leaderEpoch, isr } = partition
   const acceptedLoss: AcceptedLoss = { leaderEpoch, rejoined: isr }

@@ -1,5 +1,5 @@
-// The failure detector for brokers. A broker is fenced when its heartbeat session expires, or shortly after its connection to the
-// active controller closes. Epochs make a false positive safe.
+// The failure detector for brokers. A broker is fenced when its heartbeat session expires, or shortly after its connection to the active
+// controller closes. Fencing a broker that still runs is safe, because the new leader epochs invalidate its leaderships.
 import { assert } from '../../base/assert.ts'
 import type { BrokerEpoch, MetadataOffset, NodeId } from '../../model/ids.ts'
 

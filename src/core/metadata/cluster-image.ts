@@ -87,7 +87,7 @@ export interface Reassignment {
 
 /** The last decision that may have given up committed records: an unclean election or a forced recovery. */
 export interface AcceptedLoss {
-  /** The leader epoch that it began. */
+  /** The leader epoch that began with the decision. */
   readonly leaderEpoch: LeaderEpoch
   /** The replicas that have been in the ISR since. */
   readonly rejoined: readonly NodeId[]
@@ -119,7 +119,10 @@ export interface PartitionImage {
   readonly reassignment: Reassignment | null
   /** Absent until the first upload or a restore, and never afterwards. Its changes do not bump the partition epoch. */
   readonly remoteLog?: RemoteLog | undefined
-  /** Absent if there was none. A snapshot of an older release does not say, so one is assumed in its leader epoch. */
+  /**
+   * Absent if no loss was ever accepted. A snapshot of an older release does not record this, so loading one assumes an accepted loss in
+   * the partition's leader epoch at that time.
+   */
   readonly acceptedLoss?: AcceptedLoss | undefined
   /** The last leader epoch whose leader may have had a rolled-back disk; absent if there was none. */
   readonly suspectElectionEpoch?: LeaderEpoch | undefined
@@ -144,7 +147,7 @@ export interface TopicImage {
   readonly partitions: readonly PartitionImage[]
   /** Absent while both of its fields would be null. */
   readonly replication?: TopicReplication | undefined
-  /** Present while the topic waits for the key index, or after that was refused. */
+  /** The check of the existing records that precedes a key index. Present while the check runs, and after it has refused the index. */
   readonly keyCheck?: KeyCheck | undefined
 }
 
@@ -175,7 +178,10 @@ export interface ClusterImage extends AccessImage, RemoteStorageImage {
   readonly metadataOffset: MetadataOffset
   readonly clusterId: ClusterId | null
   readonly voters: readonly VoterImage[]
-  /** Oldest first, at most NODES_MAX. Earlier releases changed the voters without an entry here. */
+  /**
+   * The latest change of each controller's vote, oldest first, at most NODES_MAX. Earlier releases changed the voters without an entry
+   * here.
+   */
   readonly voteChanges: ReadonlyMap<NodeId, VoteChange>
   readonly brokers: ReadonlyMap<NodeId, BrokerImage>
   readonly topics: ReadonlyMap<TopicId, TopicImage>
@@ -275,7 +281,7 @@ export function hostsOf(
     : [...replicas, ...standbys.nodeIds.filter((id) => brokers.has(id))]
 }
 
-/** Returns the same object if the broker has that role already. */
+/** Makes the broker's `isStandby` agree with the image's list of standbys. Returns the same object if it agrees already. */
 export function withStandbyRole(broker: BrokerImage, image: Pick<ClusterImage, 'standbys'>): BrokerImage {
   const { isStandby = false, ...ordinary } = broker
   if (isStandby === isStandbyNode(image, broker.brokerId)) return broker
@@ -289,7 +295,7 @@ export function isRegisteredBeforeRecovery(
   return recovery !== undefined && (broker.brokerEpoch as number) < recovery.metadataOffset
 }
 
-/** Such a cordon ends with the broker's next registration. */
+/** Whether a forced recovery, and not an operator, has cordoned the broker. Such a cordon ends with the broker's next registration. */
 export function isCordonedByRecovery(image: Pick<ClusterImage, 'recovery'>, broker: BrokerImage): boolean {
   return (
     isRegisteredBeforeRecovery(image, broker) && image.recovery!.cordonedBrokerIds.includes(broker.brokerId)

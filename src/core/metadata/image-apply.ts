@@ -179,7 +179,7 @@ function applyRemoteDamage(draft: ImageDraft, record: MetadataRecordOf<'remote-d
   draft.setPartition(record.topicId, { ...previous, remoteLog })
 }
 
-/** Damage ends with its offsets, whatever has deleted them. */
+/** Sets the known damage of a remote log. Damage at offsets that the log no longer has is dropped, whatever has deleted them. */
 function withDamage(previous: RemoteLog, known: LogDamage | undefined): RemoteLog {
   const { damage: _, ...remoteLog } = previous
   const damage = damageWithin(known, remoteLog.range)
@@ -316,14 +316,15 @@ function applyPartitionCreated(draft: ImageDraft, record: MetadataRecordOf<'part
   )
   assert(replicas.length > 0, `partition ${topicId}/${partition} has no replicas`)
   assert(!hasDuplicates(replicas), `partition ${topicId}/${partition} names a replica twice`)
-  // A topic from before a forced recovery may have had this partition in the lost history.
+  // A topic from before a forced recovery may have had this partition in the lost history. The partition then starts at the recovery's
+  // leader epoch, so that it repeats none of the lost epochs.
   const recoveredEpoch = draft.recovery?.leaderEpoch ?? 0
   const leaderEpoch =
     (draft.partition({ topicId, partition: 0 })?.leaderEpoch ?? 0) >= recoveredEpoch ? recoveredEpoch : 0
   const none = { leaderEpoch, partitionEpoch: 0, elr: [], lastKnownElr: [], droppedTails: [] }
   const created = { partition, replicas, isr, leader, synced, observers, reassignment: null, ...none }
   assertValidIsr(created)
-  // The first ISR of such a partition has not compared its logs yet.
+  // The replicas of such a partition may still have logs from the lost history, so not even its first ISR counts as rejoined.
   const acceptedLoss = { leaderEpoch, rejoined: [] }
   draft.setPartition(topicId, leaderEpoch === 0 ? created : { ...created, acceptedLoss })
 }

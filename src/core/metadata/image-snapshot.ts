@@ -83,7 +83,7 @@ class ImageBuilder {
   #staticTopicDefaults = EMPTY_IMAGE.staticTopicDefaults
   #remoteStorage = remoteStorageOf(EMPTY_IMAGE)
   #recovery: ClusterImage['recovery']
-  /** Its record precedes those of the brokers. */
+  /** A snapshot lists the standbys before the brokers, so each broker's `isStandby` can be derived as it is read. */
   #standbys: ClusterImage['standbys']
   readonly #accessDraft = new AccessDraft()
   /** The partitions of the topic being read. */

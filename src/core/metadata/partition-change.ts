@@ -1,4 +1,11 @@
-// Builds partition-changed records: elects the leader and bumps the epochs, like Kafka's PartitionChangeBuilder.
+// Elects the leader of a partition, and builds the `partition-changed` record with its new state, like Kafka's PartitionChangeBuilder.
+// Start at `changePartition`, which the controller calls for each affected partition when a broker fails, stops or returns.
+//
+// An election must not lose committed records. So the leader normally comes from the ISR, or else from the ELR (eligible leader replicas,
+// KIP-966). Nothing has been committed since an ELR member left the ISR, so it still has every committed record. `electLongestLog` and
+// `electUnclean` are the last resorts, and the cause in their records warns of possible data loss.
+//
+// Every record raises the partition epoch. It also raises the leader epoch if the leader or the replicas change, or a reassignment ends.
 import type { NodeId } from '../../model/ids.ts'
 import {
   type ClusterImage,
@@ -34,6 +41,7 @@ export interface BrokerEligibility {
   readonly mayLead: (brokerId: NodeId) => boolean
 }
 
+/** A partition as it is now, and the facts from which its next state follows. */
 export interface PartitionChange extends TopicAndPartitionImage {
   readonly brokers: BrokerEligibility
   /** Brokers whose logs may lack committed records; they are removed from the ISR and ELR. */
@@ -42,7 +50,10 @@ export interface PartitionChange extends TopicAndPartitionImage {
   readonly droppedTails?: readonly TruncatedLogEnd[]
   /** Elect a new leader even though the current one stays in the ISR. Default false. */
   readonly handsOver?: boolean
-  /** Leave the election of an intact ELR member to decide-log-comparison.ts. Default false. */
+  /**
+   * Leave the partition without a leader where an ELR member with an untruncated log would be elected. decide-log-comparison.ts then
+   * compares the logs first, because that member's disk may be an old copy. Default false.
+   */
   readonly comparesLogs?: boolean
   readonly cause: Cause
 }
@@ -56,6 +67,7 @@ export function brokerEligibility(image: ClusterImage): BrokerEligibility {
   }
 }
 
+/** Like `brokerEligibility`, for a batch that also changes the state of one broker, which the image does not show yet. */
 export function brokerEligibilityWithOverride(
   image: ClusterImage,
   changed: { readonly brokerId: NodeId; readonly serves: boolean; readonly mayLead: boolean },
@@ -70,12 +82,13 @@ export function brokerEligibilityWithOverride(
 /**
  * Recomputes a partition's leader, ISR and ELR after a broker changed state or lost its log. Returns null if nothing changes.
  *
- * A broker that no longer serves leaves the ISR, even as its last member; below min.insync.replicas it moves to the ELR. The
- * leader is kept while it is in the ISR, unless `handsOver` is set. Otherwise the election picks, in replica order:
- * - an electable ISR member;
- * - else an ELR member (see `electFromElr`), which becomes the only ISR member.
+ * A broker that no longer serves leaves the ISR, even as its last member. If the ISR is then below min.insync.replicas, the broker moves to
+ * the ELR. The leader stays while it is in the ISR, unless `handsOver` is set. Otherwise the new leader is:
+ * - the first ISR member, in replica order, that may lead;
+ * - or else an ELR member (see `electFromElr`), which becomes the only ISR member.
  *
- * Any other choice needs the logs of the replicas, and is left to decide-unclean-recovery.ts.
+ * Any other choice needs a look at the replicas' logs. The partition then has no leader until decide-unclean-recovery.ts or an operator
+ * elects one.
  *
  * A reassignment that was only waiting for a leader completes here.
  */
@@ -99,7 +112,8 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
   if (inElr !== null && !isDeferred) {
     const { leader, longestTruncatedLog } = inElr
     if (longestTruncatedLog === null) return electAsOnlyIsrMember(change, leader)
-    // With no replica outside the ELR, the metadata has the ends of all logs.
+    // Crash recovery has truncated the log of every ELR member. If all replicas are in the ELR, the metadata knows where each log ends, so
+    // the longest can be elected without asking the brokers.
     if (elr.length === replicas.length) return electLongestLog(change, longestTruncatedLog)
   }
   return changeRecordIfDifferent(change, { leader: null, isr: [], elr, lastKnownElr })
@@ -128,7 +142,7 @@ function changeAndFinishReassignment(
   return changeRecordIfDifferent(change, maybeCompleteReassignment(change, state))
 }
 
-/** An elected observer becomes a regular replica. */
+/** Elects a replica from outside the ISR, and makes it the only member. An elected observer becomes a synchronous replica. */
 export function electAsOnlyIsrMember(change: PartitionChange, leader: NodeId): PartitionChanged | null {
   const { topic, partition, distrusted = [] } = change
   const isr = [leader]
@@ -143,8 +157,8 @@ export function electAsOnlyIsrMember(change: PartitionChange, leader: NodeId): P
 }
 
 /**
- * Elects a replica that may lack committed records. Its log becomes authoritative, so the other replicas lose their eligibility
- * and move to `lastKnownElr`. An elected observer becomes a regular replica.
+ * Elects a replica that may lack committed records. Its log becomes authoritative, so the other replicas lose their eligibility and move to
+ * `lastKnownElr`. An elected observer becomes a synchronous replica.
  */
 export function electUnclean(change: ChangeTarget, leader: NodeId): PartitionChanged | null {
   const { topic, partition, cause } = change
@@ -174,9 +188,12 @@ export type PartitionState = Pick<PartitionImage, 'leader' | 'isr' | 'elr' | 'la
   Partial<Pick<PartitionImage, 'synced' | 'observers' | 'replicas' | 'reassignment'>>
 
 /**
- * Completes the reassignment if there is a leader and all non-observer target replicas are in the ISR; otherwise returns `state`.
- * A leader outside the target replicas is replaced by the first electable non-observer among them.
- * One that could delete a last copy also needs `isRemovalChecked`.
+ * Returns `state` with the partition's reassignment completed, or unchanged if it cannot complete yet. It completes once the partition has
+ * a leader, and all synchronous target replicas are in the ISR. If the leader is not among those replicas, the first of them that may lead
+ * takes over.
+ *
+ * A reassignment that could delete the last intact copy of a record also waits for `isRemovalChecked`. The controller sets that once it has
+ * checked a replica that stays (ADR 94).
  */
 export function maybeCompleteReassignment(
   {
@@ -204,6 +221,7 @@ export function maybeCompleteReassignment(
   return { ...state, ...ended, leader, isr, elr: [], lastKnownElr: [] }
 }
 
+/** The record that gives the partition this state; null if the partition has it already. */
 export function changeRecordIfDifferent(
   change: ChangeTarget,
   state: PartitionState,
@@ -225,7 +243,7 @@ export function changeRecordIfDifferent(
   return isSame ? null : unconditionalChangeRecord(change, state)
 }
 
-/** Bumps the partition epoch even if nothing else changes, which invalidates the leader's in-flight ISR proposals. */
+/** Builds the record even if the state is the same. Its new partition epoch invalidates the leader's ISR proposals that are in flight. */
 export function unconditionalChangeRecord(change: ChangeTarget, state: PartitionState): PartitionChanged {
   const { topic, partition, cause } = change
   const { leader, isr, elr, lastKnownElr } = state
@@ -259,7 +277,7 @@ export function sameOrder(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a.length === b.length && a.every((brokerId, i) => brokerId === b[i])
 }
 
-/** In the order in which the topics were created. */
+/** Yields every partition of the cluster, in the order in which the topics were created. */
 export function* partitionsOf(image: ClusterImage): Iterable<TopicAndPartitionImage> {
   for (const topic of image.topics.values()) {
     for (const partition of topic.partitions) yield { topic, partition }

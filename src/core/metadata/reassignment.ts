@@ -24,7 +24,11 @@ export function removingReplicas({ reassignment }: PartitionImage): readonly Nod
   return reassignment.original.filter((brokerId) => !reassignment.target.includes(brokerId))
 }
 
-/** A new replica has verified every record as it copied it, but copies none that the leader has only in the object store. */
+/**
+ * Whether completing the reassignment could delete the last intact copy of a record (ADR 94). A reassignment that adds a replica is
+ * normally safe, because the new replica has verified every record as it copied it. But it copies none of the records that the leader has
+ * only in the object store.
+ */
 export function mayRemoveLastCopy(
   { remoteLog }: PartitionImage,
   { original, target }: Reassignment,

@@ -125,17 +125,19 @@ export function mostRecentLog(
 }
 
 /**
- * Where the partition starts, given logs that end alike. Every start comes from a deletion by some leader. If that leader was of the
- * present history, the deletion may have been confirmed, and the later start must stand (REP-44). Membership of the ELR proves nothing
- * here, because deletions go on below min.insync.replicas. But an unclean election or a recovery gives up deletions along with
- * records. So the start of a log that has not followed that decision does not count, and an earlier one wins over it.
+ * Chooses the partition's log start offset, given logs with the same end. Each log's start comes from a deletion by some leader. A client
+ * may have been told that this deletion succeeded, so the latest start normally wins (REP-44). Membership of the ELR proves nothing here,
+ * because deletions go on below min.insync.replicas.
+ *
+ * But an unclean election or a forced recovery gives up deletions along with records. So the start of a log that has not followed that
+ * decision does not count, even if it is the latest.
  */
 export function validStartOffset(equal: readonly ReportedLog[], partition: PartitionImage): Offset {
   const preferring = (
     logs: readonly ReportedLog[],
     test: (one: ReportedLog) => boolean,
   ): readonly ReportedLog[] => (logs.some(test) ? logs.filter(test) : logs)
-  // An observer would become a synchronous replica, which a start alone is not worth.
+  // Electing an observer would make it a synchronous replica, and a later log start alone is not worth that.
   const synchronous = preferring(equal, ({ isObserver }) => !isObserver)
   const current = preferring(synchronous, (one) => !predatesAcceptedLoss(one, partition))
   return Math.max(...current.map(({ log }) => log.logStartOffset))

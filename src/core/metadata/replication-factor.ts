@@ -15,7 +15,9 @@ import {
 import { REPLICATION_FACTOR_DEFAULT } from './settings/topic-default-settings.ts'
 import { defaultReplicationFactor, topicDefaultsOf } from './settings/topic-defaults.ts'
 
-/** Where the configurations of brokers differ, the safest wins. Without any, nothing grows. */
+/**
+ * The highest replication factor that any broker's configuration asks for each internal topic. Without reports it is 1, so nothing grows.
+ */
 export function highestInternalFactors(reports: readonly InternalTopicFactors[]): InternalTopicFactors {
   const highest = (field: keyof InternalTopicFactors): number =>
     Math.max(1, ...reports.map((report) => report[field] || REPLICATION_FACTOR_DEFAULT))
@@ -61,8 +63,9 @@ export function expectedReplicationFactor(
 }
 
 /**
- * Whether the product created the topic, so that nobody is there to give it more replicas. The config tells the dead-letter and retry
- * topics of workers, of any release, from a user's topics with such names.
+ * Whether the controller adds replicas to the topic by itself as brokers join. It does so for the topics that Vltava created, since they
+ * have no owner who would. Workers of every release set this max.message.bytes on their dead-letter and retry topics, which tells those
+ * from a user's topics with such names.
  */
 export function growsAutomatically({ name, overrides }: TopicImage): boolean {
   return (

@@ -1,5 +1,9 @@
-// The last report of each standby, in the active controller's memory. No two clocks are compared: a report carries the age of the
-// point, and an earlier reading of this controller's clock. So a point grows older while its report is on the way, and afterwards.
+// Tells how old each standby's point is, which is how much a disaster would lose. Standbys report that age in their heartbeats, and the
+// active controller keeps the last report of each in memory.
+//
+// A report may be delayed, and the clocks of two nodes cannot be compared. So each heartbeat response has a reading of the controller's
+// clock, and the standby echoes it in its next report as `sentAfter`. The controller adds all the time since that reading to the reported
+// age.
 import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
 import {
   type ControllerTime,
@@ -36,7 +40,7 @@ export class StandbyReports {
     nowMs: number,
   ): void {
     const isDated = sentAfter?.term === this.#term
-    // It may have waited on a stalled link for any time.
+    // Without a clock reading from this term, the report may have been delayed for any time, so the age of its point means nothing.
     if (!isDated && report.pointAgeMs !== null) return
     const sentAfterMs = isDated ? Math.min(nowMs, this.#activeSinceMs + sentAfter.elapsedMs) : nowMs
     this.#reports.set(brokerId, { ...report, brokerEpoch, atMs: nowMs, sentAfterMs })

@@ -26,8 +26,9 @@ export function hasVote(
 }
 
 /**
- * Whether only `quorum add-voter` may give this node a vote. Earlier releases left no record of a removal. But nothing else took
- * the vote of an initial voter, and a directory that followed under such a release was a learner by the operator's choice.
+ * Whether an operator has taken or withheld this node's vote, so that only `quorum add-voter` may give it one. Earlier releases left no
+ * record of a removal, so without a record this is inferred. Only an operator could take the vote of an initial voter. And a directory that
+ * is no newcomer has followed the log under such a release, where it was a learner by the operator's choice.
  */
 export function isRemovedByOperator(
   { voters, voteChanges }: Pick<ClusterImage, 'voters' | 'voteChanges'>,
@@ -40,7 +41,7 @@ export function isRemovedByOperator(
   return initialVoters.includes(nodeId) || !isNewcomer
 }
 
-/** Such a node needs no checkpoint of the metadata that it has applied: no other disk can contradict its own. */
+/** The only voter needs no checkpoint of the metadata that it has applied, because no other disk can contradict its own. */
 export function isSoleVoter({ voters }: Pick<ClusterImage, 'voters'>, nodeId: NodeId): boolean {
   return voters.length === 1 && voters[0]!.nodeId === nodeId
 }

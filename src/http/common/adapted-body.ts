@@ -1,5 +1,7 @@
-// Adapters can end a body without an error, although a middleware has taken some of its bytes, or its HTTP/2 sender has reset it.
-// If the request has no length, only other signs show that.
+// Detects a request body that has reached the handler incomplete. In a Node framework, an adapter turns Node's request into a web
+// `Request`. It can end the body without an error although a middleware has already consumed some of its bytes, or an HTTP/2 sender has
+// reset the stream. The handler would then store a part as the whole. Without a Content-Length, only the indirect signs in this file reveal
+// that.
 
 interface NodeRequest {
   readonly aborted: boolean
@@ -9,14 +11,17 @@ interface NodeRequest {
 
 type AdaptedRequest = Request & Record<symbol, unknown> & { runtime?: { node?: { req: unknown } } }
 
-/** The signal of a request whose end no header marks, as HTTP/2 allows. Deno aborts it only if it was got before the body was read. */
+/**
+ * The abort signal of a POST or PUT that has neither a length nor a transfer coding, as HTTP/2 allows; otherwise null. Deno aborts the
+ * signal only if it was accessed before the body was read.
+ */
 export function resetSignalOf(request: Request): AbortSignal | null {
   const { method, headers } = request
   const isFramed = headers.has('content-length') || headers.has('transfer-encoding')
   return isFramed || (method !== 'POST' && method !== 'PUT') ? null : request.signal
 }
 
-/** Call it before the body is read, and its result with the body. */
+/** Call this before the body is read. Then call the returned function with the body, to learn what has cut it short, if anything. */
 export function watchBody(request: Request): (body: Uint8Array) => 'consumed' | 'reset' | null {
   const { headers } = request
   const node = nodeRequestOf(request as AdaptedRequest)

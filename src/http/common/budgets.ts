@@ -1,5 +1,7 @@
-// The limits on memory and concurrency. Readers and writers have separate ones, so that neither can starve the other, and each
-// is shared among the callers (HTTP-12).
+// Limits the memory and the concurrent reads of the HTTP handler, so that no caller can starve the others or fill the heap (HTTP-12). A
+// caller is whoever a request counts for, usually a user or a token. A `Budget` is one limit that all callers share, and a `Reservation` is
+// the part of it that one request holds. Request bodies and pages (the data of a read's response) have separate budgets, so that readers
+// and writers cannot starve each other.
 import type { Clock } from '../../base/clock.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { LivePlaces } from './live-places.ts'
@@ -19,14 +21,14 @@ export const REQUEST_TIMEOUT_MS = 30_000
 export const LIVE_READERS_DEFAULT = 10_000
 
 /**
- * Request bodies from their first byte until they are stored, and likewise pages from their read until they are sent. The bodies
- * must fit into the buffer of a client's producer, which serves its callers in order.
+ * The limits of each of the two memory budgets. A request body counts from its first byte until it is stored, and a page from its read
+ * until it is sent. All bodies must fit into the buffer of a client's producer, which serves its callers in order.
  */
 const MEMORY = { max: 32 * MIB, callerMax: 26 * MIB } as const
 
 /**
- * Reads in flight to one leader. A quota or a silent leader can hold each of them for seconds. The readers of a backlog have turns of
- * their own, so that a small read does not wait for them even if both have the same caller.
+ * The most reads in flight to one leader. A quota or a silent leader can delay each of them for seconds. Readers that work through a
+ * backlog have a budget of their own, so that a small read does not wait for them even if both have the same caller.
  */
 const READS_PER_LEADER = { fresh: { max: 60, callerMax: 12 }, backlog: { max: 20, callerMax: 4 } } as const
 
@@ -146,10 +148,10 @@ export class Reservation {
   }
 
   /**
-   * Reads a part of a response, whose size is known only afterwards. A small response therefore never waits for large ones. If a
-   * large one does not fit, this drops it, waits for the memory, and reads again. A request that has been admitted does not wait
-   * again, so two requests never wait for each other.
-   * @param bytesOf what the whole response needs, given this part
+   * Reads a part of a response, and reserves its memory afterwards, when its size is known. A small response therefore never waits for
+   * large ones. If a large part does not fit, this method drops it, waits for the memory, and reads it again. A request that already holds
+   * more than a small page does not wait again, so two requests never wait for each other.
+   * @param bytesOf the bytes that the whole response needs, given this part
    */
   async read<T extends object | null>(
     read: () => Promise<T>,
@@ -192,7 +194,7 @@ export interface Upload {
 export class Budgets {
   readonly bodies = new Budget(MEMORY, 'writes in progress')
   readonly pages = new Budget(MEMORY, 'responses in progress')
-  /** The oldest comes first. */
+  /** The bodies that are still arriving, oldest first. */
   readonly uploads = new Set<Upload>()
   readonly liveReaders: LivePlaces
   readonly #readsByLeader = new Map<string, Budget>()

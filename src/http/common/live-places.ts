@@ -1,4 +1,6 @@
-// The places of long polls and event streams. One caller may have them all until another caller needs one (HTTP-12).
+// Limits the number of live readers, which are long polls and event streams. Each takes one place. A caller (the user or token that a
+// request counts for) may take all places while nobody else needs one. At the limit, a new reader ends a reader of the caller that has the
+// most, so that no caller can lock the others out (HTTP-12).
 import { FairSet } from '../../base/fair-set.ts'
 import { HttpError } from './reply.ts'
 
@@ -16,8 +18,8 @@ export class LivePlaces {
   }
 
   /**
-   * Returns null if a place is free, and otherwise the reader that must give way: the oldest of the caller that has the most.
-   * @throws HttpError BUSY if that caller would then have fewer than this one
+   * Returns null if a place is free. Otherwise returns the reader that must give way, which is the oldest of the caller that has the most.
+   * @throws HttpError BUSY if no caller has more readers than this caller would have with the new one
    */
   requirePlace(caller: string): LiveReader | null {
     if (this.readers.size < this.#max) return null

@@ -1,10 +1,14 @@
-// What browsers may do: which pages may call the handler, and the headers that keep stored content inert (HTTP-11).
+// Protects the users of browsers (HTTP-11). A page of another origin may call the handler only if that origin is listed. And every response
+// has headers that keep a browser from running stored content, such as a record that holds HTML.
 import { showValue } from '../../client/common/options.ts'
 import { HttpError, type Reply, type ReplyHeaders } from './reply.ts'
 
 export interface OriginPolicy {
   readonly allowedOrigins: readonly string[]
-  /** False for a server without pages of its own. A page can have its origin only by DNS rebinding. */
+  /**
+   * Whether pages of the server's own origin may call it. False for a server without pages of its own, because a page can then have that
+   * origin only through DNS rebinding.
+   */
   readonly trustsOwnOrigin: boolean
 }
 
@@ -18,7 +22,10 @@ export function isOrigin(text: unknown): boolean {
   return typeof text === 'string' && /^[a-z][a-z\d+.-]*:\/\/[a-z\d.:[\]_-]+$/.test(text)
 }
 
-/** CORS alone would only hide the response: a form needs no preflight, and its POST carries the user's cookies. */
+/**
+ * Refuses a browser's request from a page whose origin is not allowed. CORS alone would only hide the response: a form needs no preflight,
+ * and its POST carries the user's cookies.
+ */
 export function requireAllowedOrigin({ headers, method }: Request, url: URL, policy: OriginPolicy): void {
   const origin = headers.get('origin')
   const site = headers.get('sec-fetch-site')
@@ -34,7 +41,7 @@ export function requireAllowedOrigin({ headers, method }: Request, url: URL, pol
   throw new HttpError('ORIGIN_NOT_ALLOWED', message)
 }
 
-/** It allows nothing by itself: `addBrowserHeaders` names the origin only if it is listed. */
+/** The response to a CORS preflight. It allows nothing by itself, because `addBrowserHeaders` names the origin only if that is listed. */
 export function preflightReply(): Reply {
   const headers = {
     'access-control-allow-methods': 'GET, HEAD, POST, PUT, DELETE',

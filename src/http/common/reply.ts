@@ -1,4 +1,5 @@
-// Responses and errors. A 4xx means that nothing was stored, so the status depends on `definite` before it depends on the code.
+// The handler's responses, and how errors become statuses. A 4xx promises that nothing was stored. So a write whose error is not
+// `definite`, which means that it may have had an effect, gets a 504 whatever its error code is.
 import { stackWithCauses } from '../../base/error-causes.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { ERRORS, type ErrorName } from '../../model/error-codes.ts'
@@ -111,7 +112,7 @@ export function toFailure(thrown: unknown, isWrite: boolean): Failure {
     return { status: 500, code: 'INTERNAL_ERROR', message, definite: !isWrite, headers: {} }
   }
   const { code, definite, retriable } = thrown
-  // The details of an outage name brokers, so they go only to the log.
+  // The messages of a 503 and a 504 are generic. The details of an outage name brokers, so they go only to the log.
   if (isWrite && !definite) {
     const message = `The outcome is unknown: the write may be stored. Its last error was ${code}.`
     return { status: 504, code, message, definite: false, headers: {} }

@@ -1,4 +1,5 @@
-// Reads the body of a request, within the budget for bodies.
+// Reads the body of a request into memory, within the topic's size limit and the memory budget that all bodies share (budgets.ts). A sender
+// without permission must not be able to occupy that budget, so the permission to write is checked before a large or slow body is read on.
 import { deferred } from '../../base/async/deferred.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -9,19 +10,22 @@ import { REQUEST_TIMEOUT_MS, type Upload } from './budgets.ts'
 import { HttpError } from './reply.ts'
 import { badRequest, type Call } from './request.ts'
 
-/** All that is used of a request's body. The gateway provides no more. */
+/** The only methods of a body's reader that this file uses. The gateway's own reader has no others. */
 export type BodyReader = Pick<ReadableStreamDefaultReader<Uint8Array>, 'read' | 'cancel'>
 
-/** Rejects if the body may not go on. */
+/** Checks a body that has reached this size, or is late. Rejects if it is too large, or if its sender may not write. */
 type Admit = (bytes: number, isLate?: boolean) => Promise<void>
 
-/** What a write takes besides its body. It limits the number of small writes. */
+/** The memory that each write reserves besides its body, so that the budget also limits the number of small writes. */
 const WRITE_OVERHEAD_BYTES = 4096
 
 /** An upload that takes longer gives way to new ones when memory is short. */
 const SLOW_UPLOAD_MS = 1_000
 
-/** Such a body costs less than the round trip to check its permission, which the write checks in any case. */
+/**
+ * A body within these limits is read without a prior check of the permission. It costs less than the round trip for that check, and the
+ * brokers check the write itself in any case.
+ */
 const UNCHECKED_BODY = { maxBytes: 32 * 1024, maxMs: 100 } as const
 
 /** How much of a refused body is read, so that its connection stays usable. */
@@ -88,7 +92,7 @@ function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
   const keep = async (part: Uint8Array): Promise<void> => {
     await admit(length).catch(refuse)
     if (parts !== null) hold(part.length)
-    // Each part costs far more than its bytes, if a sender chooses one byte for each.
+    // Merge the parts now and then. If a sender sends one byte at a time, each part costs far more memory than its bytes.
     if (parts !== null && parts.push(part) > 1024) parts = [concatBytes(parts)]
   }
   const readAll = async (): Promise<void> => {
@@ -108,7 +112,11 @@ function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
   return promise.finally(() => timer.cancel())
 }
 
-/** Several users can count as one caller, as behind a proxy, so a share alone would not protect them from each other. */
+/**
+ * Reserves memory for more bytes of an upload. If the budget is full and this upload is not slow itself, it first cuts off slow uploads of
+ * the callers that hold at least as much as its own. That includes its own caller, because several users can count as one caller, as they
+ * do behind a proxy.
+ */
 function reserve(uploads: Set<Upload>, { memory, startMs }: Upload, bytes: number, clock: Clock): void {
   const { budget, caller } = memory
   for (const other of uploads) {

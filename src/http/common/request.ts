@@ -77,7 +77,10 @@ export function contentTypeOf({ headers }: Request): string | null {
   throw badRequest(`Content-Type must be a type such as application/json, got ${showValue(contentType)}.`)
 }
 
-/** Undoes what compressing proxies do to an ETag: nginx makes it weak, and Caddy and Apache add the coding. No tag of ours ends like that. */
+/**
+ * Returns a conditional header, with the changes undone that compressing proxies make to an ETag. nginx makes the tag weak, and Caddy and
+ * Apache append the coding, such as `-gzip`. No ETag of this handler ends like that.
+ */
 export function conditionOf({ headers }: Request, name: 'if-match' | 'if-none-match'): string | null {
   return headers.get(name)?.replace(/W\/(?=")|(?<=\w)(?:-(?:gzip|zstd|br|deflate))+(?="|$)/g, '') ?? null
 }

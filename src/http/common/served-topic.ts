@@ -15,7 +15,7 @@ import type { Topic } from '../../client/typed/topic.ts'
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import { REQUEST_TIMEOUT_MS } from './budgets.ts'
 
-/** Goes through the object's own class, because a framework can bundle the client once for each route. */
+/** The internals of a client. It asks the object's own class, because a framework can bundle one copy of `Client` for each route. */
 export function contextOf(client: Client): ClientContext {
   return (client.constructor as typeof Client).contextOf(client)
 }
@@ -75,7 +75,7 @@ export class ServedTopic {
     return this.#views.cached(this.name)
   }
 
-  /** For a request that contradicts the cached metadata, which may be older than that of another gateway. */
+  /** Fetches the topic's metadata anew. Use it before refusing a request because of the cached metadata, which may be outdated. */
   freshView(signal: AbortSignal | null = null): Promise<TopicView> {
     return this.#views.fresh(this.name, signal)
   }

@@ -64,7 +64,10 @@ export function requireMatch(request: Request, reply: Reply): Reply {
   )
 }
 
-/** Swapped letters, or one more or fewer. A replaced letter or another initial makes other words: `decay`, `alive`. */
+/**
+ * Whether `given` is `name` with swapped letters, or with one letter more or fewer. A replaced letter or another first letter does not
+ * count, because that makes other words, such as `decay` and `alive`.
+ */
 function isMisspelling(given: string, name: string): boolean {
   if (given[0] !== name[0] || Math.abs(given.length - name.length) > 1) return false
   const sorted = (text: string): string => text.split('').sort().join('')

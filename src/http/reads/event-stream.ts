@@ -1,4 +1,6 @@
-// Sends the pages of a live read as server-sent events.
+// The response to a read with `live=sse`. A `LiveRead` delivers a page, the data that is new since its last read, whenever its source may
+// have changed. This class sends each page that has news as server-sent events, and a comment while there is none, to keep the connection
+// open. It asks for the next page only once the last one has been sent.
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { ClientEnvironment } from '../../client/common/client-options.ts'
 import { toLoggedFailure } from '../common/reply.ts'
@@ -14,7 +16,7 @@ import {
 } from './server-sent-events.ts'
 import type { Page } from './source.ts'
 
-/** Below the idle timeouts of common proxies. */
+/** How often a quiet stream sends something. It is below the idle timeouts of common proxies. */
 const KEEP_ALIVE_MS = 15_000
 
 export interface EventStreamServices {
@@ -44,7 +46,7 @@ export class EventStream implements PageListener, BodyListener {
     this.#keepAliveAtMs = services.environment.clock.monotonicMs() + KEEP_ALIVE_MS
   }
 
-  /** Resolves with the first page, which comes before the status so that a wrong offset is an ordinary error. */
+  /** Resolves once the first page has been read. The response starts only then, so that a wrong offset gets an ordinary error status. */
   open(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#opening = { resolve, reject }

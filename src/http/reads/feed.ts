@@ -1,5 +1,8 @@
-// The latest records of one key or partition, which all of its live readers share. It is only a cache: a reader that it does not
-// cover reads the log, and gets any error from there. So a stalled reader holds no records.
+// A feed caches the latest records of one key or partition, so that its live readers (long polls and event streams) do not each have to
+// read the log. partition-feeds.ts fills it from a consumer, one chunk of records for each batch, and the oldest chunks are evicted.
+//
+// A feed covers a reader if it has every record from that reader's position on. A reader that is not covered reads the log, and gets any
+// error from there. So no records are kept for a stalled reader.
 import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { EpochPosition } from '../../model/errors.ts'
@@ -7,7 +10,7 @@ import type { Offset } from '../../model/ids.ts'
 import { isErasure } from '../../model/keys.ts'
 import { PAGE_BYTES, SMALL_PAGE_BYTES } from '../common/budgets.ts'
 
-/** The small chunks of all feeds together, and likewise the large ones. A reader that keeps up needs them only for a moment. */
+/** The limit for the small chunks of all feeds, and again for the large ones. A reader that keeps up needs a chunk only for a moment. */
 const BUFFER_MAX_BYTES = 2 * 1024 * 1024
 
 /** The objects of one record on the heap. */
@@ -37,7 +40,10 @@ export function recordSizeBytes(
   return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes + overheadBytes
 }
 
-/** A busy feed gets its records in large chunks. Those evict only each other, so the readers of quiet feeds stay covered (HTTP-12). */
+/**
+ * Limits the memory of all feeds together. A busy feed gets its records in large chunks. Large chunks evict only each other, so that the
+ * readers of quiet feeds stay covered (HTTP-12).
+ */
 export class FeedBuffer {
   readonly small = new ChunkQueue()
   readonly large = new ChunkQueue()
@@ -59,13 +65,13 @@ class ChunkQueue {
 }
 
 export class Feed {
-  /** As a byte string; null for the whole partition. */
+  /** The key as a string with one character for each byte; null for the whole partition. */
   readonly key: string | null
   readonly listeners = new Set<() => void>()
   /** The feed has every record from `#startOffset` up to here. */
   end: EpochPosition
   isClosed = false
-  /** Whether it has had a reader since the last sweep. */
+  /** Whether the feed has had a reader since partition-feeds.ts last looked for unused feeds. */
   wasUsed = true
   readonly #buffer: FeedBuffer
   readonly #chunks: Chunk[] = []
@@ -80,7 +86,10 @@ export class Feed {
     this.#buffer = buffer
   }
 
-  /** Returns null if the feed does not cover the position, or cannot tell that it is one of the same log (HTTP-06). */
+  /**
+   * The records from a position on. Returns null if the feed does not cover the position. It does the same if it cannot tell from the
+   * leader epoch that the position belongs to this log, and not to records that were lost (HTTP-06).
+   */
   read(from: EpochPosition): RecordPage | null {
     const previous = this.#previousEnd
     const isSameLog =
@@ -100,7 +109,8 @@ export class Feed {
 
   /** Adds the feed's records of a batch that covers the log from `startOffset` to `end`. */
   add(records: readonly ConsumerRecord[], startOffset: Offset, end: EpochPosition): void {
-    // A consumer that is shared with older feeds starts earlier, so it has not checked this feed's position.
+    // A consumer that also serves older feeds starts at an earlier position, so it has not checked that this feed's position has survived
+    // the change of the leader.
     if (startOffset < this.end.offset && end.leaderEpoch > this.end.leaderEpoch) this.close()
     if (this.isClosed || end.offset <= this.end.offset) return
     const { offset: firstOffset } = this.end

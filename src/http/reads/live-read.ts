@@ -1,12 +1,13 @@
-// Reads a source whenever it may have changed, for a long poll or an event stream.
+// The loop behind a long poll or an event stream. It reads the next page from a source (a stream, or the records of a topic), hands it to a
+// listener, and waits until the source may have changed.
 //
-// A waiting reader holds no promise and keeps its timer. Whatever it allocated anew for each page would live long enough to reach
-// V8's old generation, and with thousands of readers the collections would take most of the time.
+// It uses callbacks, and a waiting reader holds no promise and keeps its timer. Anything that it allocated for each wait would live long
+// enough to reach V8's old generation, and with thousands of readers the garbage collections would take most of the time.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Reservation } from '../common/budgets.ts'
 import type { Page, Source } from './source.ts'
 
-/** So many readers run in one turn of the event loop. Writes go on between the turns (HTTP-12). */
+/** The most readers that run in one turn of the event loop, so that writes go on between the turns (HTTP-12). */
 const READERS_PER_TURN = 32
 
 export interface PageListener {
@@ -19,7 +20,7 @@ export interface PageListener {
 export class LiveReads {
   readonly clock: Clock
   readonly open = new Set<LiveRead>()
-  /** By caller; the one that was served longest ago comes first. A turn is scheduled whenever this is not empty. */
+  /** The reads that are due, by caller. The caller that was served longest ago comes first. `#run` is scheduled while this is not empty. */
   readonly #due = new Map<string, LiveRead[]>()
 
   constructor(clock: Clock) {
@@ -106,7 +107,7 @@ export class LiveRead {
     })
   }
 
-  /** The next page is the last. It is read at once, before the client may be closed. */
+  /** Makes the next page the last one. A waiting reader reads it at once, because the client may be closed soon afterwards. */
   end(): void {
     this.#endMs = Number.NEGATIVE_INFINITY
     if (this.#isWaiting) this.read()

@@ -1,4 +1,6 @@
-// One reader's position in one partition. It reads the log until it reaches the end, and from then on the feed, if that covers it.
+// One HTTP reader's position in one partition. The cursor reads the log from the brokers until it reaches the end. A live reader then
+// follows a feed, the cache of the latest records that all readers of the key or partition share (feed.ts). Whenever the feed lacks the
+// records at the cursor's position, the cursor reads the log again.
 import { parseToken } from '../../client/common/token.ts'
 import type { ReadOptions } from '../../client/session/read-options.ts'
 import type { EpochPosition } from '../../model/errors.ts'
@@ -7,10 +9,10 @@ import { HttpError } from '../common/reply.ts'
 import { type Feed, type RecordPage, recordSizeBytes } from './feed.ts'
 import type { Feeds, PartitionAddress } from './partition-feeds.ts'
 
-/** How often a reader looks at the log while its feed is behind it. */
+/** How often a live reader reads the log while its feed cannot serve its position. */
 const POLL_INTERVAL_MS = 250
 
-/** As objects, this many small records take about as much memory as a full page. */
+/** The most records of one read. As objects, 2,000 small records take about as much memory as a full response. */
 const READ_RECORDS_MAX = 2_000
 
 /** What a record takes in a response, besides its key, value and headers. */
@@ -19,7 +21,7 @@ const RECORD_TEXT_BYTES = 100
 export interface ReadServices {
   readonly budgets: Budgets
   readonly feeds: Feeds
-  /** Those of one client, so that its permissions apply to every reader that shares one. */
+  /** The reads that other readers may share. Each client has its own map, so a reader shares only reads made with its permissions. */
   readonly readsInFlight: Map<unknown, Promise<RecordPage>>
 }
 
@@ -53,7 +55,7 @@ export class PartitionCursor {
   }
 
   /**
-   * Never waits for new records. The reservation then covers the page.
+   * Reads the next records, without waiting for new ones, and reserves their memory.
    * @param isAlone whether the response has no other partition
    */
   async next(memory: Reservation, isAlone = true): Promise<RecordPage> {
@@ -107,7 +109,8 @@ export class PartitionCursor {
     const { position: from } = this
     const range = { topic: topic.name, partition, keys: key === null ? undefined : [key], from, after }
     const known = metadata.view.topic(topic.name)?.partitions[partition]
-    // The metadata is stale, or the offset is forged. That can take the whole timeout, so it is settled without a turn.
+    // A leader epoch beyond the known one means that the metadata is stale, or that the offset is forged. Finding out which can take the
+    // whole timeout, so this small read does it without counting toward the limit on reads in flight.
     if (typeof from !== 'string' && known !== undefined && from.leaderEpoch > known.leaderEpoch)
       await topic.client.read({ ...range, limit: 1 })
     const { budgets, readsInFlight } = this.#services

@@ -1,8 +1,12 @@
-// Keeps the feeds of one partition up to date. Up to 64 keys share a consumer, because a client can park only 768 fetches at a broker.
+// Runs the consumers that fill the feeds. A feed caches the latest records of one key or partition for its live readers (feed.ts). Up to 64
+// keys of a partition share a consumer, because a client can have only 768 fetches waiting at a broker.
 //
-// A consumer's keys are fixed, so new keys get a new one. That takes over only the consumers that have no more keys than it has. A
-// key thus moves at most six times while readers arrive. A sweep regroups the keys of each consumer that has lost one, so the
-// consumers stay few however readers leave, and none goes on fetching a key that nobody reads (HTTP-12).
+// A consumer's keys are fixed, so new keys get a new consumer. To keep the consumers few, the new one takes over the keys of each consumer
+// that has no more keys than it has. A key's consumer thus at least doubles with each move, so the key moves at most six times while
+// readers arrive.
+//
+// A periodic sweep closes the feeds without readers, and regroups the remaining keys of their consumers. So the consumers stay few as
+// readers leave, and none goes on fetching a key that nobody reads (HTTP-12).
 import { fromByteString, toByteString } from '../../base/byte-string.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -12,7 +16,7 @@ import { FILTER_KEYS_MAX } from '../../model/keys.ts'
 import type { ServedTopic } from '../common/served-topic.ts'
 import { Feed, type FeedBuffer } from './feed.ts'
 
-/** A feed outlives its last reader by one or two of these, so that the next long poll finds it. */
+/** A feed outlives its last reader by one or two of these intervals, so that the next long poll finds it. */
 const SWEEP_INTERVAL_MS = 5_000
 
 /** The least time between two starts of consumers. The keys of readers that arrive together then share their first one. */
@@ -29,6 +33,7 @@ export interface PartitionAddress {
   readonly partition: PartitionIndex
 }
 
+/** The feeds that share one consumer. */
 interface FeedGroup {
   readonly feeds: readonly Feed[]
   /** Closes its consumer. */

@@ -1,4 +1,10 @@
-// The three read modes of Durable Streams: catch-up, long poll and server-sent events.
+// Serves the three ways to read in Durable Streams, the HTTP protocol that `/streams` implements and whose reads `/records` shares. A
+// reader gives an offset, and gets a page of data with the offset for its next request.
+// - A catch-up read returns at once with the data that is there.
+// - A long poll (`live=long-poll`) waits until there is data.
+// - An event stream (`live=sse`) keeps sending pages as server-sent events.
+//
+// The last two are live reads. Their number is limited, so each needs a place (common/live-places.ts).
 import { showValue } from '../../client/common/options.ts'
 import { PAGE_BYTES, Reservation } from '../common/budgets.ts'
 import { HttpError, type Reply, type ReplyHeaders } from '../common/reply.ts'
@@ -14,10 +20,16 @@ import {
 } from './server-sent-events.ts'
 import { joinData, NOW, type Page, type Source, START } from './source.ts'
 
-/** Each new request is authorized again. The random part spreads readers that came together. */
+/**
+ * How long an event stream lasts. Its reader then reconnects, and so is authorized again. The random part spreads the reconnects of readers
+ * that came together.
+ */
 const SSE_DURATION = { minMs: 50_000, maxMs: 60_000 } as const
 
-/** The size of an event, so that more slow readers fit into the budget; and of a read that tops up a page. */
+/**
+ * The size of one event, which is small so that more slow readers fit into the budget. Also the usual minimum of a read that fills up a
+ * page.
+ */
 const PART_BYTES = PAGE_BYTES / 4
 
 const READ_MIN_BYTES = 1024
@@ -52,7 +64,7 @@ export class ReadModes {
     const mode = parameter(call.url, 'live')
     if (mode !== null && mode !== 'sse' && mode !== 'long-poll')
       throw badRequest(`The parameter "live" must be sse or long-poll, got ${showValue(mode)}.`)
-    // An EventSource reconnects to its first URL.
+    // An EventSource reconnects to its first URL, so its Last-Event-ID takes precedence over the offset in that URL.
     const eventId = (mode === 'sse' && call.request.headers.get('last-event-id')) || null
     if (eventId?.endsWith(END_ID_SUFFIX))
       return { status: 204, headers: { 'stream-closed': 'true' }, body: null }
@@ -90,7 +102,10 @@ export class ReadModes {
     for (const live of this.#liveReads.open) live.end()
   }
 
-  /** The protocol's clients may read only one page, so it is short only at the end, at a gap, or when the time is up. */
+  /**
+   * Reads until the page is full, because the protocol's clients may read only one page. The page stays short only at the end of the data,
+   * before a gap, or when the time is up.
+   */
   async #fillPage(request: Request, source: Source, memory: Reservation): Promise<Page> {
     const { clock } = this.#options.environment
     const endMs = clock.monotonicMs() + FILL_MAX_MS
@@ -100,7 +115,8 @@ export class ReadModes {
     for (let bytes = 0; ; ) {
       if (page.data !== null) parts.push(page.data)
       bytes += page.data?.length ?? 0
-      // The official client decodes each page of text alone, so a page goes on, append by append, until a character ends with one.
+      // The protocol's official client decodes each page of text by itself. So a page that would end within a UTF-8 character takes further
+      // appends, up to twice its size.
       const isCut = encoding === 'text' && bytes > 0 && incompleteCharacter(parts.at(-1)!).length > 0
       const isFull = bytes >= (isCut ? 2 * PAGE_BYTES : PAGE_BYTES)
       if (page.isUpToDate || isFull || clock.monotonicMs() >= endMs || request.signal.aborted) break
@@ -159,7 +175,7 @@ export class ReadModes {
     return { status: 200, headers, body: events.body }
   }
 
-  /** The place is taken only now, so that a request which is refused or throttled at the brokers holds none. */
+  /** Takes the live reader's place only after its source is open, so that a request which the brokers refuse or throttle holds none. */
   #openLive(
     { budgets, caller }: Call<string | null>,
     source: Source,
@@ -185,7 +201,8 @@ export class ReadModes {
     headers: ReplyHeaders,
     memory: Reservation,
   ): Reply {
-    // Offsets name their stream and leader epoch. The size differs once records are deleted from the page (HTTP-06).
+    // The ETag must change with the data (HTTP-06). The offsets identify the stream and the leader epoch, and the size changes if records
+    // are deleted from the page.
     const state = page.isClosed ? 'closed' : page.isUpToDate ? 'end' : 'more'
     if (offset !== NOW) headers['etag'] = `"${offset}:${page.nextOffset}:${page.data?.length ?? 0}:${state}"`
     if (offset !== NOW && isNotModified(request, headers['etag']!)) {
@@ -199,7 +216,10 @@ export class ReadModes {
     return { status: 200, headers, body: bodyOf(bytes, memory, environment) }
   }
 
-  /** Always differs from the reader's cursor, so that no cache can answer its next request with this response. */
+  /**
+   * The protocol's cursor, which a live reader repeats in its next URL. It always differs from the cursor of this request, so that no cache
+   * can answer the next request with this response.
+   */
   #nextCursor(given: string | null): string {
     const { clock, random } = this.#options.environment
     const interval = Math.max(0, Math.floor((clock.wallMs() - CURSOR.epochMs) / CURSOR.intervalMs))

@@ -1,5 +1,6 @@
-// The records of a topic as a JSON stream that never closes. Its offset has a position for each partition that is read, because only
-// a key index guarantees that a key is in one partition.
+// The source for reads of `/records`: the records of a topic, or of one key, as a JSON stream that never closes. The offset that a reader
+// gets is a text with a position for each partition that it reads. Even one key may need several, because only a key index guarantees that
+// a key is in one partition.
 import { toBase64 } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { TopicView } from '../../client/cluster/cluster-view.ts'
@@ -15,10 +16,13 @@ import { recordSizeBytes } from './feed.ts'
 import { offsetGone, PartitionCursor, type ReadServices } from './partition-cursor.ts'
 import { invalidOffset, NOW, type Page, padOffset, type Source, START } from './source.ts'
 
-/** Each one costs a read for each request, and a dozen characters of the offset. */
+/** The most partitions of one request. Each costs a read of the log, and a dozen characters of the offset. */
 const PARTITIONS_MAX = 64
 
-/** The sum of the positions, a checksum of what is read, and for each partition its number, offset and leader epoch plus 1. */
+/**
+ * An offset has three parts: the sum of the positions, so that offsets sort as text; the scope, a checksum of the topic id, key and
+ * partition that were asked for; and for each partition its number, its offset and its leader epoch plus 1.
+ */
 const OFFSET_PATTERN = /^\d{16}_(\d{1,10})((?:_\d{1,5}-\d{1,15}-\d{1,9}){0,64})$/
 
 type Positions = ReadonlyMap<PartitionIndex, EpochPosition>

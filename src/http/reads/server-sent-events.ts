@@ -1,4 +1,6 @@
-// Encodes pages as the server-sent events of Durable Streams. Every line of data gets a prefix, so data cannot forge an event (KEY-22).
+// Encodes the pages of a live read as the server-sent events of the Durable Streams protocol. A page becomes a `data` event, if it has
+// data, and a `control` event with the next offset. Every line of data gets the prefix `data:`, so that stored data cannot forge an event
+// (HTTP-07).
 import { concatBytes, toBase64 } from '../../base/bytes.ts'
 import { SMALL_PAGE_BYTES } from '../common/budgets.ts'
 import type { BodyPart, Failure, Reply } from '../common/reply.ts'
@@ -48,7 +50,7 @@ export function encodePage(page: Page, encoding: EventEncoding, cursor: string):
   return `${data}event: control\ndata:${control}\nid:${nextOffset}${isClosed ? END_ID_SUFFIX : ''}\n\n`
 }
 
-/** As `encodePage`, but one long line of JSON goes out as it is. As text it would leave three copies of itself to the collector. */
+/** Like `encodePage`, but a long single line of JSON goes out as its bytes. Decoding it to text would leave three copies as garbage. */
 export function encodeParts(page: Page, encoding: EventEncoding, cursor: string): BodyPart[] {
   const { data, nextOffset } = page
   const isLongJson = encoding === 'json' && data !== null && data.length > SMALL_PAGE_BYTES

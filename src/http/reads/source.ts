@@ -1,4 +1,5 @@
-// What the three read modes need from a stream, or from the records of a topic.
+// A source is what an HTTP read reads from: one stream (`/streams`), or the records of a topic (`/records`). It returns its data page by
+// page, each with the offset at which the reader goes on. Catch-up reads, long polls and event streams all use this interface.
 import { concatBytes } from '../../base/bytes.ts'
 import { showValue } from '../../client/common/options.ts'
 import type { Reservation } from '../common/budgets.ts'
@@ -23,12 +24,12 @@ export interface Source {
   readonly maxLiveMs: number
   /** Reads on from the last page. It never waits for new data. */
   next(memory: Reservation): Promise<Page>
-  /** As `PartitionCursor.follow`. */
+  /** Calls the listener whenever there may be new data. Returns how many milliseconds the reader may wait before it reads again anyway. */
   follow(listener: () => void): number
   close(): void
 }
 
-/** The protocol's two offsets that name no position. */
+/** The two special offsets of the Durable Streams protocol: the beginning and the current end. */
 export const START = '-1'
 export const NOW = 'now'
 

@@ -1,4 +1,8 @@
-// Decides what a PUT or a POST does to a stream; no I/O.
+// Decides what a PUT (create) or a POST (append or close) does to a stream of the Durable Streams protocol; no I/O. A stream is one key of
+// a topic, and its head is that key's latest record, which carries the stream's whole state (stream-state.ts).
+//
+// A writer that wants retries to be harmless names itself as a producer, with an id, an epoch and a sequence number. As in Kafka, a
+// repeated sequence number stores nothing, and a higher epoch fences the lower ones.
 import { showValue } from '../../client/common/options.ts'
 import { HttpError, type ReplyHeaders } from '../common/reply.ts'
 import { badRequest, mediaTypeOf } from '../common/request.ts'
@@ -12,7 +16,10 @@ import {
   tailOf,
 } from './stream-state.ts'
 
-/** Every record carries them all. Forgetting one would lift its fence, so a further one is refused. */
+/**
+ * The most producers of one stream, since every record carries the state of all of them. A further producer is refused, because forgetting
+ * an old one would let its fenced epochs write again.
+ */
 export const PRODUCERS_MAX = 16
 
 export interface NewRecord {
@@ -30,7 +37,7 @@ export interface CreateRequest extends Expiry, Pick<StreamState, 'id' | 'type'> 
   readonly closes: boolean
 }
 
-/** It may repeat the stream's expiry, but cannot change it. */
+/** An append may repeat the stream's expiry, but cannot change it. */
 export interface AppendRequest extends Expiry {
   /** null only closes the stream. */
   readonly body: { readonly data: Uint8Array; readonly type: string } | null

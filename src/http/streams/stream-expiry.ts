@@ -1,8 +1,10 @@
-// Erases the expired streams of one topic, also those that nobody asks for again (ADR 112).
+// Erases the expired HTTP streams of one topic, including those that nobody asks for again (ADR 112). A stream is one key of the topic.
 //
-// A consumer group sets a timer for each new stream that can expire. When it is due, a queue worker erases the stream, or sets the
-// timer again if the stream was renewed. The cluster holds all of that, so any number of gateways share the work.
-// Any producer may have written a record of either topic, so no record may stop the workers, or change the timer of another stream.
+// Two workers do this. The scheduler, a consumer group on the topic, sets a timer for each new stream that can expire. A due timer becomes
+// a job in the topic `expiry.<name>`. The eraser, a queue worker, then erases the stream, or sets the timer again if the stream was
+// renewed. The cluster stores all this state, so any number of gateways share the work.
+//
+// Any producer may have written a record of either topic. So no record may stop the workers, or change the timer of another stream.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { equalBytes, toBase64Url } from '../../base/bytes.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
@@ -119,7 +121,8 @@ export class StreamExpiry {
     for (const record of records) {
       const state = parseState(record.headers[STATE_HEADER])
       if (state === null && record.value !== null) this.#skip(record, 'It is no part of a stream.')
-      // The first append passes too, and replaces the timer.
+      // Only the record that creates a stream needs a timer. If that record had no data, the first append passes this test too, and
+      // replaces the timer.
       if (state === null || state.count > 1 || state.tail !== undefined) continue
       const expiryMs = expiryMsOf({ state, timestampMs: record.timestampMs })
       if (this.#pathOf(record) === null) this.#skip(record, 'Its key is not the path of a stream.')

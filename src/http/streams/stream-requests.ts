@@ -1,4 +1,4 @@
-// Parses the headers and bodies of the protocol's PUT and POST.
+// Parses the headers and bodies with which the Durable Streams protocol creates a stream (PUT) and appends to it (POST).
 import { concatBytes } from '../../base/bytes.ts'
 import { showValue } from '../../client/common/options.ts'
 import { HttpError } from '../common/reply.ts'
@@ -15,7 +15,7 @@ import {
 import type { AppendRequest, CreateRequest, Expiry } from './stream-decisions.ts'
 import type { ProducerState } from './stream-state.ts'
 
-/** Every later record of the stream carries such an id or sequence. */
+/** The limit for a Producer-Id and a Stream-Seq, because every later record of the stream repeats them. */
 const TEXT_MAX_BYTES = 128
 
 /** 100 years. It keeps the arithmetic on times exact. */
@@ -24,7 +24,7 @@ const TTL_MAX_SECONDS = 100 * 365 * 86_400
 const RFC_3339_PATTERN =
   /^(\d{4})-(\d\d)-(\d\d)[Tt ]([01]\d|2[0-3]):([0-5]\d):([0-5]\d|60)(\.\d+)?(?:[Zz]|([+-])([01]\d|2[0-3]):([0-5]\d))$/
 
-/** A write that ignored one of these would do something else than its sender expects. */
+/** Refuses the headers that a write to a stream does not obey, because ignoring one would not do what the sender expects. */
 export function requireSupportedHeaders({ headers, method }: Request): void {
   if (
     ['stream-forked-from', 'stream-fork-offset', 'stream-fork-sub-offset'].some((name) => headers.has(name))

@@ -1,4 +1,5 @@
-// The methods of `/streams/{path}`: Durable Streams without forks and subscriptions.
+// The HTTP methods of `/streams/{path}`. They implement Durable Streams, a protocol for append-only streams that readers can resume,
+// without its forks and subscriptions. A stream is stored as the records of one key, its path. The head of a stream is its latest record.
 import { randomId } from '../../base/random.ts'
 import { utcText } from '../../base/utc-text.ts'
 import { VltavaError } from '../../model/errors.ts'

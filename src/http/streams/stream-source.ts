@@ -1,4 +1,6 @@
-// Reads one stream, and checks that each record continues it.
+// The source for reads of one HTTP stream, which is stored as the records of one key. Each record carries the stream's id and its count of
+// appends so far (stream-state.ts). The reader checks both in each record. It thus notices if retention has deleted data, if the stream was
+// replaced, or if a foreign record has its key, and reports that instead of skipping data.
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { Reservation } from '../common/budgets.ts'
@@ -33,7 +35,7 @@ export async function openStream(
 ): Promise<Source> {
   const given = offset === START || offset === NOW ? undefined : parseOffset(offset)
   if (given === null) throw invalidOffset(offset)
-  // The get is linearizable, so no reader can be ahead of it (HTTP-04).
+  // This reads the stream's latest record linearizably, so no valid offset of a reader can be ahead of it (HTTP-04).
   const head = await store.require(path)
   const tail = tailOf(head)
   if (given !== undefined && given.id !== tail.id)
@@ -52,7 +54,7 @@ export async function openStream(
     start === null ? 'beginning' : { offset: start.offset, leaderEpoch: start.leaderEpoch },
   )
   const { ttl, expiresAt = Number.POSITIVE_INFINITY } = head.state
-  // Each request renews a TTL, so a live reader keeps its stream alive by coming back in time.
+  // A read renews the stream's TTL. A live read ends after half of the TTL, so that its reader keeps the stream alive by coming back.
   return new StreamSource(cursor, head, start, ttl === undefined ? expiresAt - clock.wallMs() : ttl * 500)
 }
 
@@ -97,7 +99,7 @@ class StreamSource implements Source {
         if (this.#pendingError !== null) break
       }
       if (isAtEnd && (this.#position?.count ?? -1) < this.#latest.count) this.#pendingError ??= gapError()
-      // A record without data ends a read if the next record is large.
+      // Read on if there is no data yet. A read can return only a record without data, if the next record is large.
       needsRead = this.#position === null || (values.length === 0 && page.records.length > 0 && !isAtEnd)
     }
     if (this.#pendingError !== null && values.length === 0) throw this.#pendingError

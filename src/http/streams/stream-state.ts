@@ -1,5 +1,9 @@
-// A stream is a key, and each of its records carries the stream's whole state (docs/reference/http.md). One conditional append thus
-// commits data and state together, and gateways need to share nothing.
+// How a stream of the Durable Streams protocol is stored (docs/reference/http.md). A stream is one key of an indexed topic, and each write
+// to it is one record. A header of each record carries the stream's whole state, so the latest record, the head, is all that a writer
+// needs. One conditional append commits data and state together, and gateways need to share nothing.
+//
+// Some records have no data: they only create or close the stream, renew its TTL, or mark it as expired. The tail of a stream is the
+// position after its last data.
 import { isNonNegativeInteger } from '../../client/common/options.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { EpochPosition } from '../../model/errors.ts'
@@ -12,10 +16,15 @@ export const STATE_HEADER = 'vltava-stream'
 
 const FORMAT_VERSION = 1
 
-/** Twice what a gateway can write. Each later record repeats the state, so a larger one might leave no room to end the stream. */
+/**
+ * The longest state that is accepted, which is twice what a gateway can write. Each later record repeats the state, so a larger one might
+ * leave no room for the record that ends the stream.
+ */
 const STATE_MAX_CHARACTERS = 12_000
 
-/** A read renews a TTL only after this part of it, and the stream lives that much longer. */
+/**
+ * A read renews a TTL only once this fraction of it has passed since the last record. To make up for that, a stream lives that much longer.
+ */
 const RENEWAL_FRACTION = 0.1
 
 const OFFSET_PATTERN = /^(\d{16})_(\d{1,9})_(\d{1,15})_([\w-]{12})$/
@@ -26,7 +35,7 @@ export interface StreamState {
   /** Random. It tells this stream from every other, also from an earlier one at the same path (HTTP-06). */
   readonly id: string
   readonly type: string
-  /** The appends with data so far. Only a jump in it shows that deleted records held data (HTTP-05). */
+  /** The number of appends with data so far. Only a jump in this count shows a reader that deleted records held data (HTTP-05). */
   readonly count: number
   /** In a record without data: the stream's end, which that record does not move. */
   readonly tail?: readonly [Offset, LeaderEpoch] | undefined
@@ -41,7 +50,10 @@ export interface StreamState {
   readonly producers?: readonly ProducerState[] | undefined
   /** The id of the producer that closed the stream, or true if none did. */
   readonly closed?: string | true | undefined
-  /** In a record that a gateway writes before an erasure: when the stream expires. Only the leader's clock can confirm that it has. */
+  /**
+   * Set only in the record that precedes the erasure of an expired stream: the time of the expiry. The stream has ended only if this
+   * record's timestamp, which comes from the leader's clock, has reached that time.
+   */
   readonly endsAt?: number | undefined
 }
 

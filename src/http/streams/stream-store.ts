@@ -1,9 +1,10 @@
-// Reads and changes the streams of one topic. Every write is a decision on the latest record, and an append on the condition that
-// this record is still the latest.
+// Reads and changes the HTTP streams of one topic. A stream is one key, and its head is that key's latest record, which carries the
+// stream's whole state (stream-state.ts). Every write reads the head, decides, and appends on the condition that the head is still the
+// latest record. After a conflict it starts again.
 //
-// A remembered record may be stale, which only fails that condition. Whatever writes nothing, such as a refusal, is decided on a
-// linearizable get (HTTP-03). A store uses only the records that it wrote itself, so its client has passed the brokers' check for
-// reading the path before anything depends on the stream.
+// To save that read, a store remembers the heads that it has written. A remembered head may be stale, which only makes the condition fail.
+// Any outcome that writes nothing, such as a refusal, is decided on a linearizable get instead (HTTP-03). A store never uses the heads of
+// another store. So the brokers have checked that its client may read the path before any response depends on the stream.
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { LatestRecord } from '../../client/typed/keys/topic-keys.ts'
@@ -28,7 +29,7 @@ import {
   streamNotFound,
 } from './stream-state.ts'
 
-/** Each takes about 700 bytes. One with a long path or many producers is not remembered. */
+/** A remembered head takes about 700 bytes. A head with a long path or many producers is not remembered. */
 const REMEMBERED_HEADS = { countMax: 10_000, charactersMax: 600 } as const
 
 /** An append with less time would more likely end with an unknown outcome than succeed. */
@@ -67,7 +68,9 @@ export class StreamStore {
     this.#clock = topic.context.environment.clock
   }
 
-  /** If the brokers refuse the owner, that is no 401 or 403: another token would not help. */
+  /**
+   * Runs a task with the owner's client. If the brokers refuse that client, the caller gets a 500, because its own token is not at fault.
+   */
   async asOwner<T>(task: (owner: StreamStore) => Promise<T>): Promise<T> {
     try {
       return await task(this.#owner)
@@ -100,7 +103,10 @@ export class StreamStore {
     return result
   }
 
-  /** A read must not fail because of this. A conflict means that another write has renewed the TTL. */
+  /**
+   * Renews the stream's TTL with a record without data, if that is due. It ignores errors, because a read must not fail for this. A
+   * conflict means that another write has renewed the TTL.
+   */
   async renew(path: string, head: StreamHead): Promise<void> {
     if (!needsRenewal(head, this.#clock.wallMs())) return
     const renewal =
@@ -112,7 +118,7 @@ export class StreamStore {
     await renewal
   }
 
-  /** It also removes a key that holds something else than a stream (HTTP-09). */
+  /** Erases the stream. It also erases a key whose latest record is no part of a stream, so that such a path can be repaired (HTTP-09). */
   async delete(path: string): Promise<void> {
     const record = await this.#get(path, REQUEST_TIMEOUT_MS)
     const state = record && parseState(record.headers[STATE_HEADER])
@@ -144,7 +150,7 @@ export class StreamStore {
       )
     }
     const cached = this.#heads.get(this.#cacheKey(path))
-    // The owner ends an expired stream, and must not do so for a client that has lost its permission.
+    // Read an expired stream's head again. The owner is about to erase it, and must not do so for a client that has lost its permission.
     const isUsable = cached?.storeId === this.#id && !this.#hasExpired(cached.head)
     for (let remembered = isUsable ? cached.head : undefined; ; remembered = undefined) {
       const head = remembered ?? (await this.#load(path, leftMs()))
@@ -199,8 +205,9 @@ export class StreamStore {
   }
 
   /**
-   * An erasure has no condition, so a conditional record first ends the stream. No wrong clock of a gateway can then cost data: the
-   * append of a slower one is a conflict, and the record of a faster one has too early a timestamp to end anything.
+   * Erases an expired stream. An erasure has no condition, so a conditional record first ends the stream. A gateway's wrong clock then
+   * cannot cost data. If its clock is slow and it still appends, that append and the ending record conflict. If its clock is fast, its
+   * ending record gets too early a timestamp from the leader, and ends nothing.
    */
   async #expire(path: string, head: StreamHead): Promise<'erased' | 'conflict' | 'early'> {
     const end = { state: { ...stateWithoutData(head), endsAt: expiryMsOf(head) }, data: null }
@@ -217,7 +224,8 @@ export class StreamStore {
     const { offset } = await this.topic.raw.erase(path, {
       id: state === null ? undefined : `erase-${state.id}`,
     })
-    // The id was used before the last record, so that is a copy of an erased one, as a replay makes it.
+    // The erasure was a duplicate of one from before the key's last record. That record is then a copy from the erased stream, as a replay
+    // makes it, and needs an erasure with another id.
     if (offset <= lastOffset && state !== null)
       await this.topic.raw.erase(path, { id: `erase-${state.id}-${lastOffset}` })
   }

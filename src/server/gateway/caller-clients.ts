@@ -1,4 +1,5 @@
-// The clients that act for the gateway's callers. Invariant: they have neither its login nor its client certificate.
+// Creates the Vltava clients with which the gateway acts for its callers. Each logs in with one caller's token or password, so that the
+// brokers enforce that caller's permissions. Invariant: these clients have neither the gateway's own login nor its client certificate.
 import { SerialExecutor } from '../../base/async/serial-executor.ts'
 import type { Hashing } from '../../base/hashing.ts'
 import { silentLog } from '../../base/log.ts'
@@ -47,14 +48,14 @@ export function createCallerConnector({ bootstrap, tls }: ClusterConnection): Co
       : connect(credentials)
 }
 
-/** As on a broker: PBKDF2 runs on the thread pool, and DNS lookups and file reads need the rest of it. */
+/** Runs one PBKDF2 at a time, as a broker does. It runs on Node's thread pool, whose other threads DNS lookups and file reads need. */
 export function oneStretchAtATime(hashing: Hashing): Hashing {
-  // The turns for logins and the places for clients bound this queue.
+  // The limits on concurrent logins and on clients bound this queue.
   const queue = new SerialExecutor(Number.POSITIVE_INFINITY)
   return { ...hashing, stretch: (...args) => queue.run(() => hashing.stretch(...args)) }
 }
 
-/** A user or a cluster may have only one SCRAM mechanism, and a broker does not reveal which one a user has. */
+/** Tries each SCRAM mechanism. A user or a cluster may have only one of them, and a broker does not reveal which one a user has. */
 async function connectWithPassword(
   connect: (auth: Auth) => Promise<Client>,
   auth: PasswordAuth,

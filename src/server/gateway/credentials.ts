@@ -1,4 +1,5 @@
-// The token or password of a request, and the caller that it names. No message quotes either.
+// Reads the token or password of a request to the gateway, and the identity that it claims. The gateway verifies neither; the brokers do.
+// No error message quotes a token or a password.
 import { HttpError } from '../../http/common/reply.ts'
 import { badRequest, parameter } from '../../http/common/request.ts'
 import type { Scope } from '../../model/login.ts'
@@ -12,7 +13,10 @@ const STRICT_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 export type Credentials = { readonly token: string } | { readonly user: string; readonly password: string }
 
-/** The user, and then the keys of that user's end user, which are empty for a password or any other token. */
+/**
+ * The user, and the keys to which a token is limited. An application can mint such a token for each of its end users, so the keys tell
+ * those end users apart. They are empty for a password, and for a cluster token without such a limit.
+ */
 export type Identity = readonly [user: string, keys: string]
 
 /** Tells credentials apart. A token has no space, so it never equals a password's id. */
@@ -80,7 +84,10 @@ function mayBeBrowser({ headers, method }: Request): boolean {
   return (method === 'GET' || method === 'HEAD') && /\bGecko\b/.test(headers.get('user-agent') ?? '')
 }
 
-/** A browser adds a remembered password to the requests of any page. This runs before the login, so such a page cannot guess one either. */
+/**
+ * Refuses a password from a browser, unless the page's origin is allowed. A browser adds a remembered password to the requests of any page.
+ * This check runs before the login, so that a foreign page cannot try out passwords either.
+ */
 export function requireIntendedPassword(request: Request, allowedOrigins: readonly string[]): void {
   if (!mayBeBrowser(request) || allowedOrigins.includes(request.headers.get('origin') ?? '')) return
   const message = 'A browser may send a password only from a page of an allowed origin. Send a token instead.'

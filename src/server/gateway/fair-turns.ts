@@ -1,16 +1,18 @@
+// Limits how many tasks, such as logins, the gateway runs at once, and shares those turns fairly among its callers. A caller is a path of
+// names, from the outer to the inner level: for example an address, then a user, then one of that user's end users.
 import { type Caller, FairSet } from '../../base/fair-set.ts'
 
-/** The most names that a caller has. */
+/** The most names in a caller's path. */
 const LEVELS_MAX = 4
 
 /** Runs a limited number of tasks at a time. The callers who wait take turns. */
 export class FairTurns<T> {
   readonly waiting = new FairSet<T>()
-  /** A change applies when the next task ends. */
+  /** The number of regular turns. A change applies when the next task ends. */
   countMax: number
   readonly #running = new FairSet<T>()
   readonly #run: (task: T) => Promise<unknown>
-  /** The running tasks that have no spare turn. Counting the others too would let new callers keep the waiting ones out. */
+  /** The running tasks that have a regular turn. If spare turns counted too, new callers could keep the waiting ones out. */
   #regularCount = 0
 
   constructor(countMax: number, run: (task: T) => Promise<unknown>) {
@@ -19,8 +21,9 @@ export class FairTurns<T> {
   }
 
   /**
-   * Slow tasks can hold all turns, so a caller who has none gets a spare one. Each outer level of names has an eighth of the turns more
-   * to spare, so that invented inner names cannot take them all.
+   * Starts the task, or queues it. Slow tasks can hold all regular turns, so a caller with no running task gets a spare turn beyond the
+   * limit. The further out the first new name in its path is, the more spare turns it may use: an eighth of `countMax` for each level. So a
+   * caller that invents inner names cannot take them all.
    */
   add(task: T, caller: Caller): void {
     const level = this.#running.firstNewLevel(caller) ?? LEVELS_MAX

@@ -1,5 +1,6 @@
-// The HTTP handler as a server of its own. A request acts with its own token or password, or anonymously. The gateway's credentials serve only to
-// erase expired streams and to check the cluster.
+// `vltava gateway`: runs the HTTP handler of src/http/ as a server of its own. The gateway decides no permissions. Each request reaches the
+// brokers with its own token or password, or anonymously, and the brokers enforce their ACLs (token-routers.ts). The gateway's own
+// credentials serve only to manage the expiry of streams, and to check that the cluster is reachable.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Caller } from '../../base/fair-set.ts'
@@ -38,7 +39,7 @@ import type { Incoming } from './node-messages.ts'
 import { parseUrl, requireKnownHost } from './request-checks.ts'
 import { type Sender, TokenRouters } from './token-routers.ts'
 
-/** Brokers audit each refused login, so those are repeated less often. */
+/** The pause between two checks of the cluster. It is longer after a refused login, because brokers audit each refusal. */
 const CHECK_INTERVALS = { usualMs: 1_000, refusedMs: 10_000 } as const
 
 const METRICS_CONNECTIONS_MAX = 32
@@ -72,7 +73,7 @@ export class Gateway {
   readonly #listeners: HttpListener[] = []
   #metrics: GatewayMetrics | null = null
   #watching: Promise<void> | null = null
-  /** Of the last check of the cluster; undefined before the first. */
+  /** The error of the last check of the cluster; null if it succeeded, and undefined before the first. */
   #checkError: VltavaError | null | undefined
 
   private constructor(options: GatewayOptions) {
@@ -105,7 +106,7 @@ export class Gateway {
     })
   }
 
-  /** It does not wait for the cluster. */
+  /** Resolves once the gateway listens. It does not wait for the cluster. */
   static async start(options: GatewayOptions): Promise<Gateway> {
     const gateway = new Gateway(options)
     await gateway.#start().catch(async (thrown: unknown) => {
@@ -258,7 +259,10 @@ export class Gateway {
     }
   }
 
-  /** Warns as a broker does (SEC-06). Returns whether a broker has answered. */
+  /**
+   * Warns if the gateway is on a public address although the cluster accepts anonymous clients (SEC-06). Returns whether a broker has
+   * answered.
+   */
   async #checkExposure(): Promise<boolean> {
     const { address, log } = this.#options
     const error = await this.#connectCaller(null)

@@ -1,5 +1,6 @@
-// The connections of a listener. At the limit, a new connection replaces one that has no request in progress (HTTP-12). The brokers'
-// ConnectionSlots does not fit: it knows no addresses, and never replaces a connection that has completed its handshake.
+// Tracks and limits the connections of a gateway listener. At the limit, a new connection closes the oldest idle one of the address that
+// has the most idle ones, so that no address can lock the others out (HTTP-12). The brokers' ConnectionSlots does not fit here: it knows no
+// addresses, and never replaces a connection that has completed its handshake.
 import type { ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -16,9 +17,9 @@ const GOAWAY_TIMEOUT_MS = 2_000
 export interface HttpConnection {
   /** The TCP socket, also with TLS. */
   readonly socket: Socket
-  /** See `sourceOf`. */
+  /** The client's IP address, or its /64 network for IPv6. */
   readonly source: string
-  /** The requests that hold a place. */
+  /** The requests on this connection that count toward the listener's limit. */
   readonly requests: Set<{ onClose(): void }>
   session: ServerHttp2Session | null
   idleTimer: Timer | null
@@ -39,7 +40,10 @@ export class HttpConnections {
   readonly #clock: Clock
   readonly #countMax: number
   readonly #all = new Map<string, HttpConnection>()
-  /** They are in the TLS handshake, send headers, wait for the next request, or leave a complete response unread. */
+  /**
+   * The connections without a request in progress. They are in the TLS handshake, send headers, wait for the next request, or leave a
+   * complete response unread.
+   */
   readonly #idle = new FairSet<HttpConnection>()
 
   constructor(clock: Clock, countMax: number) {
@@ -52,7 +56,7 @@ export class HttpConnections {
     return this.#all.get(endpointsOf(socket))
   }
 
-  /** Returns whether that closed a connection. */
+  /** Tracks a new connection. Returns whether that exceeded the limit, so that a connection was closed. */
   add(socket: Socket): boolean {
     const endpoints = endpointsOf(socket)
     const source = sourceOf(socket.remoteAddress ?? '')

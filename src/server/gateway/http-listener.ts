@@ -1,4 +1,7 @@
-// Serves a function from `Request` to `Reply`, and divides the places for requests among the callers (HTTP-12).
+// One HTTP or HTTPS port of the gateway. It turns each of Node's requests into a `Request`, and sends the `Reply` of a handler function.
+//
+// The requests in progress are limited, and each holds one place. Each also counts for a caller, which is a user or an address. At the
+// limit, a new request displaces a request of the caller that holds the most places, so that no caller can lock the others out (HTTP-12).
 import { type Server, setMaxIdleHTTPParsers } from 'node:http'
 import { Http2ServerRequest, type ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
@@ -29,10 +32,13 @@ import { createNodeServer, type NodeServer } from './node-servers.ts'
 const FLUSH_TIMEOUT_MS = 3_000
 const FLUSH_POLL_MS = 25
 
-/** Bounds how long a request waits while connections are accepted. Each step accepts two. */
+/** The most turns of the event loop for which `#gather` delays requests while new connections keep arriving. */
 const GATHER_STEPS_MAX = 256
 
-/** Event streams that are being opened. A turn ends in time, so that the readers of an offline partition cannot keep the others out. */
+/**
+ * The most event streams that are being opened at once, and how long each counts at most. The time limit keeps the readers of an offline
+ * partition from blocking the others.
+ */
 const OPENING = { countMax: 128, turnMs: 1_000 } as const
 
 /** Connections beyond the limit on requests, so that a new caller can say who it is while all places for requests are taken. */
@@ -102,7 +108,9 @@ export class HttpListener {
   readonly #server: NodeServer
   readonly #connections: HttpConnections
   readonly #requests = new FairSet<Exchange>()
-  /** A request takes much more memory until its first event than after it, so readers that reload together take turns. */
+  /**
+   * Limits the event streams that open at once, as when many pages reload. Each takes much more memory until its first event than after it.
+   */
   readonly #openings: FairTurns<Exchange>
   /** Requests that have lost their place to another caller, and whose handler has not returned yet. */
   #displacedCount = 0
@@ -181,7 +189,7 @@ export class HttpListener {
     else this.#serve(exchange).catch(() => {})
   }
 
-  /** At the limit, the request takes the place of one of the caller who holds the most, if that caller holds more. */
+  /** Gives the request a place. At the limit it displaces a request of the caller that holds the most, unless that is its own caller. */
   #admit(exchange: Exchange, caller: Caller): void {
     const { connectionsMax } = this.#options
     this.#requests.add(exchange, caller)
@@ -197,7 +205,7 @@ export class HttpListener {
     this.#connections.addRequest(exchange.connection, exchange)
   }
 
-  /** A read is preferred, because the sender of a write would not learn its outcome. */
+  /** Breaks off one of these requests. It prefers a read, because the sender of a write would not learn its outcome. */
   #displace(share: ReadonlySet<Exchange>): void {
     let victim = share.values().next().value!
     for (const exchange of share) {
@@ -224,8 +232,9 @@ export class HttpListener {
   }
 
   /**
-   * Lets the requests that are ready start together. The client sends in a microtask, so each would otherwise get its own request to a
-   * broker. Node also accepts only one connection in each turn of the event loop, so busy turns would keep new readers out (HTTP-12).
+   * Waits until the event loop has no more connections to accept, so that the requests that are ready start together. The Vltava client
+   * sends in a microtask, so each would otherwise get its own request to a broker. Node also accepts only one connection in each turn of
+   * the event loop, so busy turns would keep new readers out (HTTP-12).
    */
   async #gather(): Promise<void> {
     for (let step = 0; step < GATHER_STEPS_MAX; step++) {

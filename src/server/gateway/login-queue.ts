@@ -1,4 +1,6 @@
-// The logins of the gateway's callers. The brokers see one address for all of them, so the gateway divides what they allow (HTTP-12).
+// Queues the logins that the gateway makes at the brokers for its callers' tokens and passwords. The brokers limit connections by address,
+// and they see the gateway's address for all callers. So this queue shares what the brokers allow fairly among the callers, and slows down
+// when the brokers refuse connections (HTTP-12).
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -7,7 +9,7 @@ import { HttpError } from '../../http/common/reply.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { FairTurns } from './fair-turns.ts'
 
-/** Each has a connection to a broker. Further logins wait for their turn. */
+/** The most logins at once. Each has a connection to a broker. Further logins wait for their turn. */
 const LOGINS_MAX = 32
 
 const WAIT_MAX_MS = 15_000
@@ -83,7 +85,7 @@ export class LoginQueue {
     this.#turns.countMax = this.#options.clock.monotonicMs() < this.#pacedUntilMs ? 1 : LOGINS_MAX
   }
 
-  /** If too many wait, the caller with the most of them loses one. */
+  /** Waits until the login may start. If too many logins wait, one is refused, of the caller that has the most of them. */
   async #takeTurn(caller: Caller, deadlineMs: number): Promise<Turn> {
     const { clock, waitingMax } = this.#options
     const { waiting } = this.#turns

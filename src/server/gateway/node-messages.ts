@@ -1,4 +1,6 @@
-// Reads Node's requests and writes its responses. The objects of HTTP/2 look like those of HTTP/1.1, but report a reset differently.
+// Converts Node's HTTP requests into web `Request` objects, and writes the gateway's replies to Node's responses. "The adapter" is the
+// package srvx, which does the basic conversion. This file corrects it where a body could be lost or cut short. Node's HTTP/2 objects look
+// like those of HTTP/1.1, but report a reset differently.
 import { type IncomingMessage, maxHeaderSize, type ServerResponse, STATUS_CODES } from 'node:http'
 import { Http2ServerRequest, Http2ServerResponse } from 'node:http2'
 import { ReadableStream } from 'node:stream/web'
@@ -39,7 +41,7 @@ function http2SignalOf(req: Http2ServerRequest): AbortSignal {
   return controller.signal
 }
 
-/** Cancelling the adapter's own stream would destroy `req`, whose rest could then not be discarded. */
+/** Replaces the adapter's body stream. Cancelling that stream would destroy `req`, whose rest could then not be discarded. */
 function bodyOf(req: Incoming): { getReader(): BodyReader } {
   if (req instanceof Http2ServerRequest) return ReadableStream.from(http2BodyOf(req))
   if (!req.complete || req.destroyed) return ReadableStream.from(req.iterator({ destroyOnReturn: false }))

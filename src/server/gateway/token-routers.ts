@@ -1,5 +1,11 @@
-// One client and one router for each token or password, so that the brokers enforce its ACLs and quotas. It gets its place only after a
-// broker has accepted it, so invalid ones never displace valid ones (HTTP-12).
+// Keeps one Vltava client, with its own HTTP router, for each token or password that the gateway's callers use. The client logs in with
+// those credentials, so the brokers enforce the caller's ACLs and quotas.
+//
+// The number of clients is limited, and each holds one place. At the limit, a new client replaces an idle one, or else one of the user that
+// has the most. Credentials get a place only after a broker has accepted them, so invalid ones never displace valid ones (HTTP-12).
+//
+// An end user is a user's customer, whose token is limited to some keys. The end users of one user divide that user's places among
+// themselves.
 import type { Clock, Timer } from '../../base/clock.ts'
 import { type Caller, FairSet } from '../../base/fair-set.ts'
 import type { Client } from '../../client/client.ts'
@@ -10,16 +16,21 @@ import type { ConnectCaller } from './caller-clients.ts'
 import { type Credentials, type Identity, identityOf, idOf } from './credentials.ts'
 import { LoginQueue } from './login-queue.ts'
 
-/** Unless there may be more clients. Each waiting login holds a request, which the known callers need too. */
+/**
+ * The most logins that wait, or `clientsMax` if that is higher. Each occupies one of the listener's requests, which known callers need too.
+ */
 const WAITING_LOGINS_MAX = 1_024
 
-/** An unused client is closed after one or two of these. */
+/** An unused client is closed after one or two of these intervals. */
 const SWEEP_INTERVAL_MS = 60_000
 
-/** Live reads keep their clients in use for minutes, so they leave some places to writers. */
+/** The share of the places that live reads may fill. They keep their clients in use for minutes, so the rest is left to writers. */
 const LIVE_READS_SHARE = 0.9
 
-/** A router's budgets know callers of only one level. A user's end users get this many of them, however many tokens the user mints. */
+/**
+ * A router's memory budgets know only flat names of callers, and give each a share. The end users of one user are mapped to at most this
+ * many names, so that a user cannot gain shares by minting tokens.
+ */
 const END_USER_SHARES_MAX = 16
 
 /** How long requests without credentials get their 401 without a new connection to a broker. */
@@ -48,7 +59,7 @@ export interface RoutedCall {
 interface Entry {
   readonly id: string
   readonly identity: Identity
-  /** The caller in the router's budgets. */
+  /** The name under which this client's requests count in the router's budgets. */
   readonly share: string
   readonly client: Client
   readonly router: Router
@@ -57,7 +68,7 @@ interface Entry {
 
 export class TokenRouters {
   readonly #options: TokenRoutersOptions
-  /** The least recently used comes first. */
+  /** The clients, by the id of their credentials. The least recently used comes first. */
   readonly #entries = new Map<string, Entry>()
   readonly #places = new FairSet<string>()
   readonly #logins = new Map<string, Promise<void>>()
@@ -184,7 +195,10 @@ export class TokenRouters {
     return hasRoom
   }
 
-  /** @param user null for any */
+  /**
+   * Closes the least recently used idle client, and returns whether there was one.
+   * @param user whose client to close; null for any user
+   */
   #evictIdle(user: string | null): boolean {
     for (const { id, identity, router } of this.#entries.values()) {
       if (!router.isIdle || (user !== null && identity[0] !== user)) continue

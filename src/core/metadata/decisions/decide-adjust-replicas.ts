@@ -1,5 +1,8 @@
-// One step of the controller toward the replication factor that topics should have (ADR 66). It starts ordinary reassignments, so
-// their safety is that of ADR 17. It depends only on the metadata and on heartbeats, so any active controller can take the next step.
+// One step of the controller toward the replication factor that topics should have (ADR 66). A topic needs steps if an operator has changed
+// its factor, or if it grows automatically. The topics that Vltava creates itself grow that way as brokers join the cluster.
+//
+// A step only starts ordinary reassignments, called moves here, so it is as safe as they are (ADR 17). It depends only on the metadata and
+// on heartbeats, so any active controller can take the next step.
 
 import type { NodeId, TopicId, TopicPartition } from '../../../model/ids.ts'
 import { REPLICAS_MAX } from '../../../model/limits.ts'
@@ -36,7 +39,7 @@ import { startReassignment } from './decide-reassign.ts'
 import { partitionsLeft } from './decide-replication-factor.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
-/** Partitions that are copied at the same time, for automatic growth and again for the changes that operators asked for. */
+/** The most partitions that are copied at once. Automatic growth and the changes that operators asked for each have this budget. */
 export const CONCURRENT_COPIES_MAX = 10
 /** Removing a replica copies nothing, so only the size of one metadata batch limits it. */
 export const RECORDS_PER_STEP_MAX = 500
@@ -101,7 +104,9 @@ function isBeingChanged({ replication }: TopicImage): boolean {
   return (replication?.target ?? null) !== null
 }
 
-/** Automatic growth never lowers the factor, and settles for as many replicas as there are brokers. */
+/**
+ * The replication factor to aim for now. Automatic growth never lowers the factor, and settles for as many replicas as there are brokers.
+ */
 function goalOf(
   image: ClusterImage,
   { topic, partition }: TopicAndPartitionImage,
@@ -151,7 +156,7 @@ class Step {
       .map(({ brokerId }) => brokerId)
   }
 
-  /** The topics share one budget of copies. A move that waits for a broker copies nothing, and takes none of it. */
+  /** Starts the moves that these topics need, within one budget of copies. A move that waits for a broker does not count against it. */
   adjust(topics: readonly TopicImage[]): void {
     const { image } = this.#context
     const isCopying = (partition: PartitionImage): boolean =>
@@ -205,7 +210,7 @@ class Step {
         ? intact
         : `has too few replicas that are in sync and undamaged: [${intact.join(', ')}]; start its brokers, and let them catch up`
     }
-    // The reassignment would wait for them, and block the drain that replaces them.
+    // A reassignment would wait for the replicas that are out of sync, and would block a drain that is meant to replace them.
     const lagging = synchronous.filter((id) => !partition.isr.includes(id))
     if (lagging.length > 0)
       return `waits for replicas that are out of sync: ${lagging.join(', ')}; start or drain their brokers`

@@ -38,7 +38,7 @@ export function decideAlterGroupConfigs(
   const pin = pinChange === undefined ? before.get(QUEUE_PINNED_CONFIG) : pinChange.value
   const isPinned = pin?.trim().toLowerCase() === 'true'
   const after = changedConfigs(before, changes, (name, value) => {
-    // Such a config stands in for a worker's option, which Kafka's bounds do not limit either.
+    // In a pinned queue, these configs replace options of the workers. Kafka's bounds do not limit those options, so they do not apply.
     const replacesOption = isPinned && PINNED_OPTIONS.some(([config]) => config === name)
     return checkGroupConfigValue(name, value, replacesOption ? null : bounds)
   })
@@ -72,7 +72,9 @@ export function decideAlterGroupConfigs(
   ])
 }
 
-/** Kafka checks this only when it writes a dead letter, and then drops the letter. */
+/**
+ * Throws unless the topic exists and accepts dead letters. Kafka checks this only when it writes a dead letter, and then drops the letter.
+ */
 function checkDeadLetterTopic({ topics, topicIds }: ClusterImage, name: TopicName): void {
   const topic = topics.get(topicIds.get(name) ?? '')
   const consent = 'errors.deadletterqueue.group.enable'

@@ -1,5 +1,9 @@
-// Gives controllers their votes without an operator (ADR 65). Each step is one committed change, and follows from the metadata
-// and from who responds. So a new active controller continues where the previous one stopped.
+// Auto-join gives a learner, a controller that follows the Raft log without a vote, its vote without an operator (ADR 65). A vote belongs
+// to a node id together with a data directory. So a node that has lost its disk takes two steps: its lost directory is removed from the
+// voters, and then its new directory is added.
+//
+// Each step is one committed change, and follows from the metadata and from which controllers respond. So a new active controller continues
+// where the previous one stopped.
 import type { DirectoryId, NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
 import { AUTO_JOIN_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
@@ -64,7 +68,10 @@ export function nonVotersOf(context: QuorumContext, observation: QuorumObservati
     .toSorted((a, b) => a.nodeId - b.nodeId)
 }
 
-/** A recovery records every former voter as `added`. A node that has joined since has registered, or has a later record. */
+/**
+ * Whether the node was a voter before a forced recovery, and has not returned since. A recovery records every former voter as `added`. A
+ * node that has returned has registered as a broker again, or has a later `vote-changed` record.
+ */
 function isFromBeforeRecovery(image: ClusterImage, nodeId: NodeId): boolean {
   if (image.recovery === undefined || image.voteChanges.get(nodeId)?.change !== 'added') return false
   const broker = image.brokers.get(nodeId)
@@ -99,7 +106,8 @@ export function decideAutoJoin(
       return removeLostDirectory(context, lost, learner)
   }
 
-  // Only the learner's directory shows that an earlier release left it without a vote, and that disk may be replaced one day.
+  // An earlier release may have left a learner without a vote on purpose, and only the learner's own directory shows that. Record it as a
+  // removal, because that disk may be replaced one day.
   const unrecorded = learners.find(
     ({ learner: { nodeId }, state }) =>
       state === 'removed' && !image.voteChanges.has(nodeId) && !observation.initialVoters.includes(nodeId),
@@ -109,7 +117,10 @@ export function decideAutoJoin(
   return { records: [{ type: 'vote-changed', ...change }], response: change }
 }
 
-/** Auto-join waits for this too: an active controller of an earlier release would remove a voter without a record. */
+/**
+ * Whether every node can read `vote-changed` records. Auto-join waits for this too, because an active controller of an earlier release
+ * would remove a voter without such a record.
+ */
 export function canRecordVoteChanges({ nodesBelowVersion }: QuorumContext): boolean {
   return nodesBelowVersion(AUTO_JOIN_METADATA_VERSION).length === 0
 }

@@ -109,7 +109,10 @@ function stateOf(
   return nonVotersOf(context, observation).find((one) => one.nodeId === nodeId)?.state
 }
 
-/** The commands must work during an upgrade too. `isRemovedByOperator` recognizes a removal that has no record. */
+/**
+ * Omits the record while an older node cannot read it, because the commands must work during an upgrade too. `isRemovedByOperator`
+ * recognizes a removal that has no record.
+ */
 function voteChangeRecords(context: DecisionContext, change: VoteChange): readonly MetadataRecord[] {
   return canRecordVoteChanges(context) ? [{ type: 'vote-changed', ...change }] : []
 }

@@ -1,3 +1,5 @@
+// Creates the compacted internal topics in which coordinators store groups, transactions and timers. Each creation comes with a gate: a
+// record that raises the metadata version, and so locks out the nodes whose release lacks the feature.
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
 import type { TopicName } from '../../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
@@ -13,9 +15,9 @@ const COORDINATOR_CONFIGS = { 'segment.bytes': SEGMENT_BYTES } as const
 const TIMER_CONFIGS = {
   // Ten million timers take gigabytes.
   'segment.bytes': 8 * SEGMENT_BYTES,
-  // The active segment is never compacted, so finished timers would stay in that of a quiet partition.
+  // The active segment is never compacted, so a quiet partition must roll it to get rid of finished timers.
   'segment.ms': 3_600_000,
-  // Every timer leaves a tombstone, which a new leader must read. They only have to outlast a load.
+  // Every timer leaves a tombstone, which a new leader must read. A tombstone only has to last until a leader has loaded the partition.
   'delete.retention.ms': 3_600_000,
   // The limit of the target topic applies instead.
   'max.message.bytes': BATCH_ABSOLUTE_MAX_BYTES,

@@ -1,4 +1,5 @@
-// An older node would ignore these features, so the first use of one locks such nodes out (ADR 25).
+// Keeps a feature from being used while some node runs a release that would ignore it (ADR 25). The first use of such a feature writes a
+// gate: a record that raises the cluster's metadata version, so that older nodes cannot join afterwards.
 import { VltavaError } from '../../../model/errors.ts'
 import type { FeatureGate } from '../../../model/metadata-format-changes.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
@@ -6,6 +7,7 @@ import { finalizedVersion, metadataVersionNeeded, notFinalizedError } from '../r
 import { type Decision, type DecisionContext, decisionOf, type MetadataChangeResponse } from './decision.ts'
 
 /**
+ * Throws unless every node supports the metadata version, and no unfinalized upgrade forbids writing it.
  * @param feature the subject of the error message
  * @param alternative what the user can do instead
  * @throws VltavaError UNSUPPORTED_VERSION

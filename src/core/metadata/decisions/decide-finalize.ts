@@ -26,7 +26,10 @@ export function decideFinalize(context: DecisionContext): Decision<Finalized> {
   return { records, response: { ...response, metadataVersion: METADATA_VERSION } }
 }
 
-/** @param autoFinalize the value of the setting auto.finalize */
+/**
+ * The record that finalizes the upgrade without an operator, if the setting allows that and every node is upgraded.
+ * @param autoFinalize the value of the setting auto.finalize
+ */
 export function autoFinalizeRecords(
   { image, nodesBelowVersion }: DecisionContext,
   autoFinalize: string,

@@ -1,4 +1,5 @@
-// Most broker heartbeats produce no records; others unfence the broker, report failed logs, or request a shutdown.
+// Decides what a broker's heartbeat changes in the metadata. Most heartbeats change nothing. The others unfence a broker that has caught
+// up, record its addresses, report failed logs or logs that conflict with their leader's, or begin a controlled shutdown.
 
 import { VltavaError } from '../../../model/errors.ts'
 import { HOST_PATTERN } from '../../../model/host.ts'
@@ -147,7 +148,10 @@ function addressRecords(
   return records.filter((record) => context.nodesBelowVersion(metadataVersionNeeded(record)).length === 0)
 }
 
-/** A host alone must not raise the metadata version, because that would end the rollback to 0.1.0. */
+/**
+ * Whether a broker's host can be recorded although its Kafka address is unchanged. Both travel in a `kafka-address-changed` record. Writing
+ * that record only for a host must not raise the metadata version, because that would rule out a rollback to 0.1.0.
+ */
 export function mayRepeatHosts({ metadataVersion }: ClusterImage): boolean {
   return (
     metadataVersion >=
@@ -179,7 +183,10 @@ function brokerCaughtUpCause(context: DecisionContext, broker: BrokerImage): Cau
   )
 }
 
-/** Followers depend on the kind: see suspect-election.ts. */
+/**
+ * The cause of the elections that a returning broker wins. Its kind tells the followers whether the new leader's disk may be an old copy
+ * (suspect-election.ts).
+ */
 function electionCause(context: DecisionContext, broker: BrokerImage, { uncleanStart }: Heartbeat): Cause {
   const cause = brokerCaughtUpCause(context, broker)
   return uncleanStart === true

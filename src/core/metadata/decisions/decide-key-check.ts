@@ -1,5 +1,8 @@
-// Gives an existing topic the key index. `key.index=true` is stored only after the leaders have checked all partitions, because one
-// misplaced record would make its key look absent in another partition (ADR 102).
+// Gives an existing topic the key index (ADR 102). The index looks for a key only in the partition where the key belongs, so one record in
+// another partition would go unnoticed. `key.index=true` is therefore stored only after the leaders have checked all partitions.
+//
+// The check has two phases. While `scanning`, the leaders only read their logs. While `enforcing`, they refuse misplaced keys, and read
+// what has arrived meanwhile. A phase ends when every leader has reported success. One misplaced record ends the check as `refused`.
 import type { LeaderEpoch, PartitionIndex, TopicId } from '../../../model/ids.ts'
 import { isKeyCheckRunning, type KeyCheck } from '../../../model/key-check.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
@@ -68,7 +71,7 @@ function reportRecords(
   if (topic?.keyCheck?.checkId !== checkId || topic.keyCheck.phase !== phase) return []
   if (misplaced !== null)
     return [checkRecord(topic, { checkId, phase: 'refused', partitionsLeft: [], misplaced })]
-  // The successor of a deposed leader may have other records.
+  // Only the reports of current leaders count, because the successor of a deposed leader may have other records.
   const current = passed.filter(
     ({ partition, leaderEpoch }) => topic.partitions[partition]?.leaderEpoch === leaderEpoch,
   )

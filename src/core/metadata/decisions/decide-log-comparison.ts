@@ -1,7 +1,9 @@
-// Elections that check the ELR against the logs, because a disk that was rolled back looks like one that crashed (ADR 92). They
-// accept no loss, so they permit no replica to discard a committed record.
+// Elections that compare the replicas' logs before they trust the ELR (ADR 92). An ELR member should have every committed record. But its
+// disk may have been restored from an old snapshot, and such a disk looks like one that crashed. So the controller compares the logs when a
+// broker returns from an unclean stop, and when a broker reports a conflict: a leader lacks records that another replica has.
 //
-// The state needs no record of its own: a partition awaits a comparison while it has no leader although an ELR member could lead.
+// These elections accept no loss, so they permit no replica to discard a committed record. A pending comparison needs no record of its own:
+// a partition awaits one while it has no leader although an ELR member could lead.
 import { type LeaderEpoch, type NodeId, type Offset, partitionKey } from '../../../model/ids.ts'
 import type { LogConflict } from '../../../model/log-conflict.ts'
 import { LOG_COMPARISON_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
@@ -32,7 +34,10 @@ import { causeOf, type DecisionContext } from './decision.ts'
 
 const NOBODY: BrokerEligibility = { serves: () => false, mayLead: () => false }
 
-/** An older controller that took over would leave the partition offline, which only a proven conflict is worth. */
+/**
+ * Whether a mere suspicion may start a comparison, which requires that every node supports comparisons. An older controller that took over
+ * would leave the partition offline, and only a proven conflict is worth that risk.
+ */
 export function comparesLogsOnSuspicion({ nodesBelowVersion }: DecisionContext): boolean {
   return nodesBelowVersion(LOG_COMPARISON_METADATA_VERSION).length === 0
 }
@@ -42,8 +47,9 @@ export function awaitsComparison(image: ClusterImage, partition: PartitionImage)
 }
 
 /**
- * Ends the leaderships that a broker's conflicts name, so that the logs stand still and can be compared.
- * @param report `earlier` are the records of the same batch. Their partitions wait for the next heartbeat.
+ * Takes the leader from each partition for which a broker reports a conflict, so that the logs stand still and can be compared. A conflict
+ * is proven if the reporting broker itself has committed records that the leader lacks.
+ * @param report `earlier` are the records of the same batch. A partition that they change waits for the next heartbeat.
  */
 export function suspendLeaders(
   context: DecisionContext,
@@ -75,16 +81,16 @@ export function suspendLeaders(
 
 interface ComparedLogs {
   readonly logs: readonly ReplicaLog[]
-  /** Their committed records count against the replicas, but they cannot win. */
+  /** A standby's log can prove that a replica lacks committed records, but a standby cannot be elected. */
   readonly standbys?: readonly ReplicaLog[]
   /** Whether a replica whose log is unknown may still report it in time. */
   readonly mayGrow: boolean
 }
 
 /**
- * Removes the replicas that lack committed records from the ELR, and elects a log that contains those of the others. Without one,
- * the partition waits for the rest of its ELR, or else for an unclean election.
- * @returns null while it must wait
+ * Removes the replicas that lack committed records from the ELR, and elects a replica whose log contains the committed records of the
+ * others. If there is no such replica, the partition waits for the rest of its ELR, or else for an unclean election.
+ * @returns null if nothing can change yet
  */
 export function electByComparison(
   context: DecisionContext,
@@ -115,7 +121,8 @@ export function electByComparison(
   const inElr = intactElrLeader(image, partition, distrusted)
   if (inElr !== null) {
     const base = reported.find(({ brokerId }) => brokerId === inElr)
-    // Two intact ELR members vouch for each other. What both lack was not committed, and clients may have been told that it is lost.
+    // Two intact ELR members vouch for each other, so no other replica competes with them. What both lack was not committed, and clients
+    // may have been told that it is lost.
     const intact = complete.filter(
       (one) => isEligible(one) && !partition.droppedTails.some(({ brokerId }) => brokerId === one.brokerId),
     )
@@ -131,7 +138,8 @@ export function electByComparison(
   }
   if (exposed.length < partition.elr.length) return changePartition(change)
   if (mayGrow) return null
-  // The former ELR may have committed records without the others, beyond the high watermarks that it has checkpointed.
+  // Every ELR member lacks committed records. But they may have committed others on their own, beyond the high watermarks that they have
+  // checkpointed. So the winner must also contain each of their logs.
   const containsElr = (candidate: ReportedLog): boolean =>
     logs
       .filter(isEligible)
@@ -150,12 +158,15 @@ function intactElrLeader(
   return found?.longestTruncatedLog === null ? found.leader : null
 }
 
-/** Whether a recorded decision has given up this log, which must then not come back. */
+/** Whether an unclean election or a forced recovery has given up this log, whose records must then not come back. */
 function isOverruled(partition: PartitionImage, replica: ReportedLog): boolean {
   return replica.log.refusedLeader === undefined && predatesAcceptedLoss(replica, partition)
 }
 
-/** An old snapshot of a quiet partition ends like the other logs, but has the records that were deleted since. */
+/**
+ * Replaces `base` by an eligible log with the same end, if that one has the valid log start. An old snapshot of a quiet partition ends like
+ * the other logs, but still has the records that were deleted since.
+ */
 function withValidStart(
   partition: PartitionImage,
   base: ReportedLog,
@@ -166,7 +177,10 @@ function withValidStart(
   return best.log.logStartOffset === base.log.logStartOffset ? base : best
 }
 
-/** True only with proof. Logs that agree in the epoch of a record agree up to it, so the last committed record decides. */
+/**
+ * Whether the witness, another copy of the partition, proves that a replica lacks committed records. Two logs that have the same leader
+ * epoch at an offset agree up to that offset, so it is enough to check the witness's last committed record.
+ */
 function lacksCommitted(
   { remoteLog }: PartitionImage,
   { brokerId, log }: ReplicaLog,
@@ -186,8 +200,9 @@ function epochAt({ epochs }: LogReport, offset: Offset): LeaderEpoch | undefined
 }
 
 /**
- * Whether a replica has all of `base` and more. The rest may be committed although no high watermark shows it, because those are
- * checkpointed late. Without proof, it is not worth a damaged leader, the return of deleted records, or an observer's promotion.
+ * Whether a replica has all of `base` and more, and so should lead instead. Its further records may be committed although no high watermark
+ * shows it, because high watermarks are checkpointed late. That is no proof, so the replica does not qualify if it has more damage, would
+ * bring deleted records back, or is an observer.
  */
 function continues(partition: PartitionImage, { log, isObserver }: ReportedLog, base: LogReport): boolean {
   return (

@@ -1,7 +1,9 @@
-// One step of a move of the cluster to other nodes (ADR 116). Each step follows from the metadata, in this order:
+// One step of a move of the whole cluster to other nodes, usually in another region (ADR 116). The targets are the nodes that take over,
+// and the former nodes are all other brokers and voters. The client repeats its request until the move is done. Each step follows from the
+// metadata, in this order:
 // 1. The standbys among the targets are promoted, and a reassignment adds the targets to each partition. It removes nothing.
-// 2. Once a partition's targets are in sync, one of them leads it and its former replicas become observers. So writes wait for
-//    both regions only between these two steps, and the former nodes keep their logs.
+// 2. Once a partition's targets are in sync, one of them leads it and its former replicas become observers. So writes wait for both regions
+// only between these two steps, and the former nodes keep their logs.
 // 3. The targets get votes, and then the former nodes lose theirs.
 // 4. The former nodes become standbys.
 import type { NodeId } from '../../../model/ids.ts'
@@ -31,7 +33,7 @@ import {
 import { checkedMove, type Move, type MoveFacts } from './move-checks.ts'
 
 export interface MoveStep extends MetadataChangeResponse {
-  /** As it was before this step. */
+  /** The progress of the move before this step. */
   readonly progress: MoveProgress
   /** The target that must become the active controller before the next step; null if none must. */
   readonly nextControllerId: NodeId | null
@@ -80,7 +82,7 @@ function isMoved({ partition, synchronous }: MovedPartition): boolean {
   )
 }
 
-/** One batch, because a promoted node deletes the logs of which it is no replica. */
+/** Step 1. The promotions and all reassignments are one batch, because a promoted node deletes the logs of which it is no replica. */
 function addTargets(
   context: DecisionContext,
   { targets, formers }: Move,
@@ -91,7 +93,8 @@ function addTargets(
   const records: MetadataRecord[] = []
   const promoted = targets.filter((id) => isStandbyNode(image, id))
   if (promoted.length > 0) records.push({ type: 'standbys-changed', ...standbysWithout(image, ...promoted) })
-  // A vote now would let a failure of the link stop the quorum for as long as the copying takes.
+  // Keep auto-join from giving the targets votes yet. A failure of the link between the regions could otherwise stop the quorum at any time
+  // during the copying.
   for (const nodeId of promoted)
     records.push({ type: 'vote-changed', nodeId, change: 'removed', formerDirectoryId: null })
   // New partitions go to the targets from now on.
@@ -117,6 +120,7 @@ function addTargets(
   return records.length === 0 ? null : { stage: 'partitions', records }
 }
 
+/** Step 2, for the partitions whose targets are in sync and undamaged. */
 function switchPartitions(
   context: DecisionContext,
   { formers, facts }: Move,
@@ -149,7 +153,7 @@ function whyPartitionWaits(
     : `The log of ${name} on node ${damaged} is damaged. "vltava cluster health" shows its repair.`
 }
 
-/** Raft changes one voter at a time, and refuses a change that would leave no responsive majority. */
+/** Step 3. Raft changes one voter at a time, and refuses a change that would leave no responsive majority. */
 function moveVotes(context: DecisionContext, { targets, formers, facts: { quorum } }: Move): Step | null {
   const { image, observerId } = context
   const voting = quorum.controllers.filter((one) => hasVote(image, one))
@@ -172,7 +176,10 @@ function moveVotes(context: DecisionContext, { targets, formers, facts: { quorum
   return { ...decideRemoveVoter(context, { nodeId: leaving, directoryId: null }, quorum), stage: 'votes' }
 }
 
-/** Only a standby that was an ordinary node is cordoned, so the move does not wait for one that makes its first copy. */
+/**
+ * Step 4. The move is done once the former nodes that run have their consistent points. Among the standbys, only former nodes are cordoned,
+ * so the move does not wait for a new standby that is making its first copy.
+ */
 function makeStandbys(context: DecisionContext, { formers, facts }: Move): Step {
   if (formers.length > 0) return { stage: 'votes', records: addStandbyRecords(context, formers) }
   const awaited = facts.standbys.find(

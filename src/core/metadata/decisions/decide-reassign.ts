@@ -233,8 +233,9 @@ function invalidAssignmentReason(
 }
 
 /**
- * A drain that drops replicas does not choose which ones stay. A damaged replica remains in the ISR while it is repaired from the
- * others, and any replica may have the last copy of a lost object.
+ * Returns why a drain must not lower the number of replicas now; null if it may. A drain does not choose which replicas stay, so they may
+ * all be damaged: a damaged replica remains in the ISR while it is repaired from the others. And if an object in the store is lost, any
+ * replica may have the last copy of its records.
  */
 function lastIntactCopyReason(
   image: ClusterImage,

@@ -75,7 +75,8 @@ export function decideRegisterBroker(
     registered?.directoryId === directoryId && isRegisteredBeforeRecovery(context.image, registered)
   const trust = isRecovered ? 'all' : assessWhichLogsAreIntact(registered, request)
   const detail = `broker ${brokerId} registered: ${trust === 'none' ? possibleDataLossReason(registered, request) : 'it continues'}`
-  // A broker that had no host has just been upgraded. Its first heartbeat records the host, and repeats those of the others for it.
+  // A registered broker without a host has just been upgraded, and its older release dropped the hosts of all brokers. So leave its host to
+  // its first heartbeat, which then writes the hosts of the other brokers again too.
   const isUpgraded =
     registered !== undefined && registered.host === undefined && mayRepeatHosts(context.image)
   const records: MetadataRecord[] = [

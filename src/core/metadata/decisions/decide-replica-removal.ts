@@ -1,4 +1,5 @@
-// Ends a reassignment that was waiting for the proof that its removed replicas have no last copy.
+// Completes a reassignment that could delete the last intact copy of a record. Such a reassignment waits until the controller has checked
+// that the replicas which stay have everything that the removed replicas have (ADR 94). controller/replica-removals.ts runs that check.
 import type { TopicPartition } from '../../../model/ids.ts'
 import { type ClusterImage, type PartitionImage, partitionOf } from '../cluster-image.ts'
 import {
@@ -9,14 +10,17 @@ import {
 } from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
-/** Whether the reassignment lacks nothing but that proof. */
+/** Whether the partition has a reassignment that waits for nothing but the check. */
 export function awaitsRemovalCheck(image: ClusterImage, partition: PartitionImage): boolean {
   if (partition.reassignment === null) return false
   const checked = { partition, brokers: brokerEligibility(image), isRemovalChecked: true }
   return maybeCompleteReassignment(checked, partition).reassignment === null
 }
 
-/** Whether a check that began with the image `checked` still says something. A restarted broker may have another disk. */
+/**
+ * Whether a check that began with the image `checked` is still valid. The reassignment must be the same, and none of its target brokers may
+ * have restarted, because a restarted broker may have another disk.
+ */
 export function isRemovalCheckCurrent(
   image: ClusterImage,
   checked: ClusterImage,
@@ -34,7 +38,7 @@ export function isRemovalCheckCurrent(
   )
 }
 
-/** Responds with whether the reassignment ends. */
+/** Call after the check has passed. The response says whether the reassignment completes. */
 export function decideReplicaRemoval(
   context: DecisionContext,
   checked: ClusterImage,

@@ -57,7 +57,7 @@ export function decideStandbyChange(
   )
 }
 
-/** An observer leaves the replicas in the same batch, and so keeps its logs. */
+/** Makes nodes standbys. A node that is an observer leaves the partitions' replicas in the same batch, and so keeps its logs. */
 export function addStandbyRecords(context: DecisionContext, wanted: readonly NodeId[]): MetadataRecord[] {
   const { image } = context
   const standbys = image.standbys ?? NO_STANDBYS
@@ -113,7 +113,10 @@ function requireNoDuties(
     )
 }
 
-/** A standby that was only cut off must not return as an ordinary node, which would get a vote and replicas across the link. */
+/**
+ * Removes a stopped standby, and remembers its directory so that it cannot register again. A standby that was only cut off would otherwise
+ * return as an ordinary node, and get a vote and replicas although it is in another region.
+ */
 function removeRecords(
   context: DecisionContext,
   { nodeId, incarnationLiveness }: ChangeStandby,

@@ -118,8 +118,8 @@ function reportedDefaults(
     .flatMap(({ brokerId, brokerEpoch, unfencedEpoch }) => {
       const report = reports.get(brokerId)
       const configs = report?.brokerEpoch === brokerEpoch ? knownDefaults(report.configs) : null
-      // A broker that has never served is not waited for, so that a new cluster has its defaults before its first topic.
-      // Nor is a standby. Once it has reported it must agree, since its defaults alone would hold after a recovery.
+      // A broker that has never served is not waited for, so that a new cluster has its defaults before its first topic. Nor is a standby.
+      // But once a standby has reported, it must agree, since only its defaults would apply after a recovery on it.
       const isAwaited = unfencedEpoch !== -1 && !isStandbyNode(image, brokerId)
       return configs === null && !isAwaited ? [] : [{ brokerId, configs }]
     })

@@ -1,3 +1,5 @@
+// Enforces the topic rules of settings/topic-rules.ts in the commands that give a topic new configs. A rule can refuse the configs. It can
+// also require a gate: a record that raises the metadata version, and so locks out the nodes that would ignore a config.
 import { VltavaError } from '../../../model/errors.ts'
 import { LAST_AUTOMATIC_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { ClusterImage } from '../cluster-image.ts'

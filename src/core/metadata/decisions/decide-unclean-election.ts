@@ -1,4 +1,6 @@
-// Unclean elections that an operator orders: the plan, with what each replica would lose, and its execution (ADR 67).
+// Unclean elections that an operator orders (ADR 67). They usually take two requests, and each begins with a survey, in which the replicas
+// describe their logs. The first request returns a plan: the replica to elect, and what each other replica would lose. The second carries
+// out the plan that the operator has accepted, unless the loss has grown meanwhile.
 import { plural } from '../../../base/number-text.ts'
 import { withOptions } from '../../../base/printable.ts'
 import type { ErrorName } from '../../../model/error-codes.ts'
@@ -188,8 +190,8 @@ function committedRival(
 }
 
 /**
- * The records of a standby are given up only if the operator names the replica to elect. A standby cannot be elected itself, so
- * the same holds after its promotion, until it has joined the ISR.
+ * Like `chooseReplica`, but refuses to give up records that a standby has, unless the operator names the replica to elect. The same holds
+ * for the committed records of a replica that a reassignment is still adding, such as a standby that was just promoted.
  */
 function chooseLeader(
   target: TopicAndPartitionImage,
@@ -240,7 +242,7 @@ function chooseReplica(
   }
   const candidates = logs.filter(canLead)
   if (candidates.every(({ isObserver }) => isObserver)) return refusal(target, onlyObserversProblem(logs))
-  // A broker that runs may have the most, so the choice is never a guess.
+  // A running broker whose log is unknown may have the most records, so refuse instead of guessing.
   const unknown = logs.find(
     ({ state }) =>
       state === 'starting' || state === 'silent' || (state === 'too-old' && candidates.length > 1),
@@ -262,7 +264,7 @@ function onlyObserversProblem(logs: readonly ReplicaLog[]): string {
     : 'none of its replicas is alive; start one first.'
 }
 
-/** null if the election loses no more than the operator has accepted. */
+/** Describes how the election has become worse than the plan that the operator accepted; null if it has not. */
 function changeForTheWorse(shown: ElectionPlan, now: ElectionPlan): string | null {
   if (now.leaderEpoch !== shown.leaderEpoch) return 'its leader or its replicas have changed'
   for (const replica of now.replicas) {

@@ -29,7 +29,10 @@ import { causeOf, type DecisionContext } from './decision.ts'
 
 /** How long a broker that runs may take to open and report its logs. */
 export const RUNNING_REPLICA_WAIT_MS = 300_000
-/** The same while an ELR member could lead. A replica that misses this comparison causes another if it has more. */
+/**
+ * How long a comparison of the logs waits for running brokers while an ELR member could lead. If a replica misses the comparison and has
+ * more records, it causes another comparison.
+ */
 export const COMPARISON_WAIT_MS = 1_000
 
 export interface RecoveryWait {
@@ -103,9 +106,10 @@ function longestInElr(
 }
 
 /**
- * A replica outside the ELR may still have the batch that recovery cut from the ELR's logs. It wins only if its log continues the
- * best of those: a later last epoch alone can belong to records that were never committed, in place of some that were. An
- * observer would become a synchronous replica, so it must also know that the missing records were committed.
+ * Finds a replica with a longer log than `inElr`, the best ELR member. A replica outside the ELR may still have the batch that crash
+ * recovery cut from the ELR's logs. It wins only if its log contains all of that member's log. A later last epoch is not enough, because it
+ * can belong to uncommitted records that stand in place of committed ones. An observer would become a synchronous replica, so its high
+ * watermark must also show that the further records were committed.
  */
 function longerReplica(
   partition: PartitionImage,
@@ -130,8 +134,9 @@ function longerReplica(
 }
 
 /**
- * Falls back on the metadata only if no reported log has a record, since an unknown log may be empty too. An empty log never wins
- * over an unknown one of the last known ELR: after a lost disk or a recovery of the cluster, that is the only copy.
+ * Chooses the most recent reported log. Only if no reported log has a record does it choose, by the metadata, a replica whose log is
+ * unknown, since that log may be empty too. An empty log never wins over the unknown log of a replica in the last known ELR: after a lost
+ * disk or a forced recovery, that replica has the only copy.
  */
 function chooseUncleanLeader(partition: PartitionImage, logs: readonly ReplicaLog[]): NodeId | undefined {
   const synchronous = logs.filter((replica) => canLead(replica) && !replica.isObserver)

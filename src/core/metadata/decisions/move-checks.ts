@@ -1,5 +1,6 @@
-// The conditions of a move of the cluster (ADR 116). Every step checks them before it changes anything. INVALID_REQUEST and
-// UNSUPPORTED_VERSION need an operator; the other errors may end by themselves, so the client repeats the step for a while.
+// The conditions for a move of the whole cluster to other nodes, the targets (ADR 116). Every step of the move checks them before it
+// changes anything. INVALID_REQUEST and UNSUPPORTED_VERSION need an operator. The causes of the other errors may pass by themselves, so the
+// client repeats the step for a while.
 import { operand } from '../../../base/printable.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId, TopicPartition } from '../../../model/ids.ts'
@@ -146,7 +147,7 @@ function checkTarget(image: ClusterImage, nodeId: NodeId, facts: MoveFacts): voi
   const { pointAgeMs, obstacle } = facts.standbys.find((status) => status.nodeId === nodeId)!
   const advice = `${obstacle === null ? '' : `${obstacle} `}Repeat this when "vltava standby status" shows a recent point and no obstacle.`
   if (pointAgeMs === null) throw notReady(`Standby ${nodeId} has no consistent point yet. ${advice}`)
-  // A log that conflicts with its leader's is such an obstacle, and may be the better copy.
+  // Any obstacle stops the move. One possible obstacle is a log that conflicts with its leader's, and that log may be the better copy.
   if (obstacle !== null || pointAgeMs > STANDBY_STALE_MS)
     throw notReady(
       `Standby ${nodeId} does not keep up: its point is ${pointAgeText(pointAgeMs)} old. ${advice}`,

@@ -1,5 +1,6 @@
-// What an operator's reassignments say about a topic's replication factor. The controller must not undo them, and health must not
-// take a lower factor that somebody chose for an accident.
+// An operator can change a topic's replication factor just by reassigning its partitions. This file records that choice in the topic's
+// `replication`: `requested` is the factor that somebody chose, and `target` is the factor of a change in progress. Otherwise the
+// controller would undo the reassignments, and the health check would take a deliberately lower factor for an accident.
 import type { NodeId } from '../../../model/ids.ts'
 import { REPLICATION_FACTOR_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../cluster-image.ts'
@@ -18,15 +19,19 @@ export function dropsOnlyCordonedReplicas(
   return dropped.length > 0 && dropped.every((brokerId) => brokers.get(brokerId)?.cordoned === true)
 }
 
-/** Going from [1] over [1, 2] to [2] moves a replica. A topic whose factor nobody chose must stay on the list of problems then. */
+/**
+ * Whether a reassignment to fewer replicas may only be the second half of a move, as from [1] over [1, 2] to [2]. That is no choice of a
+ * factor, so the health check must go on reporting that the topic has too few replicas.
+ */
 function mayEndMoveInTwoSteps(topic: TopicImage, old: PartitionImage): boolean {
   const isChosen = (topic.replication?.requested ?? null) !== null
   return !isChosen && !growsAutomatically(topic) && settledReplicationFactor(old) < REPLICATION_FACTOR_DEFAULT
 }
 
 /**
- * A reassignment to fewer replicas requests that factor, unless it serves a decommission. One to another factor than that of a change
- * in progress ends the change, and so does the cancellation of one of its moves.
+ * The record, if any, that updates the topic's `replication` after an operator's reassignments. A reassignment to fewer replicas requests
+ * that factor, unless it only drops cordoned brokers. A change of the factor that is in progress ends if the operator reassigns a partition
+ * to another factor, or cancels one of the change's reassignments.
  * @param after the topic with the reassignments applied
  */
 export function recordsOfOperatorsChoice(context: DecisionContext, after: TopicImage): MetadataRecord[] {

@@ -1,5 +1,8 @@
-// The life of a backup in the metadata. Two brokers may run the same backup, and either may repeat a request. So a change that
-// does not apply does nothing, and the first manifest wins.
+// Records the progress of a backup in the metadata. A broker begins the backup, reports its uploads, seals it by committing its manifest
+// (the summary of its contents), and then completes it. A deleted backup is first marked, and later removed.
+//
+// Two brokers may run the same backup, and either may repeat a request. So a change that does not apply does nothing, and the first
+// manifest wins.
 
 import { unreachable } from '../../../base/assert.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -48,13 +51,17 @@ export function decideBackupChange(
   return decide(backupId, needsCheck(image, backup, change) ? [record, checkRequest(context)] : [record])
 }
 
-/** A pass that damage started after the cut has not seen this backup. And an older node would take a partial one for whole. */
+/**
+ * Whether the change must also request a check of all objects in the store. If damage caused such a check after the backup's cut, that
+ * check has not seen this backup. A partial backup requests one too, because older nodes cannot read the request, and so cannot mistake the
+ * backup for a whole one.
+ */
 function needsCheck({ storeCheck }: ClusterImage, { manifest }: BackupState, change: BackupChange): boolean {
   if (change.type === 'seal') return change.manifest.omissions !== undefined
   return change.type === 'complete' && storeCheck.requestedAt > manifest!.metadataOffset
 }
 
-/** A backup names only objects under its own cluster's prefix. */
+/** Throws while a restore still uses the objects of its source, because a backup may name only objects under its own cluster's prefix. */
 export function requireNoRestoreInProgress({ topics, restores }: ClusterImage): void {
   for (const { restoreId, status } of restores.values())
     if (status === 'creating')

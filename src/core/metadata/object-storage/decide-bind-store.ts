@@ -1,3 +1,5 @@
+// Binds the cluster to one object store. The metadata records a random id that is also in the store, where every broker must find it. The
+// binding can change only while the cluster has nothing in the store that it needs.
 import type { ClusterImage } from '../cluster-image.ts'
 import {
   type Decision,

@@ -1,5 +1,6 @@
-// Keeps the record of damaged objects. A report may be stale or repeated. That is harmless: the leader checks an object again before
-// it repairs anything, and replicas check the store itself before they delete their records.
+// Records in the metadata which objects in the store brokers have found missing or corrupt, for partitions and for backups (ADR 69). A
+// report may be stale or repeated. That is harmless: the leader checks an object again before it repairs anything, and replicas check the
+// store itself before they delete their records.
 import { unreachable } from '../../../base/assert.ts'
 import type { Offset, TopicPartition } from '../../../model/ids.ts'
 import { type BackupFindings, mergeFindings } from '../../../model/object-storage/backup-damage.ts'
@@ -27,7 +28,10 @@ export function decideDamageReport(
   return decisionOf(context, recordsOf(context, report))
 }
 
-/** Older nodes cannot read this record. So it also keeps them from a batch whose new fields they would ignore. */
+/**
+ * The record that requests a check of all objects in the store. Older nodes cannot read it, so it also keeps them from applying a batch
+ * whose new fields they would ignore.
+ */
 export function checkRequest({ image, nextOffset }: DecisionContext): MetadataRecord {
   return { type: 'store-check-changed', check: { ...image.storeCheck, requestedAt: nextOffset } }
 }
@@ -100,7 +104,10 @@ function backupRecords(context: DecisionContext, report: Report<'backup-checked'
   return known === undefined ? [record, checkRequest(context)] : [record]
 }
 
-/** Two checks may name different partitions of a backup that has too many damaged ones, or the same in another order. */
+/**
+ * A key that is equal for findings of the same damage. Two checks may list the damaged partitions in different orders, or list different
+ * ones if there are too many to name.
+ */
 function extentOf(findings: BackupFindings | undefined): string {
   if (findings === undefined) return 'none'
   if (findings.hasMore) return 'any'

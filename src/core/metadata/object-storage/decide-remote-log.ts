@@ -1,5 +1,6 @@
-// Commits the manifests that leaders have uploaded. An object counts only from here on, so these checks are what keeps a remote
-// log free of gaps and overlaps, whatever a deposed leader still writes to the store.
+// Commits changes to a remote log, the part of a partition that is in the object store. The leader uploads data objects and a manifest that
+// lists them, and then asks the controller to point the metadata at that manifest. An object is part of the log only after this commit. So
+// these checks keep a remote log free of gaps and overlaps, whatever a deposed leader still writes to the store.
 import type { NodeId } from '../../../model/ids.ts'
 import {
   REMEMBERED_WRITERS_MAX,
@@ -70,7 +71,7 @@ function newWriter({ remoteLog }: PartitionImage, commit: RemoteLogCommit): Pick
   }
 }
 
-/** The name of a manifest is unique, so with the start offset it identifies a range (OBJ-02). */
+/** Whether the commit is a retry of the last one. A manifest's name is unique, so with the start offset it identifies a range (OBJ-02). */
 function isRepeated({ remoteLog }: PartitionImage, { previousVersion, range }: RemoteLogCommit): boolean {
   return (
     remoteLog?.version === previousVersion + 1 &&

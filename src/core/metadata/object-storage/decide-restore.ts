@@ -1,5 +1,9 @@
-// The life of a restore in the metadata. Two brokers may run the same restore, and either may repeat a request. So a change that
-// does not apply does nothing.
+// Records the progress of a restore from a backup in the metadata. While the restore is `creating`, numbered steps add the backup's
+// configs, users and topics. Each restored partition with records gets a `source`, which points into the backup. While the restore is
+// `copying`, those records are downloaded to the replicas or copied to the cluster's own objects, and each finished partition drops its
+// source.
+//
+// Two brokers may run the same restore, and either may repeat a request. So a change that does not apply does nothing.
 import { unreachable } from '../../../base/assert.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId, TopicId } from '../../../model/ids.ts'
@@ -83,7 +87,7 @@ export function decideRestoreChange(
   }
 }
 
-/** Once false, it stays false. */
+/** Whether the restore still reads from its backup. Once this is false, it stays false. */
 export function needsBackup(image: ClusterImage, { restoreId, status }: RestoreState): boolean {
   return status === 'creating' || restoringPartitions(image, restoreId).length > 0
 }
@@ -230,8 +234,9 @@ function applyStep(
 }
 
 /**
- * A copy needs no check of the version, because later versions name no further objects of the source. A download counts only from
- * the current leader: its successor in an unclean election would need the backup again.
+ * Drops the source of each partition that no longer needs the backup. After a copy within the store, the remote log's version needs no
+ * check, because later versions name no further objects of the source. A download counts only if the current leader reports it: a successor
+ * from an unclean election would need the backup again.
  */
 function finishPartitions(
   image: ClusterImage,

@@ -1,5 +1,9 @@
-// The two commits of a claim (ADR 70). The first comes before its object is written, so that the cluster recognizes that object
-// after any crash. The second says that the broker saw no rival after writing it. Both may be repeated.
+// A copy of a cluster's disks has the same prefix in the object store, and would delete the original's objects as garbage. So only the
+// cluster with the latest claim, an object with a rising generation number, may change the store (ADR 70). A claim is firm if the cluster
+// is sure that it is the original. Otherwise it is tentative, and deletions wait until a firm claim follows.
+//
+// A broker commits each claim twice. It proposes the claim with a random token before it writes the object, so that the cluster recognizes
+// that object after any crash. It confirms the claim if it sees no rival after the write. Both requests may be repeated.
 import type { NodeId } from '../../../model/ids.ts'
 import {
   type BrokerSite,
@@ -23,7 +27,7 @@ export interface ClaimProposal {
   readonly kind: ClaimKind
   /** The highest generation in the store. */
   readonly above: number
-  /** `waitingSince` as the broker saw it. */
+  /** The generation since which deletions wait, as the broker saw it in the metadata; null if they were allowed. */
   readonly waitingSince: number | null
 }
 
@@ -54,7 +58,7 @@ export function decideClaim(
 function withProposal(before: StoreOwnership, proposal: ClaimProposal): StoreOwnership | null {
   const { token, above } = proposal
   if (before.pending.some((claim) => claim.token === token)) return null
-  // A wait that the broker has not seen must not end with its claim.
+  // A firm claim ends the wait of the deletions. It must not end a wait that began without the broker's knowledge.
   const hasNewWait = before.waitingSince !== null && before.waitingSince !== proposal.waitingSince
   const kind = proposal.kind === 'firm' && hasNewWait ? 'tentative' : proposal.kind
   const generation = Math.max(highestGeneration(before), above) + 1
@@ -68,7 +72,7 @@ function withConfirmation(image: ClusterImage, confirmation: ClaimConfirmation):
   const sites = [...others, { brokerId, site }]
   const keepId = unknownObjects === 'keep' ? token : before.keepId
   const claim = before.pending.find((each) => each.token === token && each.generation === generation)
-  // A later claim of another broker serves as well.
+  // The claim is no longer pending if a later claim of another broker was confirmed first, which serves as well.
   if (claim === undefined) return generation <= before.generation ? { ...before, sites, keepId } : null
   const waitingSince = { firm: null, tentative: before.waitingSince ?? generation, takeover: generation }
   return {
@@ -81,8 +85,8 @@ function withConfirmation(image: ClusterImage, confirmation: ClaimConfirmation):
 }
 
 /**
- * For a cluster that is recovered from metadata that may be stale. It yields to the old cluster if that still runs, and its
- * collector spares the objects that the metadata does not name.
+ * The ownership of a cluster after a forced recovery, whose metadata may be stale. The recovered cluster yields to the old one if that
+ * still runs, and its collector spares the objects that the metadata does not name.
  * @param keepId random, of up to 40 letters, digits, `-` and `_`
  */
 export function recoveredOwnership(image: ClusterImage, keepId: string): StoreOwnership | undefined {

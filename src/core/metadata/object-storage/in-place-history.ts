@@ -1,5 +1,6 @@
-// Restored records of topics that are not tiered, and that are read from the object store all the same. The replicas can download
-// them later. The objects are dropped only once every replica has the records, so no step removes a copy before it has made one.
+// A restore can leave the records of a topic in the object store although the topic is not tiered. Those records are read in place, without
+// a copy on the replicas. An operator can later choose to keep them there, or to have the replicas download them. The objects are dropped
+// only once every replica has the records, so no step removes a copy before it has made another.
 import { VltavaError } from '../../../model/errors.ts'
 import { EXTENDED_RESTORES_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { emptyRange, type RemoteLog } from '../../../model/object-storage/remote-log.ts'
@@ -91,7 +92,10 @@ function choose(
   ]
 }
 
-/** Only the current leader knows its replicas. One that joins later copies the whole log from that leader. */
+/**
+ * Drops the objects of the partitions whose download has finished. Only the current leader's report counts, because only that leader knows
+ * what its replicas have. A replica that joins later copies the whole log from it.
+ */
 function finish(
   image: ClusterImage,
   { partitions }: Extract<InPlaceChange, { readonly type: 'finish' }>,

@@ -6,7 +6,10 @@ import type { ClusterImage } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { isTiered } from '../settings/topic-configs.ts'
 
-/** The rest of the space above the reserve is left to indexes and new records: a disk at its reserve refuses all producers. */
+/**
+ * The share of a disk's space above its reserve that downloads may fill. The rest is left to indexes and new records, because a disk at its
+ * reserve refuses all producers.
+ */
 const SPARE_SPACE_SHARE = 0.8
 
 interface Download {

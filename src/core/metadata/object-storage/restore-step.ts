@@ -1,4 +1,5 @@
-// The records of one step of a restore. Users, quotas and configs that this cluster already has are kept.
+// A restore adds the contents of a backup to the metadata in steps, each with one kind of content: broker configs, ACLs, users, quotas,
+// group configs or topics. This file builds the records of one step. Users, quotas and configs that this cluster already has are kept.
 import { unreachable } from '../../../base/assert.ts'
 import { aclKey } from '../../../model/acls.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -32,7 +33,7 @@ import {
 } from '../settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
 
-/** Every partition record repeats it, so it is kept short. */
+/** Every partition record repeats this text, so it is kept short. */
 const CAUSE_DETAIL = 'restored from a backup'
 
 interface StepContext extends PlacementContext {

@@ -29,7 +29,10 @@ interface SizedPartition extends TopicAndPartitionImage {
 }
 
 interface Placement extends MoveInput {
-  /** No move has cordoned a node, so every replica is one that an operator or the creation of its topic chose. */
+  /**
+   * True while no broker is cordoned. The first step of a move cordons the former nodes, so until then every replica is one that an
+   * operator or the creation of its topic chose.
+   */
   readonly isFirstStep: boolean
   readonly loads: Map<NodeId, number>
   readonly topology: Topology
@@ -39,7 +42,7 @@ interface Placement extends MoveInput {
 export function placeOnTargets(input: MoveInput): readonly MovedPartition[] {
   const { image } = input
   const isFirstStep = !ordinaryBrokers(image).some(({ cordoned }) => cordoned)
-  // Only the place of each target is passed on, because one that is still a standby or cordoned will be neither after the move.
+  // Only the rack and host of each target are passed on, because a target that is still a standby or cordoned will be neither afterwards.
   const topology = topologyOf(
     [...image.brokers.values()]
       .filter(({ brokerId }) => input.targets.includes(brokerId))
@@ -58,7 +61,10 @@ export function settledSynchronous({ reassignment, replicas, observers }: Partit
   return nonObserverReplicas({ replicas: reassignment?.target ?? replicas, observers })
 }
 
-/** During a move a partition has a full set of replicas on each side, so the larger side counts, and not the sum. */
+/**
+ * The partition's replication factor on the targets. During a move, a partition has a full set of replicas on the former nodes and another
+ * on the targets, so the larger set counts, and not their sum.
+ */
 function factorAfterMove(
   { image, targets, internalFactors, isFirstStep }: Placement,
   { topic, partition }: TopicAndPartitionImage,
@@ -109,7 +115,10 @@ function place(placement: Placement, { topic, partition, factor }: SizedPartitio
   return { topic, partition, synchronous, observers: all.slice(synchronous.length) }
 }
 
-/** A partition keeps its preferred leader if that is a target, and it gains no replica. */
+/**
+ * Spreads the preferred leaders evenly over the targets. A partition keeps its preferred leader if that is a target and the partition gains
+ * no replica.
+ */
 function withEvenLeaders(placed: readonly MovedPartition[]): readonly MovedPartition[] {
   const leaderCounts = new Map<NodeId | string, number>()
   const countOf = (key: NodeId | string): number => leaderCounts.get(key) ?? 0

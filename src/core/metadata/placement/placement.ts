@@ -16,7 +16,7 @@ export type PlacementBroker = LocatedBroker
 export interface PlacementRequest {
   /** At least `replicationFactor` distinct brokers. */
   readonly brokers: readonly PlacementBroker[]
-  /** That of the whole cluster; by default that of `brokers`. */
+  /** The racks and hosts of the whole cluster; by default, those of `brokers`. */
   readonly topology?: Topology
   readonly partitions: number
   readonly replicationFactor: number

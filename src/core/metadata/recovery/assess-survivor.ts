@@ -1,4 +1,5 @@
-// What a forced recovery keeps and loses, judged by the metadata and the logs of the one node that it starts from.
+// A forced recovery (`vltava cluster recover`) restarts a cluster that has lost its quorum from one node, the survivor (ADR 68). This file
+// works out what the recovery keeps and loses of each partition, from the survivor's metadata and logs alone.
 import { VltavaError } from '../../../model/errors.ts'
 import {
   type LeaderEpoch,

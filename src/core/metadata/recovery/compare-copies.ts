@@ -1,4 +1,6 @@
-// Compares what a forced recovery on this node keeps with what one on another node would keep, and finds the reasons to refuse it.
+// A forced recovery restarts a cluster from one node, and gives up whatever that node lacks (ADR 68). So it first asks the other nodes that
+// still run for their copy: where their metadata and their logs end. This file compares each copy with this node's, and detects a recovery
+// that this node has missed. Either can be a reason to refuse. Each recovery of a cluster has the next generation number.
 import { type NodeId, partitionKey } from '../../../model/ids.ts'
 import { type Lineage, lacksPosition, lastPositionOf } from '../../../model/metadata-lineage.ts'
 import { generationOf, type Refusal } from '../../../model/recovery.ts'
@@ -11,17 +13,18 @@ export interface RunningNode {
   readonly nodeId: NodeId
   /** The number of recoveries in its history; null if it did not get as far as saying that. */
   readonly recoveryCount: number | null
-  /** Set if it has refused even a hello, so that it may belong to a later recovery. */
+  /** Set if the node refused the handshake, so that it could not be asked. It may belong to a later recovery. */
   readonly isUnasked?: true
-  /** Its copy, or why that is unknown. */
+  /** What a recovery on that node would keep, or the reason why that is unknown. */
   readonly copy: Copy | string
 }
 
 /**
+ * How the copy of another node compares with this node's:
  * - `better`: it has records or metadata that this node lacks, and lacks no record of this node.
  * - `mixed`: each of the two has records that the other lacks.
- * - `no-better`: this node has all that it has.
- * - `diverged`: one of the two is a standby, and the other has not continued its history.
+ * - `no-better`: this node has all that the other has.
+ * - `diverged`: one of the two is a standby, and the other has not continued the standby's history.
  */
 export type CopyComparison = { readonly nodeId: NodeId; readonly isStandby: boolean } & (
   | { readonly verdict: 'unknown'; readonly reason: string }

@@ -1,4 +1,6 @@
-// The decisions by which a node from before a forced recovery rejoins the recovered cluster as a standby (ADR 68).
+// A forced recovery starts a new history of the cluster, and the recovered cluster refuses nodes that still have the old one (ADR 68). The
+// exception is a node that it lists as a standby, which is told the new voters and rejoins. This file has the decisions of both sides:
+// which standbys a starting node asks, what a node of the recovered cluster answers, and which answer the starting node follows.
 import type { NodeId } from '../../../model/ids.ts'
 import { generationOf, type NodeAddress, type Refusal } from '../../../model/recovery.ts'
 import { type ClusterImage, isStandbyNode } from '../cluster-image.ts'
@@ -48,7 +50,8 @@ export function voterAddressesOf(image: ClusterImage, configured: readonly NodeA
 }
 
 /**
- * Only the latest recovery counts, and only if it has no rival: which of two rivals goes on is the operator's choice.
+ * Chooses among the answers. Only the latest recovery counts. If there are two recoveries of that generation, the node joins neither,
+ * because the operator must choose which one goes on.
  * @param knownRecoveryId the recovery that has refused this node before, if there was one
  * @returns the answer to act on, whose `voters` are null if the node must stay out; null if no answer counts
  */

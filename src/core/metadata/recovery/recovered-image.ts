@@ -1,5 +1,6 @@
-// The metadata with which a forced recovery starts a new history. The lost nodes may have gone on for a long time, so every counter
-// skips a gap that they cannot have filled. A part of each gap is random, so that two rival recoveries share no number either.
+// Builds the metadata with which a forced recovery restarts a cluster from one node, the survivor (ADR 68). The lost nodes may have gone on
+// for a long time after the survivor's metadata ends, and no offset or epoch that they used may be used again. So every counter skips a gap
+// that they cannot have filled. A part of each gap is random, so that two rival recoveries share no number either.
 import type { Random } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { INT32_MAX } from '../../../model/id-schemas.ts'
@@ -105,7 +106,7 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     ),
     brokerConfigs: new Map([...image.brokerConfigs].filter(([id]) => !isUnregistered(id))),
     topics: new Map(topics.map((topic) => [topic.topicId, topic])),
-    // The lost nodes may have completed it. Forgotten, it stays in the store, and its id is not used for other contents.
+    // Forget a running backup, which the lost nodes may have completed. It then stays in the store, and its id gets no other contents.
     backups: new Map([...image.backups].filter(([, { status }]) => status !== 'running')),
     ...(storeOwnership && { storeOwnership }),
     ...(standbys && { standbys }),

@@ -1,5 +1,6 @@
-// What a standby's metadata and logs look like once they are back at its point (ADR 111). The newest metadata stays, so that
-// revoked permissions stay revoked. Only what names records beyond the point goes back with them.
+// A forced recovery on a standby takes every log back to the standby's point, the latest cut that it has in full (ADR 111). This file plans
+// that rewind, and lists what it discards. The metadata does not go back, so that revoked permissions stay revoked. Only the parts of it
+// that refer to records beyond the point are changed.
 import {
   type Offset,
   type PartitionIndex,
@@ -30,7 +31,7 @@ export interface PartitionLoss {
 
 export interface RewindPlan {
   readonly image: ClusterImage
-  /** As they will be, but without the abort markers. */
+  /** The logs after the rewind, without the markers that will abort the open transactions. */
   readonly logs: readonly LocalLog[]
   readonly rewinds: readonly LogRewind[]
   readonly losses: readonly PartitionLoss[]
@@ -59,7 +60,7 @@ export function planRewind(image: ClusterImage, point: StandbyPoint, logs: reado
     const unusedObjectsEnd = isAhead && remoteLog.range.manifest !== null ? remoteLog.range.endOffset : null
     if (name !== TRANSACTIONS_TOPIC && (discardedOffsets > 0 || unusedObjectsEnd !== null))
       losses.push({ topic: name, partition: current.partition, discardedOffsets, unusedObjectsEnd })
-    // The point outlasts any change of a log that had no record at it.
+    // A log that had no record at the point can simply be emptied, whatever has happened to it since.
     const needed = at?.endOffset === 0 ? null : at
     // A log that is missing or unreadable has lost the point's records, so its partition stays offline.
     if (log === undefined ? needed === null : log.endOffset !== null) {
@@ -91,7 +92,7 @@ function isRestored({ remoteLog }: PartitionImage): boolean {
   return remoteLog !== undefined && (remoteLog.source !== null || remoteLog.restoredEpoch !== undefined)
 }
 
-/** It keeps its last leader epoch, above which the new history must begin. */
+/** The log after the rewind. It keeps its last leader epoch, because the new history must begin above that epoch. */
 function rewoundLog(
   target: TopicPartition,
   log: LocalLog | undefined,

@@ -36,7 +36,10 @@ export function decideCreateAcls(
   ])
 }
 
-/** An older node would never match a range, and so ignore its DENY. The record raises the metadata version, which keeps them out. */
+/**
+ * The record that must precede the first ACL with a CIDR range. An older node would never match a range, and so would ignore its DENY. The
+ * record raises the metadata version, which keeps such nodes out.
+ */
 function enableRanges(context: AccessContext, added: readonly Acl[]): MetadataRecord[] {
   const range = added.find(({ host }) => isIpRange(host))
   return range === undefined

@@ -1,4 +1,5 @@
-// The defaults of a topic with `key.index`. They replace the cluster's, so that no change of those can break it (ADR 101).
+// The defaults of a topic with `key.index`. Such a topic usually holds state that must not expire, so it does not take the cluster's
+// defaults for retention and compaction as they are. No change of those defaults can then delete its records (ADR 101).
 import { hasKeyIndex, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../../model/keys.ts'
 import { waitsForQueues } from '../../../model/queues/queue-retention.ts'
 import { COMPACTION_LAG } from './key-index-rules.ts'
@@ -7,12 +8,15 @@ import { type ConfigMap, TOPIC_SETTINGS } from './topic-configs.ts'
 export const RETENTION_CONFIGS = ['cleanup.policy', 'retention.ms', 'retention.bytes'] as const
 
 /**
- * An append is atomic, so it is one batch and cannot be split. The producers of Durable Streams send once they have 1 MiB, so with
- * their last message and the separators they need up to 3 MiB.
+ * The default max.message.bytes of a topic that holds state. An append is atomic, so it is one batch and cannot be split. The producers of
+ * Durable Streams (the HTTP streams) send once they have 1 MiB, so with their last message and the separators they need up to 3 MiB.
  */
 const STATE_MAX_MESSAGE_BYTES_DEFAULT = 4 * 1024 * 1024
 
-/** Such a topic loses records only to its own configs. A queue's index serves ids, and its finished jobs are meant to expire. */
+/**
+ * Whether the topic holds state, so that only its own configs may delete its records. That is every indexed topic except one that waits for
+ * queues: there the index only looks up ids, and finished jobs are meant to expire.
+ */
 export function holdsState(overrides: ConfigMap): boolean {
   return hasKeyIndex(overrides) && !waitsForQueues(overrides)
 }
@@ -26,7 +30,8 @@ export function inheritedConfigs(clusterDefaults: ConfigMap, overrides: ConfigMa
   if (!inherited.has('max.message.bytes'))
     inherited.set('max.message.bytes', String(STATE_MAX_MESSAGE_BYTES_DEFAULT))
   const policy = inherited.get('cleanup.policy')
-  // Compaction would remove histories and ids. `delete` is never added: it would put a dormant limit into effect.
+  // Drop `compact`, which would remove the history of each key and the ids of its appends. Never add `delete`, which would put a retention
+  // limit into effect that has had none so far.
   if (policy !== undefined) inherited.set('cleanup.policy', policy.includes('delete') ? 'delete' : '')
   return inherited.set('retention.ms', '-1').set('retention.bytes', '-1')
 }

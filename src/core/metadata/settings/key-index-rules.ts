@@ -1,5 +1,5 @@
-// What a topic with `key.index` rules out besides configs, which topic-rules.ts checks (ADR 88). Each rule returns its refusal, or
-// null, so that `vltava apply` can report it before it changes anything.
+// The operations that a topic with `key.index` rules out, because they would put a key into the wrong partition (ADR 88). topic-rules.ts
+// has the rules about configs. Each function returns its refusal, or null, so that `vltava apply` can report it before it changes anything.
 
 import { isKeyCheckRunning, type KeyCheck } from '../../../model/key-check.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'

@@ -19,11 +19,14 @@ export function isIgnoredByOlderNodes(name: string, value: string): boolean {
   return value !== String(setting.default) && `${name}=${value}` !== TIMESTAMP_AFTER_KAFKA_DEFAULT
 }
 
-/** The gate that locks out the nodes that would ignore or misapply a canonical value; null if there are none. */
+/**
+ * The gate that a canonical value needs; null if it needs none. A gate is a metadata record that locks out older nodes, here those that
+ * would ignore or misapply the value.
+ */
 export function gateOfConfig(name: string, value: string): FeatureGate | null {
-  // They would store batches that no client can read.
+  // Older nodes would store batches that no client can read.
   if (name === 'max.message.bytes' && Number(value) > BATCH_ABSOLUTE_MAX_BYTES) return 'kafka-topics-enabled'
-  // They would start a segment for every batch.
+  // Older nodes would start a segment for every batch.
   if (name === 'segment.bytes' && Number(value) < SEGMENT_MIN_BYTES) return 'kafka-topics-enabled'
   return isIgnoredByOlderNodes(name, value) ? topicSettingOf(name)!.since! : null
 }

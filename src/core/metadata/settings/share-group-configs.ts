@@ -136,7 +136,10 @@ export const SHARE_GROUP_CONFIGS = {
 
 type ShareGroupConfigName = keyof typeof SHARE_GROUP_CONFIGS
 
-/** The dead-letter topic is left out: a topic that was subscribed with its own was never authorized for that of the config. */
+/**
+ * The group configs that override the workers' options while a queue is pinned, each with the name of its option. The dead-letter topic is
+ * left out: a worker that subscribed with its own dead-letter topic was never authorized for the one in the config.
+ */
 export const PINNED_OPTIONS = [
   ['share.delivery.count.limit', 'deliveryCountLimit'],
   ['share.record.lock.duration.ms', 'lockDurationMs'],

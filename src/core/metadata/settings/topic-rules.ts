@@ -21,13 +21,14 @@ export interface TopicConfigs {
 /** A caller leaves out the optional facts that it does not know. The rules about them then pass. */
 export interface ProposedTopic {
   readonly name: string
-  /** Null for a new topic. A restored topic has had its configs before. */
+  /** The configs before the change; null for a new topic. For a restored topic they equal `after`, since it is not new. */
   readonly before: TopicConfigs | null
   readonly after: TopicConfigs
   readonly partitions?: readonly { readonly remoteLog?: RemoteLog | undefined }[]
   readonly hasObjectStore?: boolean | undefined
 }
 
+/** A gate is a metadata record that locks out the nodes whose release would ignore a config. */
 export interface NeededGate {
   readonly gate: FeatureGate
   /** What needs the gate, as the subject of an error message. */
@@ -127,14 +128,17 @@ function coordinatorTopicRule({ name, before, after }: ProposedTopic): string | 
   const fixed = ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms', KEY_INDEX]
   // A lost decision would leave a transaction committed in some partitions and aborted in others.
   if (name !== OFFSETS_TOPIC) fixed.push('unclean.leader.election.enable')
-  // Stamped with the broker's time, timers would seem to confirm a wrong clock.
+  // If timers had the broker's own time as their timestamps, they would seem to confirm a wrong clock.
   if (name === TIMERS_TOPIC) fixed.push('message.timestamp.type')
   const contents = name === OFFSETS_TOPIC ? 'groups' : name === TIMERS_TOPIC ? 'timers' : 'transactions'
   const changed = fixed.find((config) => before.overrides.get(config) !== after.overrides.get(config))
   return changed !== undefined && `${changed} of ${name} cannot be changed: ${contents} depend on it.`
 }
 
-/** Checks only a pair that the topic changes. A new default can break the rule, which is harmless and must not block other changes. */
+/**
+ * The rule that a tiered topic's local retention must not exceed its total retention. It applies only when the topic itself changes one of
+ * the two, or turns tiering on. A new cluster default can break the rule, which is harmless and must not block other changes.
+ */
 function localRetentionRule(config: string, limit: 'retentionMs' | 'retentionBytes'): TopicRule {
   return (topic) => {
     const { before, after } = topic
