@@ -1,3 +1,5 @@
+// Creates the security services of a node, which authenticate its clients, enforce their ACLs and quotas, and keep the audit log. The node
+// calls them its guard, and all its listeners share them.
 import { unskippedClock } from '../base/time-skips.ts'
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { CurrentSettings } from '../core/metadata/settings/current-settings.ts'

@@ -1,5 +1,9 @@
-// What a node does about forced recoveries (ADR 68). While it starts, it asks its standbys whether one of them was recovered, and
-// rejoins if the recovered cluster lists it as a standby. While it runs, it exits when it learns of a recovery.
+// Keeps a node from serving old data after its cluster was recovered without it (ADR 68). A forced recovery restarts the cluster from one
+// node, often a standby, and begins a new history. Every node that still has the old history is then superseded: whatever it acknowledged
+// would be lost. A node of the new history refuses it in the handshake, and the old node stores that refusal in a marker file.
+//
+// While a node starts, it asks the cluster's standbys whether one of them was recovered. If so, the start fails, unless the recovered
+// cluster lists the node as a standby, in which case it rejoins. While a node runs, it exits when it is refused.
 
 import { settledWithin } from '../base/async/settled-within.ts'
 import type { StoredLog } from '../controller/raft-log-store.ts'
@@ -27,7 +31,7 @@ import { askForRecoveries, type InquiryOptions } from './recovery-inquiry.ts'
 
 /** A stuck disk must not keep a superseded node running. */
 const MARKER_WRITE_TIMEOUT_MS = 5_000
-/** A recovered node dials its old voters every few seconds. */
+/** How long a connection from a node of a later recovery is reported as a problem. Such a node dials its old voters every few seconds. */
 const LATER_CALLER_REPORT_MS = 60_000
 
 export interface NodeHistoryOptions extends Omit<InquiryOptions, 'own' | 'secret'> {
@@ -69,7 +73,10 @@ export class NodeHistory {
     directory.onClusterJoined = () => this.gate.closeOtherHistories()
   }
 
-  /** A node whose disk is older than the standby does not know whom to ask, and a caller alone must not stop it. */
+  /**
+   * Warns if a node of a later recovery has connected to this node. An incoming connection alone must not stop this node. But if its disk
+   * is older than the recovered standby, it does not know that standby and cannot ask it, so the operator has to decide.
+   */
   get problems(): readonly NodeFinding[] {
     const { environment, nodeId } = this.#options
     const caller = this.#laterCaller
@@ -120,8 +127,8 @@ export class NodeHistory {
   }
 
   /**
-   * The voters that were named to this node when it rejoined, and that its configuration lacks. A controller needs them only until
-   * it has the recovered metadata, which begins with a snapshot, and which has the voters of the day.
+   * The voters that this node was told when it rejoined as a standby, and that its configuration lacks. A controller needs them only until
+   * it has a snapshot of the recovered metadata, which lists the current voters.
    */
   async unlistedVoters(): Promise<readonly NodeAddress[]> {
     const { environment, directory, configuredPeers, nodeId: ownId } = this.#options
@@ -138,7 +145,7 @@ export class NodeHistory {
     return { nodeId, clusterId: directory.clusterId, recoveryId: directory.recovery?.recoveryId ?? null }
   }
 
-  /** Resolves if no node knows of a recovery that counts. */
+  /** Asks these nodes for a later recovery. Resolves if none counts; otherwise stores the refusal and throws it. */
   async #ask(nodes: readonly NodeAddress[], stored: StoredRefusal | null): Promise<void> {
     const { secret, configuredPeers, nodeId: ownId, onMayRejoin } = this.#options
     if (secret === null) return

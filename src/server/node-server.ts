@@ -631,7 +631,9 @@ function collectHandlers(
   return handlers
 }
 
-/** Other nodes need the cluster secret, and an address that outlasts a restart. */
+/**
+ * Whether an existing cluster could be dialing this node. That requires a shared cluster secret, and an address that outlasts a restart.
+ */
 function mayBeKnownToCluster({ secret, isNewAddress, config }: NodeServerOptions): boolean {
   if (secret === null || isNewAddress === true) return false
   return planListeners(config, 'native').some(({ port, advertised }) => port !== 0 || advertised !== null)

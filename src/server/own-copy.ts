@@ -1,4 +1,5 @@
-// Tells the preview of a forced recovery on another node what a recovery on this one would keep.
+// Describes this node's copy of the cluster's data: where its metadata and each of its logs end, or on a standby where its point is. Before
+// a forced recovery on another node, `vltava cluster recover` asks for this, to show whether a recovery here would keep more.
 import type { BrokerNode } from '../broker/broker-node.ts'
 import type { PointFile } from '../broker/standby/point-file.ts'
 import type { ControllerNode } from '../controller/controller-node.ts'

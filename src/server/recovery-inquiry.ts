@@ -1,4 +1,6 @@
-// How a starting node asks other nodes whether its cluster was recovered without it, and whether it may rejoin as a standby.
+// Lets a starting node ask other nodes whether its cluster was restarted by a forced recovery without it (ADR 68). The question is an
+// ordinary handshake between peers, which a node of a later recovery refuses. After a refusal, the starting node also asks whether it may
+// rejoin as a standby, and is then told the new voters.
 import type { RecoveryAnswer } from '../core/metadata/recovery/decide-rejoin.ts'
 import { HistoryGate, type PeerHistory } from '../io/net/history-gate.ts'
 import { openConnection } from '../io/net/open-connection.ts'
@@ -35,7 +37,7 @@ async function ask(
   let answer: RecoveryAnswer | null = null
   const history = new HistoryGate({
     own: () => own,
-    // The running node chooses a history, if it has none yet.
+    // An inquiry adopts no recovery. A node that has no history yet chooses one later, once it runs.
     adopt: () => Promise.resolve(),
     onSuperseded: async (refusal, askToRejoin) => {
       answer = { ...refusal, voters: null }

@@ -1,3 +1,5 @@
+// Builds the settings objects of the controller, the broker and the storage from a node's settings, and derives the timeouts that have no
+// setting of their own.
 import type { BrokerSettings } from '../broker/common/broker-environment.ts'
 import type { ControllerSettings } from '../controller/controller-environment.ts'
 import type { CurrentSettings } from '../core/metadata/settings/current-settings.ts'
@@ -29,7 +31,7 @@ export function brokerSettings(current: CurrentSettings): BrokerSettings {
     controllerRequestTimeoutMs,
     roundTripTimeoutMs: roundTripTimeoutMs(current),
     heartbeatTimeoutMs: Math.min(controllerRequestTimeoutMs, Math.max(1, heartbeatShareMs)),
-    // Outlasts the broker's session, and a parked metadata fetch plus the election of a controller: 5 s by default.
+    // The lease outlasts the broker's session, and also a parked metadata fetch plus the election of a controller. It is 5 s by default.
     leaderLeaseMs:
       Math.max(current.value('broker.session.timeout.ms'), 3 * roundTripTimeoutMs(current)) +
       controllerRequestTimeoutMs,

@@ -1,3 +1,4 @@
+// Finds the flags and environment variables that match no node setting, and suggests the setting that was probably meant.
 import { editDistance } from '../base/edit-distance.ts'
 import {
   isNodeSetting,

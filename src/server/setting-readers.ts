@@ -1,3 +1,5 @@
+// Parses the text settings that have a syntax of their own, such as lists, addresses and the voters. Each reader returns canonical text, or
+// the problem with the value. A setting's `form` in the table of node settings selects its reader.
 import { splitList } from '../base/text-list.ts'
 import type { TextSetting } from '../core/metadata/settings/node-settings.ts'
 import { parseServerAddress, withoutBrackets } from '../io/net/server-address.ts'

@@ -1,3 +1,5 @@
+// Works out the address that a node advertises for each of its listeners. A listener that is bound to all interfaces has no obvious
+// address, so unless the configuration gives one, the result is only a guess.
 import {
   hostInUrl,
   isLoopbackHost,

@@ -1,3 +1,5 @@
+// Opens a node's native listeners: the ports that serve Vltava's own protocol over WebSocket, and also HTTP for the health checks, the
+// metrics and the console.
 import type { Log } from '../../base/log.ts'
 import type { Listener, ListenerFactory, ListenOptions } from '../../io/net/transport.ts'
 import { consoleOriginsOf } from '../../io/net/web-origin.ts'
@@ -58,7 +60,10 @@ export function withListenerSetting(cause: unknown, setting: string, { name }: P
   })
 }
 
-/** A single node needs no such warning: each client is given the address that it connected to. */
+/**
+ * Warns of each listener whose advertised URL is a guess. A single node needs no warning, since each of its clients is given the address
+ * that it connected to.
+ */
 export function warnOfGuessedUrls(log: Log, listeners: readonly NativeListener[]): void {
   for (const { name, url, isGuess } of listeners) {
     if (!isGuess) continue

@@ -1,4 +1,6 @@
-// Runs the client's health check inside a broker, so that the metrics have the very problems that `vltava cluster health` prints.
+// Runs the client's health check inside a broker, so that the metric `vltava_problems` has exactly the problems that `vltava cluster
+// health` prints. Normally only one broker checks, the reporter, which is the unfenced broker with the lowest id. A check runs only when
+// the metrics are scraped.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { silentLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
@@ -17,11 +19,14 @@ import { isClusterReporter } from './cluster-metrics.ts'
 
 /** Scrapes that follow each other this closely share a check. */
 const CHECK_INTERVAL_MIN_MS = 5_000
-/** A check takes longer only while a node is silent. The scrape then gets the previous result, and stays within Prometheus's timeout. */
+/**
+ * How long a scrape waits for a check. A check takes longer only while a node is silent. The scrape then gets the previous result, and so
+ * stays within Prometheus's timeout.
+ */
 const SCRAPE_WAIT_MS = 2_000
-/** Prometheus's own limit for a sample. */
+/** An older result is not reported. Prometheus itself treats a sample of this age as stale. */
 const RESULT_AGE_MAX_MS = 5 * 60_000
-/** Stands for this broker until the check has metadata. */
+/** A placeholder for the client's bootstrap address. It leads to this broker, and is used until the check has metadata. */
 const OWN_URL = 'ws://self:1'
 
 const CHECK_IS_LATE: ClusterProblem = {
@@ -72,7 +77,8 @@ export class HealthMonitor {
     }
     if (ageMs() >= RESULT_AGE_MAX_MS) return null
     const { health, tookMs } = this.#latest!
-    // A check that has become slow may have met a fault that the previous result lacks. One that is always slow says nothing.
+    // If the last check was fast and this one is late, it may have met a new fault, so the old result must not claim good health. If checks
+    // are always slow, a late one means nothing.
     return this.#running !== null && tookMs < SCRAPE_WAIT_MS
       ? {
           ...health,

@@ -1,3 +1,4 @@
+// Helpers for the metrics. They list the partitions of which a broker has a replica, each together with its metadata.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import type { Partition } from '../../broker/partition/partition.ts'

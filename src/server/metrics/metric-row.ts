@@ -1,3 +1,5 @@
+// The definition of one Prometheus metric of a node. The other files of this directory list such definitions, and metrics-endpoint.ts calls
+// the `samples` function of each at every scrape.
 import { createRequire } from 'node:module'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ClusterHealth } from '../../client/admin/health/health-report.ts'

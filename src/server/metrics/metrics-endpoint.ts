@@ -1,3 +1,4 @@
+// Renders a node's /metrics in Prometheus's text format. It reads the value of every metric from the node at the time of the scrape.
 import type { Counter, Gauge, Registry } from 'prom-client'
 import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
 import type { HttpResponse } from '../../io/net/transport.ts'

@@ -80,7 +80,7 @@ async function measureAges(
   )
 }
 
-/** The other starts become an offset only at the first fetch. */
+/** Whether the queue's start offset in the partition is known. Any start but the beginning becomes an offset only at the first fetch. */
 function hasKnownStart({ summary, start }: SharePartitionView): boolean {
   return summary !== null || start.type === 'beginning'
 }

@@ -1,4 +1,5 @@
-// The last hour of one broker's traffic, in total and for each topic, as counts in steps of equal length. No I/O and no timers.
+// The last hour of one broker's traffic, in total and for each topic, for the console's charts. Time is divided into steps of equal length,
+// and a ring buffer has the records and bytes of each step. The caller samples the broker's counters. No I/O and no timers.
 
 import { TRAFFIC_COUNTERS, type Traffic, type TrafficStep } from '../../formats/protocol/surveys/traffic.ts'
 import type { TopicId } from '../../model/ids.ts'

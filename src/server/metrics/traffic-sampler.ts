@@ -1,4 +1,5 @@
-// Feeds a broker's counters into its traffic history, once for each step.
+// Samples a broker's traffic counters into its history of the last hour (traffic-history.ts), once in each step of that history. It also
+// answers the console's requests for the history.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'

@@ -1,4 +1,5 @@
-// Reports work that is late without an error, and memory budgets that are nearly used up. No I/O.
+// Findings for `vltava cluster health`: timers and uploads that are late without an error, and memory budgets that are nearly used up. No
+// I/O.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'

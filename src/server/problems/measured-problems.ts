@@ -1,4 +1,5 @@
-// The problems that a broker finds only by asking the leaders of partitions: those of queues, and pending dead letters.
+// The findings for `vltava cluster health` that a broker gets only by asking the leaders of partitions: the problems of the queues that it
+// coordinates, and dead letters that nobody has replayed or skipped.
 
 import { operand, shellQuote } from '../../base/printable.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
@@ -16,7 +17,7 @@ import { selectWithinPartitionLimit } from '../metrics/group-survey.ts'
 import { isPartlyMeasured, queueProblems } from './queue-problems.ts'
 
 const PROGRESS_TIMEOUT_MS = 1_000
-/** Each takes a request to a coordinator, on a connection that also carries replication. */
+/** The most dead-letter topics that are checked. Each takes a request to a coordinator, on a connection that also carries replication. */
 const DEAD_LETTER_TOPICS_MAX = 100
 
 export async function measureQueueProblems(broker: BrokerNode): Promise<readonly NodeFinding[]> {
@@ -56,6 +57,7 @@ export async function measureDeadLetters(broker: BrokerNode): Promise<readonly N
   }))
 }
 
+/** A dead-letter topic, and the offsets up to which its letters have been replayed or skipped. */
 interface Progress {
   readonly topic: TopicImage
   /** A partition without an entry starts at 0. */
@@ -71,7 +73,10 @@ function queuesToMeasure(broker: BrokerNode): {
   )
 }
 
-/** The leader of partition 0 checks a topic with the usual prefix. Only a queue's coordinator knows one with another name. */
+/**
+ * The dead-letter topics that this broker checks. A topic with the usual name prefix is checked by the leader of its partition 0. A topic
+ * with another name is checked by the coordinator of its queue, since no other broker knows that it holds dead letters.
+ */
 function deadLetterTopics(broker: BrokerNode): readonly Progress[] {
   const ofQueues = new Set(
     queuesToMeasure(broker).chosen.flatMap(({ topics }) =>

@@ -1,10 +1,10 @@
-// Finds the groups whose committed offset is beyond the end of its log.
+// A finding for `vltava cluster health`: a group whose committed offset is beyond the end of the partition, so that it would skip records.
 import { operand, shellQuote } from '../../base/printable.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { selectWithinPartitionLimit } from '../metrics/group-survey.ts'
 
-/** One finding for each group. The client's check of groups reports it if there are too many to measure. */
+/** Returns at most one finding for each group. If there are too many groups to measure, the client's own check of groups reports that. */
 export async function measureOffsetProblems({
   groups,
   lagMeter,

@@ -1,4 +1,5 @@
-// Turns the findings of a node into a bounded response that shows a user only the names that ACLs allow. No I/O.
+// Turns a node's findings for `vltava cluster health` into a response of bounded size. It gives a few examples for each kind of problem,
+// and counts the rest. A finding that names a topic or group which the user may not describe is only counted. No I/O.
 import { groupBy } from '../../base/group-by.ts'
 import {
   PROBLEM_TEXT_MAX_CHARACTERS,
@@ -63,7 +64,7 @@ function toReportedProblem(finding: NodeFinding): ReportedProblem {
   }
 }
 
-/** Their messages name the node that reports them. Any broker may report one of the other codes, and those reports are merged. */
+/** The problems that are about the reporting node itself. Any broker may report one of the other codes, and those reports are merged. */
 const NODE_CODES: ReadonlySet<ProblemCode> = new Set([
   'certificate-expiring',
   'disk-low',

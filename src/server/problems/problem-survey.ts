@@ -1,4 +1,5 @@
-// Handles survey-problems, on brokers and on nodes that are controllers only.
+// Handles survey-problems, the request with which `vltava cluster health` asks a node for the problems that it knows of. Clients may be
+// unable to reach a node that is only a controller. So a broker also asks those controllers, and relays their findings in its own response.
 
 import { AssertionError } from '../../base/assert.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
@@ -62,7 +63,10 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
   })
 }
 
-/** A broker may pass these on to any caller. Only `replicas-not-spread` names topics, which `relayedFinding` accounts for. */
+/**
+ * The problems of the node itself and of its controller role. A broker may relay them to any client without knowing which topics they name.
+ * Only `replicas-not-spread` names any, which `relayedFinding` accounts for.
+ */
 function* machineProblems(node: ProblemSurveyOptions): Iterable<NodeFinding> {
   const { nodeId, broker, directory, tlsProblems } = node
   yield* node.controller?.problems ?? []
@@ -105,7 +109,9 @@ function measurements(
   }
 }
 
-/** Clients may not reach the nodes that are controllers only. The check of the quorum reports one that is silent or older. */
+/**
+ * Asks the voters that are no brokers for their problems. It ignores one that is silent or too old, which the check of the quorum reports.
+ */
 async function queryControllers(
   { image, services }: BrokerNode,
   { nodeId, voters, connectPeer }: ProblemSurveyOptions,
@@ -123,7 +129,10 @@ async function queryControllers(
   return [...findings]
 }
 
-/** A response does not list the topics that its texts name, so the broker cannot check them one by one. */
+/**
+ * A controller's response does not list the topics that its texts name, so the broker cannot check their ACLs one by one. It marks such a
+ * finding as one that may name anything.
+ */
 function relayedFinding(problem: ReportedProblem): NodeFinding {
   const mayNameAnything = problem.code === 'replicas-not-spread'
   return { ...fromReportedProblem(problem), mayNameAnything, ...(mayNameAnything && { subject: undefined }) }

@@ -1,5 +1,5 @@
-// The problems of queues, from what their coordinator has measured. They are an application's faults, and so never hold up a
-// rolling restart. No I/O.
+// Derives the findings about queues for `vltava cluster health` from what their coordinator has measured. They are faults of an
+// application, and so never hold up a rolling restart. No I/O.
 
 import { plural } from '../../base/number-text.ts'
 import type { HeldIds, HeldJob } from '../../broker/groups/held-ids.ts'
@@ -13,7 +13,10 @@ import type { NodeFinding } from '../../model/problems.ts'
 import { heldIdsAdvice } from '../../model/queues/jobs.ts'
 import type { SharePauseReason } from '../../model/queues/share-state.ts'
 
-/** As for consumer groups. A longer lock duration replaces it, because it says how long a job may take. */
+/**
+ * A queue counts as stalled after this time without progress, as a consumer group does. A longer lock duration replaces it, because that
+ * says how long a job may take.
+ */
 const STALLED_AFTER_MIN_MS = 30_000
 
 const LIMIT_ADVICE: Readonly<Record<SharePauseReason, string>> = {
@@ -86,7 +89,7 @@ function* policyProblems(
 ): Iterable<NodeFinding> {
   const name = `Queue ${JSON.stringify(groupId)}`
   const conflict = conflicts.find((one) => one.topic === topic)
-  // A pin is the operator's decision of the conflict.
+  // By pinning the queue's policy, an operator has settled the conflict.
   if (conflict !== undefined && !policy.isPinned)
     yield {
       code: 'queue-policy-conflict',
@@ -179,7 +182,10 @@ function waitingCount({ status, undeliveredCount }: SharePartitionProgress): num
   return (undeliveredCount ?? 0) + (status?.availableCount ?? 0)
 }
 
-/** A leader notices a loss only while it has loaded the partition, which it has not without workers. */
+/**
+ * Whether retention has deleted unfinished records that no leader has noticed. A leader notices that only while it has the share partition
+ * loaded, which it has not without workers.
+ */
 function hasLostRecords({ status, backlog, idleMs }: SharePartitionProgress): boolean {
   if (status === null || backlog === undefined || idleMs !== undefined) return false
   // Records that a worker holds, or that wait for their dead letter, are still finished.

@@ -1,4 +1,5 @@
-// Finds the topics that would lose records, or refuse writes, after the loss of one broker although nobody asked for that (ADR 66).
+// Findings for `vltava cluster health`: the topics that would lose records, or refuse writes, after the loss of one broker although nobody
+// asked for that (ADR 66). Such a topic has fewer replicas than it should have, or a min.insync.replicas that needs all of them.
 
 import { groupBy } from '../../base/group-by.ts'
 import {
@@ -163,7 +164,10 @@ function isRequested({ replication }: TopicImage): boolean {
   return (replication?.requested ?? null) !== null
 }
 
-/** A number is recorded as the owner's choice, which must not happen to a factor that a small cluster or a broker setting dictates. */
+/**
+ * The value for --replication-factor in the suggested command. A number is recorded as the owner's choice, so this is `default` where only
+ * a small cluster or a broker setting dictates the factor.
+ */
 function factorArgument({ topic, expected, reachable }: Shortage): string {
   if (isRequested(topic)) return String(expected)
   return growsAutomatically(topic) || reachable < expected || expected < FAULT_TOLERANT_COUNT

@@ -1,4 +1,4 @@
-// Reports the background tasks that keep failing. No I/O.
+// A finding for `vltava cluster health`: a background task of this node that keeps failing. No I/O.
 import { FAILURE_STREAK_GAP_MS, type TaskMonitor } from '../../base/async/task-monitor.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
@@ -9,7 +9,7 @@ import type { NodeFinding } from '../../model/problems.ts'
 const FAILING_MIN_MS = 60_000
 const FAILURES_MIN = 3
 
-/** Their failures have a code of their own, with a better remedy. */
+/** The tasks whose failures have a problem code of their own, with a better remedy. */
 const REPORTED_ELSEWHERE: ReadonlySet<string> = new Set([
   'broker-heartbeat',
   'metadata-fetch',

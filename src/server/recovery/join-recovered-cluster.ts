@@ -1,4 +1,5 @@
-// Lets a stopped node from before a forced recovery join the recovered cluster with its logs.
+// `vltava cluster recover --join`. A forced recovery restarts a cluster from one node, and the recovered cluster refuses the other old
+// nodes (ADR 68). This command lets such a node, which must be stopped, join it without losing its partition logs.
 import { EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
 import type { LocalLog } from '../../core/metadata/recovery/assess-survivor.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -39,7 +40,8 @@ export async function joinRecoveredCluster(
   options: JoinOptions,
 ): Promise<JoinReport> {
   const { path, recoveryId, apply } = options
-  // Always a dry run: opened without their metadata, tiered logs would lose the leader epochs of their objects.
+  // Inspect the logs in a dry run, even with `apply`. Opened without their metadata, tiered logs would lose the leader epochs of their
+  // objects.
   const report = await withStoppedDirectory(given, { path, apply: false }, (stopped) =>
     planJoin(stopped, recoveryId),
   )

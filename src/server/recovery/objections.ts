@@ -1,4 +1,5 @@
-// The reasons for which a forced recovery is refused unless the operator adds --force.
+// The texts of the objections to a forced recovery (`vltava cluster recover`). An objection is a sign that the recovery would split the
+// cluster or lose more than necessary. The command refuses to run while there is one, unless the operator adds --force.
 import type { LaterRecovery } from '../../core/metadata/recovery/compare-copies.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'

@@ -1,4 +1,5 @@
-// What a forced recovery finds out about the other nodes of its cluster before it changes anything.
+// Before a forced recovery restarts a cluster from one stopped node (ADR 68), this file finds out which other nodes still run, and whether
+// the cluster was already recovered elsewhere. From that it derives the objections, for which the recovery is refused without --force.
 import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import { findLaterRecovery, type RunningNode } from '../../core/metadata/recovery/compare-copies.ts'
 import { SupersededMarker } from '../../io/storage/directory/superseded-marker.ts'
@@ -42,7 +43,8 @@ export async function surveyOtherNodes(
   )
   const running = (await findRunningNodes?.(image.clusterId!, addresses)) ?? []
   const later = findLaterRecovery(image, refusal, running)
-  // The other survivors of a voter may run, because they have no majority. A standby cannot tell that.
+  // Running nodes are an objection only to a recovery on a standby, which cannot tell whether they still have a majority. In a recovery on
+  // a voter, other survivors are expected to run without one.
   const oldNodes = running
     .map((node) => node.nodeId)
     .filter(

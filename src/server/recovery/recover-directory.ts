@@ -1,10 +1,12 @@
-// The forced recovery of a cluster from one stopped controller. A crash between two steps is harmless, because the node does not
-// start until the last one is done, and the command can be repeated on the old metadata as on the new:
-//
+// `vltava cluster recover`: a forced recovery, which restarts a cluster that has lost its quorum from the data directory of one stopped
+// controller, the survivor (ADR 68). The survivor becomes the only voter, and whatever only the lost nodes had is given up. The steps are:
 // 1. Mark the directory as `unfinished`, with the new recovery id.
-// 2. Take a standby's logs back to its point. Clear the marks that would keep a log with a doubtful end from leading.
-// 3. Replace the metadata, in which the node is no standby. So a repetition from here on keeps the logs as they are.
-// 4. Mark the directory as `unsorted`.
+// 2. On a standby, take the logs back to its point. Clear the flags that would keep a log whose end may be lost from leading.
+// 3. Replace the metadata. In the new metadata the node is no standby, so a repetition from here on keeps the logs as they are.
+// 4. Mark the directory as `unsorted`, which lets the node start.
+//
+// A crash between two steps is harmless. The node does not start until the last step is done, and the command can be repeated on the old
+// metadata as on the new.
 import { PointFile } from '../../broker/standby/point-file.ts'
 import { openStoredMetadata, type StoredMetadata } from '../../controller/stored-metadata.ts'
 import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
@@ -91,7 +93,10 @@ export interface RecoveryReport extends Assessment {
   /** The reasons to refuse the recovery unless it is forced. */
   readonly objections: readonly Objection[]
   readonly isForced: boolean
-  /** Of the logs that are kept, without those of the transactions. Of two survivors, the one with the higher sum keeps more. */
+  /**
+   * The sum of the end offsets of the kept logs, except those of transaction state. Of two survivors, the one with the higher sum keeps
+   * more.
+   */
   readonly sumOfLogEnds: number
   /** One for each other node, except the kept brokers, whose logs are not given up. */
   readonly otherCopies: readonly CopyComparison[]
@@ -256,7 +261,10 @@ async function requireMetadata({
   return stored
 }
 
-/** A broker reports a log that may have lost its end as offline, which would take the partition's only replica away. */
+/**
+ * Clears the flag that says that a log may have lost its last records. The broker would report such a log as offline, which would take the
+ * partition's only replica away.
+ */
 async function acceptLogEnds(
   { directory }: StoppedDirectory,
   { image }: StoredMetadata,

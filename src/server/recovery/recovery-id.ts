@@ -1,5 +1,6 @@
-// The checksum in a recovery id covers the cluster id. So a node that joins, which is stopped and can ask nobody, still notices a
-// typing error or the id of another cluster.
+// The id of a forced recovery has three parts: its generation (1 for a cluster's first recovery), a random number, and a checksum. An
+// operator copies the id into `vltava cluster recover --join`. The checksum also covers the cluster id. So the joining node, which is
+// stopped and can ask nobody, still notices a typing error or the id of another cluster.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Random } from '../../base/random.ts'
 import type { ClusterId } from '../../model/ids.ts'

@@ -1,5 +1,6 @@
-// Takes a stopped standby's logs back to its point (ADR 111). Every step can be repeated: a second run cuts off the abort markers of
-// the first, and writes them again.
+// In a forced recovery on a standby, truncates each of its logs to its point, the latest cut that it has in full (ADR 111). Transactions
+// that are open at the point are then aborted. Every step can be repeated after a crash: a second run cuts off the abort markers of the
+// first, and writes them again.
 
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { toLogSettings } from '../../broker/partition/local-logs.ts'
@@ -16,7 +17,7 @@ import { type LeaderEpoch, partitionKey } from '../../model/ids.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'
 import { LOGS_AT_ONCE, type StoppedDirectory } from './stopped-directory.ts'
 
-/** @param image the recovered one */
+/** @param image the metadata of the recovered cluster */
 export async function rewindLogs(
   stopped: StoppedDirectory,
   image: ClusterImage,
@@ -39,7 +40,7 @@ export async function rewindLogs(
       if (copy !== undefined) await file.copies.restore(copy, log, point.startOffset)
       await truncateToPoint(stopped, log, point)
       await abortOpenTransactions(stopped, log, image.recovery!.leaderEpoch)
-      // These were kept for an earlier point. The leader of a partition with objects trims its own log.
+      // The records below the point's start were kept only for an earlier point. The leader of a partition with objects trims its own log.
       if (remoteLog === undefined) await log.deleteRecordsBefore(point.startOffset)
     } else if (log.logEndOffset > 0) await log.truncateFullyAndStartAt(0)
     if (log.health.mayHaveLostLastRecords) await log.health.clearLostRecordsFlag()
@@ -60,7 +61,7 @@ async function truncateToPoint(
   await log.appendAsFollower(emptyBatch(gap, environment.cpu)).written
 }
 
-/** In the recovery's own leader epoch, so that a returning replica sees where its log differs. */
+/** Writes the abort markers in the recovery's own leader epoch, so that a returning replica sees where its log differs. */
 async function abortOpenTransactions(
   { environment: { cpu, clock } }: StoppedDirectory,
   log: PartitionLog,

@@ -1,5 +1,6 @@
-// Asks the other nodes of a cluster before a forced recovery. A hello needs no credentials, and shows whether a node runs, and in which
-// history. Only the description of its copy needs them.
+// Contacts the other nodes of a cluster before a forced recovery, in two steps. The hello, the first message of a connection, needs no
+// credentials. Its response shows that the node runs, and how many recoveries it has been through. A second connection then logs in, and
+// asks for the node's copy: where its metadata and its logs end.
 import { VERSION } from '../../base/version.ts'
 import type { RunningNode } from '../../core/metadata/recovery/compare-copies.ts'
 import { describeCopy } from '../../formats/protocol/describe-copy.ts'
@@ -12,7 +13,7 @@ import type { ClusterId } from '../../model/ids.ts'
 import type { NodeAddress } from '../../model/recovery.ts'
 import type { Environment } from '../node-environment.ts'
 
-/** Many round trips between regions. A lost region often drops packets, so every recovery may wait this long. */
+/** Enough for many round trips between regions. A lost region often drops packets, so every recovery may wait this long. */
 const TIMEOUT_MS = 3_000
 
 export interface Asker extends Pick<Environment, 'transport' | 'clock' | 'log'> {

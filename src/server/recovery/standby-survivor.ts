@@ -1,4 +1,5 @@
-// The checks before a standby is recovered, and the plan that takes it back to its point.
+// Plans a forced recovery on a standby, which takes its logs back to its point (ADR 111). It first checks that the standby has a point, and
+// that its disk still has all the records of that point: in the partition's log, or in a copy that the standby has saved for the point.
 import { PointFile } from '../../broker/standby/point-file.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { planRewind, type RewindPlan } from '../../core/metadata/recovery/rewind-plan.ts'

@@ -1,4 +1,5 @@
-// Redirects from the identity provider are not followed (SEC-27).
+// Loads an identity provider's public keys (its JWKS) from a file or a URL. Redirects are not followed, so that the keys come only from the
+// configured address (SEC-27).
 import { decodeText } from '../../base/text-encoding.ts'
 import { httpGet } from '../../io/net/node/http-get.ts'
 import { isUntrustedCertificate } from '../../io/net/node/tls-problems.ts'

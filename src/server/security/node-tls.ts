@@ -14,7 +14,7 @@ import { parseTlsFiles, readTlsFiles, type TlsFiles } from './tls-files.ts'
 export const RELOAD_INTERVAL_MS = 1_000
 /** Warn during this final fraction of the certificate's lifetime. Renewal tools act in the last third. */
 const EXPIRY_WARNING_FRACTION = 0.1
-/** A tenth of a CA's lifetime would be years. */
+/** The warning about a CA starts at most this long before its expiry, since a tenth of a CA's lifetime would be years. */
 const CA_EXPIRY_WARNING_MAX_MS = 30 * 24 * 60 * 60 * 1_000
 
 export interface NodeTlsOptions {
