@@ -2,8 +2,8 @@
 // and the former nodes are all other brokers and voters. The client repeats its request until the move is done. Each step follows from the
 // metadata, in this order:
 // 1. The standbys among the targets are promoted, and a reassignment adds the targets to each partition. It removes nothing.
-// 2. Once a partition's targets are in sync, one of them leads it and its former replicas become observers. So writes wait for both regions
-// only between these two steps, and the former nodes keep their logs.
+// 2. Once a partition's targets are in sync, one of them leads it and its former replicas become observers. So writes wait for both
+//    regions only between these two steps, and the former nodes keep their logs.
 // 3. The targets get votes, and then the former nodes lose theirs.
 // 4. The former nodes become standbys.
 import type { NodeId } from '../../../model/ids.ts'
