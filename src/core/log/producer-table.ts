@@ -27,8 +27,8 @@ export interface ProducerEntry {
   readonly seenAtMs: number
   readonly maxTimestampMs: number
   /**
-   * The highest coordinator epoch of the producer's markers, or -1. Like `markerOffset`, it is absent until a transaction coordinator has
-   * written a batch for the producer.
+   * The highest coordinator epoch of the producer's markers, or -1. Like `markerOffset`, it is absent until a coordinator has written a
+   * batch for the producer: a marker, or the offsets of a group.
    */
   readonly coordinatorEpoch?: number | undefined
   /** The offset of the producer's last marker, or -1. After that marker is truncated, an upper bound. */

@@ -3,7 +3,8 @@
 //
 // So the owner writes claims: objects whose names have a rising generation and a random token, which its metadata records too. A cluster
 // that finds a later claim which it did not make has a rival. A claim is firm or tentative. A tentative one allows no deletion, and becomes
-// firm after a wait. The established owner may outbid tentative claims; in every other case, a cluster with a rival gives way.
+// firm after a wait. A cluster may outbid tentative claims if it has claimed before, was restarted in place, and is not in such a wait
+// itself. In every other case, a cluster with a rival gives way.
 //
 // The kind of claim depends on the brokers' sites. A site identifies a broker's data directory and machine, and so tells a restart from a
 // possible copy.

@@ -1,6 +1,6 @@
 // Remembers what became of the jobs of a share partition, so that the status of a finished job can be looked up (ADR 107).
 //
-// It records only the exceptions, in two bounded lists: how jobs failed or were cancelled, and the attempts of retried jobs. A full list
+// It mostly records exceptions, in two bounded lists: how jobs failed or were cancelled, and the attempts of retried jobs. A full list
 // evicts its oldest entry, so each list knows the offset from which it is complete. From that offset on, a finished job without an entry
 // has succeeded. Below it, successes get entries too, and the outcome of a job without an entry is unknown.
 import type { Offset } from '../../model/ids.ts'

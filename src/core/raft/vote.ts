@@ -1,8 +1,8 @@
 // How a Raft node answers requests for votes and pre-votes, and counts the answers to its own. Learners, which follow the log without a
 // vote, answer too, since a voter change that they have not yet seen may have promoted them.
 //
-// The leader lease lasts for one election timeout after a node last heard from its leader. During that time the node supports no other
-// candidate, except in a leadership transfer.
+// The leader lease lasts for one election timeout after a node last heard from its leader. It ends earlier if the connection to that leader
+// closes, or if the leader itself campaigns again. During the lease, the node supports no other candidate, except in a leadership transfer.
 import { addLearner } from './followers.ts'
 import type { MessageOf, ReceivedMessageOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'

@@ -1,5 +1,5 @@
-// Rules for the timers that are published as jobs with an id (ADR 107). There are two kinds: a delayed job, and a schedule that skips a run
-// while the previous one is unfinished.
+// Rules for the timers that are published as jobs with an id (ADR 107). They need no transaction, because the id makes a repeated append
+// harmless. There are two kinds: a delayed job, and a schedule that skips a run while the previous one is unfinished.
 //
 // An id can be used again once its job has ended. So each send also has a send id, which tells a retry of that send from a new job with the
 // same id. The timer of a delayed job has `freeBelow`, the offset in the target partition below which the id was found to be free.

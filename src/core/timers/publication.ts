@@ -1,7 +1,8 @@
 // Plans the publication of due timers. A timer is a stored record that is written to its target topic when it is due, in one transaction
 // with the tombstone that ends it (ADR 61). A transaction has at most one batch for each partition of a target.
 //
-// A schedule is a timer that repeats. The same transaction writes its successor, the timer of its next run.
+// A schedule is a timer that repeats. The same transaction writes its successor, the timer of its next run. Only timers that become jobs
+// with an id are published without a transaction (job-timer.ts).
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { BatchBuilder } from '../../formats/record/batch-builder.ts'
 import type { ProducerHeaderFields } from '../../formats/record/batch-sequence.ts'

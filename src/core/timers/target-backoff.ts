@@ -1,7 +1,7 @@
 // Decides when the blocked timers of one target topic get another try. A timer is blocked if it is due, but its target did not take it.
 //
-// Timers are published in transactions, which healthy targets share. A failed write aborts the whole transaction, so this class also
-// decides whether the target must get transactions of its own.
+// Ordinary timers are published in transactions, which healthy targets share. A failed write aborts the whole transaction, so this class
+// also decides whether the target must get transactions of its own.
 import type { PartitionIndex } from '../../model/ids.ts'
 
 const RETRY_MIN_MS = 250

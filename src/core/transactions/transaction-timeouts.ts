@@ -3,8 +3,8 @@
 import type { TransactionMetadata } from './transaction-metadata.ts'
 
 /**
- * The elapsed time is stored at intervals of about this fraction of the timeout. So a failover prolongs a transaction by its own duration,
- * plus at most one interval.
+ * The elapsed time is stored at intervals of this fraction of the timeout, within the two bounds below. So a failover prolongs a
+ * transaction by its own duration, plus at most one interval.
  */
 const CHECKPOINT_FRACTION = 1 / 4
 const CHECKPOINT_INTERVAL_MIN_MS = 1_000

@@ -4,7 +4,7 @@
 //
 // From the stored state and a request, a transition computes what the coordinator must store and do next. The stored prepare state is
 // the decision; the markers in the partitions follow it. In transaction version 2 (KIP-890), each commit or abort raises the producer
-// epoch. In version 1 it does not, and the client adds each partition itself.
+// epoch. In version 1, only the coordinator's own abort does, and the client adds each partition itself.
 import { VltavaError } from '../../model/errors.ts'
 import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
 import {

@@ -1,8 +1,8 @@
 // A forced recovery (`vltava cluster recover`) starts a new history of a cluster under the same cluster id. Each node knows the id of the
 // last recovery that it belongs to. This gate keeps the nodes from before a recovery apart from those of the recovered cluster.
-// In the handshake, both nodes state their recovery id. A node that has not joined a cluster yet adopts the later id. A node that dials a
-// node of a later recovery learns that it is superseded, and stops; if the recovered cluster lists it as a standby, it may rejoin. The gate
-// acts on both ends, so it also refuses a node of an older release, which sends no recovery id.
+// In the handshake, both nodes state their recovery id. A node that dials a node of a later recovery adopts that id if it has not joined a
+// cluster yet. Otherwise it learns that it is superseded, and stops; if the recovered cluster lists it as a standby, it may rejoin. The
+// gate acts on both ends, so it also refuses a node of an older release, which sends no recovery id.
 import { describeCopy } from '../../formats/protocol/describe-copy.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -116,8 +116,8 @@ export class HistoryGate {
   }
 
   /**
-   * Closes the connections to nodes with another recovery id. Call when this node has joined a cluster. A peer that had no history yet must
-   * reconnect too, or it might choose a different history.
+   * Closes the connections from before this node joined a cluster, if their peers stated another recovery id. Call it when the node has
+   * joined. A peer that had no history yet must reconnect too, or it might choose a different history.
    */
   closeOtherHistories(): void {
     const { clusterId, recoveryId } = this.#options.own()

@@ -1,6 +1,7 @@
-// A push is a further response to a request that has already had its first one (ADR 105). The fetch of a consumer or a follower can allow
-// pushes up to a number of bytes, its window. The broker may then send new records as they arrive, without waiting for the next fetch. This
-// file has the type of the function that sends a push, and the queue that receives the pushes of one request.
+// A push is a further response to a request that has already had its first one (ADR 105). A fetch can allow pushes up to a limit, its
+// window: bytes for a consumer or a follower, and free slots for a queue's worker. The broker may then send new records as they arrive,
+// without waiting for the next fetch. This file has the type of the function that sends a push, and the queue that receives the pushes of
+// one request.
 import type { PendingResponse } from './pending-response.ts'
 
 /**

@@ -29,7 +29,10 @@ const REPORT_MIN_MS = 1_000
 const REPORT_MAX_MS = 10_000
 /** Keeps the periodic reports of a group with many partitions near 100 a second. */
 const REPORT_MS_PER_PARTITION = 10
-/** A partition waits until the bucket has 1/8 of the burst, or all that it wants, so that a high rate does not cost a write per token. */
+/**
+ * A partition waits until the bucket has an eighth of the burst (`steadyBurstOf`), or all that it wants, so that a high rate does not cost
+ * a write per token.
+ */
 const GRANTS_PER_BURST = 8
 /** Spare permits leave this part of a limit free, so that a worker with a free slot does not wait for them. */
 const RESERVE_FRACTION = 0.25

@@ -1,11 +1,12 @@
 // Reuses the buffers in which a node receives large messages (ADR 110). Received batches stay in the logs' cache of recent batches for so
 // long that only a full GC frees their buffers, and V8 starts one for every few dozen megabytes of them. Reuse avoids those collections.
 //
-// A buffer becomes a spare, ready for another message, only after three reports:
+// A buffer from `take` becomes a spare, ready for another message, only after three reports:
 // 1. `handOver`: the code that received the message is done with it, except for a given number of bytes of batches.
 // 2. `onWritten`: logs have written all those bytes.
 // 3. `endLoan`: every loan has ended. A loan is a view from `lend`, which a cache or a response still reads.
-// If a report never comes, the buffer is left to the garbage collector, so error paths need no code.
+// If a report never comes, the buffer is left to the garbage collector, so error paths need no code. Other code can also give an unused
+// buffer to `adopt`, which needs no reports.
 
 import type { ReceiveBuffers } from '../../../base/receive-buffers.ts'
 import type { MemoryUse } from '../../../model/memory-budgets.ts'

@@ -8,8 +8,8 @@ declare const WebSocketPair: (new () => readonly [{ readonly readyState: number 
 
 /**
  * Creates the check for one client; undefined outside Workers. The first call of the check creates a WebSocket as a probe, which belongs to
- * the calling request. The runtime throws if another request touches the probe, and the check then returns an error. It treats all requests
- * of a Durable Object as one, so they all pass.
+ * the calling request. The runtime throws if another request touches the probe, and the check then returns an error. The runtime treats all
+ * requests of a Durable Object as one, so they all pass.
  */
 export function createRequestCheck(): (() => VltavaError | null) | undefined {
   if (typeof WebSocketPair === 'undefined') return undefined

@@ -11,8 +11,8 @@ export const PRODUCER_STATE_FILE = 'producer-state'
 export const PRODUCER_STATE_VERSION = 1
 
 /**
- * The extra columns of producers for which a transaction coordinator has written a marker. The next sequence is repeated here because it
- * may be -1, which the main row cannot store.
+ * The extra columns of producers for which a coordinator has written a batch, such as a transaction marker. The next sequence is repeated
+ * here because it may be -1, which the main row cannot store.
  */
 const COORDINATED_COLUMNS = ['producerId', 'nextSequence', 'coordinatorEpoch', 'markerOffset'] as const
 

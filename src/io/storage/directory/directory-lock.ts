@@ -13,7 +13,7 @@
 // - The hold. The owner keeps a lock of the operating system on the file `lock.<id>`, from before `lock` appears until after it is gone.
 //   The kernel ends a hold when its process dies (lock-owner.ts). This proves nothing about another machine.
 // - The probe. The starter creates `lock.probe-<id>`, which a running owner removes. The owner may write only for a few seconds after each
-//   check for probes (its lease), so an owner that ignores a probe has stopped writing (lock-lease.ts).
+//   check for probes (its lease), so an owner that ignores a probe for longer has stopped writing (lock-lease.ts).
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Process } from '../../../base/process.ts'

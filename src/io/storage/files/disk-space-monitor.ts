@@ -1,7 +1,7 @@
 // Rejects appends before the disk is completely full. The remaining space is needed to free more: leader epochs, checkpoints and the
 // metadata log must stay writable so that retention and deletion can run (STO-16).
-// That remaining space is called the reserve. The monitor measures the free space periodically. In between, each writer calls `reserve`
-// with the size of its write, and the monitor subtracts that from the last measurement.
+// That remaining space is called the reserve. The monitor measures the free space periodically. In between, writers announce the size of a
+// write with the method `reserve`, and the monitor subtracts that from the last measurement.
 import type { Clock, Timer } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import { fixedByteSize } from '../../../base/number-text.ts'

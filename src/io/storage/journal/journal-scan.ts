@@ -1,10 +1,10 @@
 // Reads a journal file, and tells a torn tail from corruption. The file is a ring of numbered sectors, each with a checksum. One write of
-// the journal is a round, which fills whole sectors. A sector is stale if it is intact but lacks the expected number: it was never written,
-// or is left from an earlier pass through the ring. A fence is an entry that voids the earlier entries of one log.
+// the journal is a round, which fills whole sectors. A sector is stale if it is all zeros (never written, or wiped), or if it has a valid
+// checksum and the number of an earlier pass through the ring. A fence is an entry that voids the earlier entries of one log.
 //
-// A power loss leaves each unsynced sector with its old or its new content, and both have a valid checksum. So a stale sector marks a round
-// that was never flushed, and the journal ends before it. Invalid sectors are corruption if a later round says that they were synced, or if
-// none of them is stale and a whole round follows.
+// A power loss leaves each unsynced sector with its old or its new content, and neither looks corrupt. So a stale sector marks a round that
+// was never flushed, and the journal ends before it. Invalid sectors are corruption if a later round says that they were synced, or if none
+// of them is stale and a whole round follows.
 import { concatBytes } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { PartitionKey } from '../../../model/ids.ts'

@@ -114,9 +114,9 @@ export class LogStartTrimmer {
   }
 
   /**
-   * Lowers the local start to a segment that `prepend` puts in front. Must not overlap with a write. The checkpoint is saved first. That is
-   * safe, because a checkpointed start below the first segment has no effect, and a start inside the new segment must already hide the
-   * deleted records in it.
+   * Lowers the local start to a segment that `prepend` puts in front. Must not overlap with a write. The checkpoint is saved first, so that
+   * a start inside the new segment hides the deleted records in it as soon as the segment exists. A crash in between does no harm, because
+   * a checkpointed start below the first segment has no effect.
    */
   async extendTo(
     baseOffset: Offset,

@@ -1,7 +1,8 @@
 // The transactions of one log, for readers, the leader and compaction: the last stable offset, the open transactions, and the index of
 // aborted ones. This is the shell of TransactionState, and reads the files of that index.
 // Sometimes the state cannot know the transactions from some offset on, as after a corrupt batch. A rebuild is then pending: this class
-// scans the batches from there, and the last stable offset stays at that offset until it is done (ADR 57).
+// scans the log from that offset, or from the start of the oldest transaction that was open there. Until the scan is done, the last stable
+// offset cannot pass the start of the scan (ADR 57).
 import { AssertionError } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { AbortedIndexFile, AbortedTransaction } from '../../../core/log/aborted-index.ts'
