@@ -1,4 +1,5 @@
-// Complements Vitest's `minimal` reporter, which prints only failures and totals: a line for each tenth of the run, and the slowest files.
+// Complements Vitest's `minimal` reporter, which prints only failures and totals: a line for each tenth of the run, the reasons of
+// skipped tests, and the slowest files.
 const PROGRESS_LINES = 10
 const SLOWEST_FILES = 5
 
@@ -21,11 +22,24 @@ export default class ProgressReporter {
 
   /** @param {readonly import('vitest/node').TestModule[]} modules */
   onTestRunEnd(modules) {
+    for (const module of modules) printSkipReasons(module)
     if (modules.length <= SLOWEST_FILES) return
     /** @param {import('vitest/node').TestModule} module */
     const seconds = (module) => module.diagnostic().duration / 1_000
     console.log('\nSlowest files:')
     for (const module of modules.toSorted((a, b) => seconds(b) - seconds(a)).slice(0, SLOWEST_FILES))
       console.log(`${seconds(module).toFixed(1).padStart(7)} s  ${module.relativeModuleId}`)
+  }
+}
+
+/**
+ * A test gives its reason with `skip(condition, reason)`.
+ * @param {import('vitest/node').TestModule} module
+ */
+function printSkipReasons(module) {
+  for (const test of module.children.allTests('skipped')) {
+    const result = test.result()
+    if (result.state === 'skipped' && result.note !== undefined)
+      console.log(`Skipped in ${module.relativeModuleId}: "${test.fullName}". ${result.note}`)
   }
 }

@@ -326,18 +326,16 @@ export function fileSystemContract(
         await handle.close()
       })
 
-      // Only the real file system waits for the reader.
-      it.skipIf(isWindows && !isReal)(
-        'rename while the new name is opened again and again -> the old or the new file, never none',
-        async () => {
+      // Windows refuses to replace an open file. Only the real file system then waits for the reader, so its imitation has no such rule.
+      if (isReal || !isWindows)
+        it('rename while the new name is opened again and again -> the old or the new file, never none', async () => {
           await put('b', 'old')
           for (let i = 0; i < 20; i++) {
             await put('a', 'new')
             const [content] = await Promise.all([get('b'), fileSystem.rename(at('a'), at('b'))])
             expect(['old', 'new']).toContain(content)
           }
-        },
-      )
+        })
 
       it('rename of a directory over one with files -> refused, both as they were', async () => {
         await fileSystem.makeDirectory(at('d'))
@@ -373,9 +371,8 @@ export function fileSystemContract(
       })
 
       // On Windows, a removed file keeps its name until it is closed.
-      it.skipIf(isWindows)(
-        'remove of a file that is open for writing, its name taken again -> two files',
-        async () => {
+      if (!isWindows)
+        it('remove of a file that is open for writing, its name taken again -> two files', async () => {
           await put('a', 'old')
           const old = await fileSystem.open(at('a'), 'read-write')
           await fileSystem.remove(at('a'))
@@ -384,8 +381,7 @@ export function fileSystemContract(
           expect(await contentOf(old)).toBe('OLD')
           expect(await get('a')).toBe('new')
           await old.close()
-        },
-      )
+        })
 
       it('makeDirectory -> also those above; again -> nothing', async () => {
         await fileSystem.makeDirectory(at('d/e/f'))
