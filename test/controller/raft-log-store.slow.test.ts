@@ -1,118 +1,22 @@
 import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../src/base/bytes.ts'
 import { seededRandom } from '../../src/base/random.ts'
-import { HardStateFile } from '../../src/controller/hard-state-file.ts'
 import { decodeSnapshot, encodeSnapshot } from '../../src/controller/metadata-snapshot.ts'
-import type { PersistedState } from '../../src/controller/raft-driver.ts'
-import { RaftLogStore, type StoredLog } from '../../src/controller/raft-log-store.ts'
-import { SnapshotFiles } from '../../src/controller/snapshot-files.ts'
+import type { StoredLog } from '../../src/controller/raft-log-store.ts'
 import { EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
-import type { Entry, HardState, Snapshot } from '../../src/core/raft/types.ts'
+import type { Entry, Snapshot } from '../../src/core/raft/types.ts'
 import { createNodeCpu } from '../../src/io/platform/node/node-cpu.ts'
-import { makeDurableDirectory } from '../../src/io/storage/files/file-io.ts'
 import {
   MemoryFileSystem,
   type MemoryFileSystemOptions,
   randomPowerLoss,
 } from '../../src/io/storage/files/memory-file-system.ts'
-import { LOG_DIRECTORY_SETTINGS_DEFAULT, LogDirectory } from '../../src/io/storage/log-directory.ts'
 import { VltavaError } from '../../src/model/errors.ts'
-import { ManualClock } from '../../src/testing/process/manual-clock.ts'
-import { MemoryMachine, MemoryProcess } from '../../src/testing/process/memory-process.ts'
-import { RecordingLog } from '../../src/testing/process/recording-log.ts'
-
-const METADATA = '/data/metadata'
-const SEGMENT_BYTES = 64 * 1024
-
-function entry(index: number, term: number, text: string | null = `${term}.${index}`): Entry {
-  return { index, term, data: text === null ? null : new Uint8Array(new TextEncoder().encode(text)) }
-}
-
-function shown({ hardState, loadedSnapshot: loaded, entries }: StoredLog): string {
-  const list = entries.map(({ index, term, data }) => {
-    return `${index}/${term}:${data === null ? 'null' : new TextDecoder().decode(data)}`
-  })
-  const snapshot = loaded === null ? '' : `snapshot ${loaded.snapshot.index}/${loaded.snapshot.term} `
-  return `term ${hardState.term} vote ${hardState.votedFor ?? 'none'} | ${snapshot}${list.join(' ')}`
-}
-
-const machine = new MemoryMachine()
-
-/** One run of the store on a disk; the run before has ended by then. */
-async function opened(
-  fileSystem: MemoryFileSystem,
-  segmentBytes = SEGMENT_BYTES,
-): Promise<{
-  readonly store: RaftLogStore
-  readonly snapshots: SnapshotFiles
-  readonly log: RecordingLog
-  readonly stored: StoredLog
-  readonly close: () => Promise<void>
-}> {
-  machine.reboot()
-  const log = new RecordingLog()
-  const environment = {
-    fileSystem,
-    clock: new ManualClock(),
-    random: seededRandom(1),
-    cpu: createNodeCpu(null),
-    log,
-    process: new MemoryProcess({ machine }),
-  }
-  const directory = await LogDirectory.open({
-    ...environment,
-    path: '/data',
-    nodeId: 1,
-    settings: LOG_DIRECTORY_SETTINGS_DEFAULT,
-    onFailure: () => {},
-  })
-  await makeDurableDirectory(fileSystem, METADATA)
-  const hardState = new HardStateFile(environment, METADATA)
-  await hardState.createIfAbsent()
-  const snapshots = new SnapshotFiles({ ...environment, path: METADATA })
-  const store = new RaftLogStore({ environment, directory, hardState, snapshots, segmentBytes })
-  const stored = await store.open()
-  return { store, snapshots, log, stored, close: () => directory.close({ cleanBrokerEpoch: null }) }
-}
-
-async function found(fileSystem: MemoryFileSystem): Promise<string> {
-  const { stored } = await opened(fileSystem)
-  return shown(stored)
-}
-
-interface Step {
-  readonly hardState?: HardState
-  readonly snapshot?: Snapshot
-  readonly entries?: readonly Entry[]
-}
-
-async function persist(
-  store: RaftLogStore,
-  { hardState = null, snapshot = null, entries = [] }: Partial<PersistedState>,
-): Promise<void> {
-  await store.persist({ hardState, snapshot, entries })
-}
+import { entry, found, METADATA, opened, persist, type Step } from './raft-log-store-fixtures.ts'
 
 describe('the durable Raft log', () => {
   it('a new node has no term, no vote and no entries', async () => {
     expect(await found(new MemoryFileSystem())).toBe('term 0 vote none | ')
-  })
-
-  it('the persisted state is found again, after a stop in order as after power loss', async () => {
-    const steps: readonly Step[] = [
-      { hardState: { term: 1, votedFor: 2 }, entries: [entry(1, 1, null), entry(2, 1), entry(3, 1, '')] },
-      { entries: [entry(4, 1)] },
-      { hardState: { term: 4, votedFor: null } },
-      { hardState: { term: 5, votedFor: 1 }, entries: [entry(5, 5), entry(6, 5)] },
-    ]
-    const expected = 'term 5 vote 1 | 1/1:null 2/1:1.2 3/1: 4/1:1.4 5/5:5.5 6/5:5.6'
-    for (const end of ['stop', 'power loss'] as const) {
-      const disk = new MemoryFileSystem()
-      const { store, close } = await opened(disk)
-      for (const step of steps) await persist(store, step)
-      if (end === 'stop') await close()
-      expect(await found(end === 'stop' ? disk.afterKill() : disk.afterPowerLoss())).toBe(expected)
-    }
   })
 
   it('an entry that changes the voters -> is found with them, and with its records', async () => {

@@ -1,38 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { range } from '../client/keys/stage.ts'
-import { CLOSE, ORIGIN, playHttp, TEXT } from './stage.ts'
+import { CLOSE, playHttp } from './stage.ts'
 
 const S = 't/streams/s'
 
 const streamOf = (text: string) => new Response(text).body!
-
-it.each([
-  ['no bytes, but a length', '', { 'content-length': '5' }],
-  ['a part', 'ab', { 'content-length': '5' }],
-  ['no bytes of a chunked body', '', { 'transfer-encoding': 'chunked' }],
-])('a body parser has left %s -> every write is refused with the remedy', (_, rest, headers) =>
-  playHttp({}, async ({ gateway, client }) => {
-    await client.admin.createTopic({ name: 'values', partitions: 1, keyIndex: true })
-    const one = gateway({ topics: ['values'] })
-    await one.put('values/keys/a', 'first')
-    await one.put(S)
-    const results = [
-      await one.put('values/keys/a', streamOf(rest), headers),
-      await one.put('values/keys/a', undefined, headers),
-      await one.post('values/records?key=a', streamOf(rest), headers),
-      await one.put('t/streams/new', streamOf(rest), headers),
-      await one.post(S, streamOf(rest), { ...headers, ...CLOSE }),
-    ]
-    for (const { status, json } of results)
-      expect([status, json]).toMatchObject([
-        500,
-        { definite: true, message: expect.stringContaining('before any body parser') },
-      ])
-    expect((await one.get('values/keys/a')).text).toBe('first')
-    expect((await one.get('t/streams/new')).status).toBe(404)
-    expect((await one.get(S)).headers['stream-closed']).toBeUndefined()
-  }),
-)
 
 it.each([
   ['ends', 10, { sentCount: 10, isCancelled: false }],
@@ -54,24 +26,6 @@ it.each([
       expect((await gateway().put(S, new ReadableStream(source, { highWaterMark: 0 }))).status).toBe(413)
       await sleep(100)
       expect(seen).toEqual(expected)
-    }),
-)
-
-it.each(['', 'first half'])(
-  'a sender without Content-Length has left, and its body ends after %j -> nothing is stored',
-  (part) =>
-    playHttp({}, async ({ gateway }) => {
-      const one = gateway()
-      await one.put(S, 'a')
-      const init = {
-        method: 'POST',
-        headers: { ...TEXT, ...CLOSE },
-        body: streamOf(part),
-        signal: AbortSignal.abort(),
-      }
-      const response = await one.handler(new Request(`${ORIGIN}/v1/topics/${S}`, { ...init, duplex: 'half' }))
-      const { text, headers } = await one.get(S)
-      expect([response.status, text, headers['stream-closed']]).toEqual([400, 'a', undefined])
     }),
 )
 

@@ -1,70 +1,8 @@
-import { describe, expect, it, onTestFinished } from 'vitest'
-import { type Topic, text } from '../../../src/index.ts'
-import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
-import { type StartClusterOptions, startCluster } from '../../../src/testing/index.ts'
+import { describe, expect, it } from 'vitest'
 import { toArray } from '../../client/typed/stage.ts'
-import { filesContaining } from '../../io/storage/file-search.ts'
-
-const valuesOf = async <Value>(topic: Topic<Value>, keys?: string[]) =>
-  (await toArray(topic.records({ follow: false, keys }))).map(({ value }) => value)
-
-async function start(configs = {}, settings: StartClusterOptions['settings'] = {}) {
-  const cluster = await startCluster({ brokers: 1, settings })
-  onTestFinished(() => cluster.stop())
-  const client = cluster.client()
-  const topic = client.topic('t', { value: text() })
-  await topic.create({ partitions: 1, configs: { 'key.index': 'true', 'retention.ms': '-1', ...configs } })
-  const withTombstones = client.topic('t', { value: text(), tombstones: true })
-  const search = (value: string) =>
-    filesContaining(cluster.fileSystem(1) as MemoryFileSystem, '/data', [value])
-  return { cluster, client, topic, withTombstones, search }
-}
+import { start, valuesOf } from './erasure-stage.ts'
 
 describe('erase', () => {
-  it.each(['delete', 'compact'])(
-    'policy %s -> takes the earlier records of its key, however they were written',
-    async (policy) => {
-      const { cluster, client, topic, withTombstones, search } = await start({ 'cleanup.policy': policy })
-      const mixed = (name: string) => [
-        { key: 'ada', value: `secret ${name}` },
-        { key: name, value: name },
-      ]
-      await client
-        .topic('t', { value: text(), producer: client.producer({ compression: 'lz4' }) })
-        .sendAll(mixed('lz4'))
-      await client.transaction((tx) => topic.sendAll(mixed('committed'), { tx }))
-      await expect(
-        client.transaction(async (tx) => {
-          await topic.sendAll(mixed('aborted'), { tx })
-          throw new Error('abort')
-        }),
-      ).rejects.toThrow('abort')
-      const [, , receipt] = await Promise.all([
-        topic.send('secret plain', { key: 'ada' }),
-        topic.append('ada', ['secret item']),
-        topic.erase('ada'),
-        topic.append('ada', ['new'], { ifVersion: null }),
-      ])
-      expect(await valuesOf(topic, ['ada', 'lz4'])).toEqual(['lz4', 'new'])
-      expect(await valuesOf(withTombstones, ['ada'])).toEqual([null, 'new'])
-      await cluster.advanceTime('11h')
-      expect(await topic.erasureStatus('ada')).toEqual({
-        ...{ complete: false, partition: 0, offset: receipt.offset },
-        ...{ erasedAtMs: receipt.timestampMs, dueAtMs: receipt.timestampMs + 86_400_000 },
-        pending: [{ brokerId: 1, reason: 'scheduled', path: null }],
-      })
-      expect(search('secret')).not.toEqual([])
-      await cluster.advanceTime('2h')
-      expect(await topic.erasureStatus('ada')).toMatchObject({ complete: true, pending: [] })
-      expect(search('secret')).toEqual([])
-      await cluster.losePower(1)
-      await cluster.restart(1)
-      expect(await valuesOf(topic)).toEqual(['lz4', 'committed', 'new'])
-      expect(await topic.get('committed')).toMatchObject({ value: 'committed' })
-      expect(await topic.erasureStatus('ada')).toMatchObject({ complete: true })
-    },
-  )
-
   it("a tombstone, even with a marker's headers -> erases nothing", async () => {
     const { cluster, topic, withTombstones } = await start()
     await topic.append('bob', ['kept'])

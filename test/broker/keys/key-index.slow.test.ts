@@ -1,45 +1,10 @@
 // The key index in a whole cluster. The smallest budget makes the brokers write and merge runs.
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { handleAppend } from '../../../src/broker/keys/append-flow.ts'
 import { json } from '../../../src/client/typed/codecs/text-codecs.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
-import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
-
-async function start({ nodes = 3, configs = {}, settings = {} } = {}) {
-  const small = {
-    'key.index.max.bytes': 16 * 1024,
-    'transaction.state.log.num.partitions': 1,
-    'timer.topic.num.partitions': 1,
-  }
-  const virtual = new VirtualCluster({
-    seed: 1,
-    nodes,
-    voters: Math.min(3, nodes),
-    settings: { ...small, ...settings },
-  })
-  onTestFinished(() => expect(virtual.failures).toEqual([]))
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const run = <T>(work: Promise<T>) => virtual.done(work, 60_000)
-  const { client } = virtual.cluster.client()
-  await run(
-    client.admin.createTopic({
-      name: 't',
-      partitions: 1,
-      replicationFactor: Math.min(3, nodes),
-      configs: { 'key.index': 'true', ...configs },
-    }),
-  )
-  const topic = client.topic('t', { value: json(), tombstones: true })
-  const log = await VirtualTopic.find(virtual, 't')
-  const fill = (count = 200, value: unknown = 0) =>
-    run(topic.sendAll(Array.from({ length: count }, (_, i) => ({ key: `k${i}`, value }))))
-  const indexOn = (node: SimulatedNode) => log.replicaOn(node)!.keyIndex!
-  return { virtual, run, client, topic, log, fill, indexOn }
-}
+import { start } from './key-index-stage.ts'
 
 describe('KEY-02: a write arrives while the lookup waits for a file', () => {
   it.each([
@@ -211,37 +176,6 @@ describe('an indexed topic', () => {
     expect((await run(topic.get('ada')))!.value).toBe(value)
   })
 
-  it.each(['commit', 'abort'])(
-    'KEY-08: a transaction holds one key until its %s -> other keys go on',
-    async (end) => {
-      const { virtual, run, client, topic, log } = await start({ nodes: 1 })
-      const { version } = await run(topic.append('ada', ['before']))
-      let finish!: () => void
-      const transaction = client.transaction(async (tx) => {
-        await topic.send('inside', { key: 'ada', tx })
-        await new Promise<void>((resolve) => {
-          finish = resolve
-        })
-        if (end === 'abort') throw new Error('abort')
-      })
-      await virtual.until(() => finish !== undefined && log.replicaOn(log.leaders[0]!)!.highWatermark === 2)
-      const waiting = topic.append('ada', ['after'], { ifVersion: version }).then(
-        () => 'stored',
-        (error) => error.code,
-      )
-      expect((await run(topic.update('bob', () => 1))).value).toBe(1)
-      expect((await run(topic.get('bob')))!.value).toBe(1)
-      await expect(run(topic.get('ada', { timeout: '1s' }))).rejects.toThrow(
-        /transaction of producer \d+, which began \d+ ms ago at offset 1/,
-      )
-      finish()
-      await run(transaction.catch(() => {}))
-      expect([await run(waiting), (await run(topic.get('ada')))!.value]).toEqual(
-        end === 'abort' ? ['stored', 'after'] : ['CONDITION_FAILED', 'inside'],
-      )
-    },
-  )
-
   it('a replaced disk, then a reassignment -> each replica serves the keys, and the new leader knows ids and versions', async () => {
     const { virtual, run, client, topic, log, fill } = await start({ nodes: 4 })
     const first = await run(topic.append('ada', [1, 2], { id: 'one' }))
@@ -265,30 +199,6 @@ describe('an indexed topic', () => {
     expect(await run(topic.append('ada', [9], { id: 'one' }))).toMatchObject({ ...first, duplicate: true })
     expect((await run(topic.append('ada', [3], { ifVersion: first.version }))).offset).toBe(502)
     expect(wiped.server!.broker!.featureMemory.key_indexes!.usedBytes).toBe(0)
-  })
-
-  it('compaction -> versions and the ids of retained records stay, and a deleted key stays absent', async () => {
-    const configs = {
-      'cleanup.policy': 'compact',
-      'segment.bytes': '16384',
-      'delete.retention.ms': '0',
-      'min.cleanable.dirty.ratio': '0',
-    }
-    const { virtual, run, topic, log, fill } = await start({
-      nodes: 1,
-      configs,
-      settings: { 'broker.heartbeat.interval.ms': 2_000, 'broker.session.timeout.ms': 9_000 },
-    })
-    const kept = await run(topic.append('ada', [1], { id: 'kept' }))
-    await run(topic.append('bob', [1], { id: 'removed' }))
-    await run(topic.append('bob', [null]))
-    for (let round = 0; round < 4; round++) await fill(100, 'x'.repeat(100))
-    await virtual.until(() => log.replicaOn(log.leaders[0]!)!.log.compaction.removedBelow > 2, 900_000)
-    await virtual.pass(100)
-    expect(await run(topic.append('ada', [9], { id: 'kept' }))).toMatchObject({ ...kept, duplicate: true })
-    expect(await run(topic.get('bob'))).toBeNull()
-    expect((await run(topic.append('bob', [2], { id: 'removed', ifVersion: null }))).duplicate).toBe(false)
-    expect((await run(topic.append('ada', [2], { ifVersion: kept.version }))).duplicate).toBe(false)
   })
 
   it('compressed batches, and values beyond one response -> each key gets its own record', async () => {

@@ -41,29 +41,6 @@ describe('failures', () => {
     },
   )
 
-  it('Q-02: a leader is cut off with its members -> it neither confirms an accept nor delivers what its successor has finished', async () => {
-    const queue = await new WiredQueue().start(2)
-    const { virtual, jobs, leader: old } = queue
-    const zombie = await queue.member()
-    expect(await zombie.fetch(1)).toEqual([0])
-    const others = virtual.cluster.nodes.filter((node) => node !== old)
-    for (const { name } of others) {
-      virtual.network.blockOneWay(old.name, name)
-      virtual.network.blockOneWay(name, old.name)
-    }
-    await virtual.until(() => jobs.leaders[0] !== old)
-    const member = await queue.member()
-    await virtual.pass(1_000)
-    expect(await member.fetch(2, 10_000)).toEqual([0, 1])
-    expect(await member.ack('accept', 1)).toBeNull()
-    const accepted = zombie.send('accept', 0)
-    expect(await zombie.fetch(1)).not.toEqual([1])
-    virtual.network.heal()
-    expect(await virtual.done(accepted)).toBe('NOT_LEADER_OR_FOLLOWER')
-    expect(await member.ack('release', 0)).toBeNull()
-    expect(await member.fetch(2)).toEqual([0])
-  })
-
   it('each write of a dead letter outlasts the first timeout -> the copies end, and the record is finished', async () => {
     const queue = await new WiredQueue().start(1)
     const member = await queue.member()
@@ -283,41 +260,6 @@ describe('parked fetches', () => {
 })
 
 describe('dead letters', () => {
-  it("a reject, and a release at the limit -> letters with the record, the worker's reason and Kafka's headers", async () => {
-    const queue = await new WiredQueue().start(0)
-    const producer = queue.virtual.cluster.client().client.producer({ compression: 'gzip' })
-    const headers = [{ key: 'trace', value: 't' }]
-    await queue.virtual.done(
-      Promise.all(
-        ['a', 'b'].map((key) => producer.send({ topic: 'jobs', key, value: key.repeat(500), headers })),
-      ),
-    )
-    const member = await queue.member()
-    await member.fetch(2)
-    await member.ack('reject', 0, 0, 'TypeError: no')
-    await member.ack('release', 1)
-    await member.fetch(2)
-    await member.ack('release', 1, 1, 'Error: again')
-    await queue.virtual.until(() => queue.status?.startOffset === 2)
-    const letters = await queue.letters()
-    expect(letters.map(({ key, value }) => [textOf(key), value?.length])).toEqual([
-      ['a', 500],
-      ['b', 500],
-    ])
-    expect(letters.map(parseDeadLetter)).toMatchObject([
-      { topic: 'jobs', offset: 0, group: groupId, attempts: 1, error: { name: 'TypeError', message: 'no' } },
-      { offset: 1, attempts: 2, error: { message: 'again' } },
-    ])
-    expect(
-      Object.fromEntries(letters[1]!.headers.map(({ key, value }) => [key, textOf(value)])),
-    ).toMatchObject({
-      trace: 't',
-      '__dlq.errors.offset': '1',
-      '__dlq.errors.delivery.count': '2',
-      '__dlq.errors.message': 'Error: again',
-    })
-  })
-
   it('Q-21: the topic is missing, and the leader dies with the last member -> the record waits with its reason, and the letter follows', async () => {
     const queue = await new WiredQueue().start(2)
     const { virtual } = queue

@@ -1,38 +1,15 @@
 import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { alterConfigs } from '../../../src/formats/protocol/configs.ts'
-import { electLeaders } from '../../../src/formats/protocol/elect-leaders.ts'
 import { partitionForCoordinatorKey } from '../../../src/model/coordinator-partition.ts'
 import { errorNameForCode } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 import { expectRefusal } from '../groups/wired-group.ts'
+import { holdMarkers, moveCoordinator } from './coordinator-faults.ts'
 import { servicesOf, transactionalId, WiredTransaction } from './wired-transaction.ts'
 
 const DAY_MS = 86_400_000
-
-/** Delays the markers that reach the leader, until the returned function is called. */
-function holdMarkers({ leader: { markers } }: WiredTransaction): () => void {
-  const released = deferred<void>()
-  const handle = markers.handle.bind(markers)
-  vi.spyOn(markers, 'handle').mockImplementation((...args) => released.promise.then(() => handle(...args)))
-  return () => released.resolve()
-}
-
-/** Moves the coordinator, while all brokers stay up. */
-async function moveCoordinator(tx: WiredTransaction, leader: number): Promise<void> {
-  const request = {
-    topic: TRANSACTIONS_TOPIC,
-    partitions: null,
-    election: 'replica',
-    replica: leader,
-    timeoutMs: 5_000,
-  } as const
-  await tx.virtual.done(tx.leader.forward(electLeaders, request))
-  // The previous leader may learn of the move after its successor.
-  await tx.virtual.until(() => tx.store.leaders.length === 1 && tx.store.leaders[0]!.id === leader)
-}
 
 describe.each([1, 2] as const)('markers of transaction version %d', (version) => {
   it('TX-05: a marker arrives again during the next transaction -> refused, however it comes', async () => {
@@ -66,17 +43,6 @@ describe.each([1, 2] as const)('markers of transaction version %d', (version) =>
     expect([await tx.log(), tx.unstableOffsets]).toEqual([['a', 'COMMIT', 'b'], 1])
   })
 
-  it('TX-06: the response to a marker is lost -> it is repeated, and the transaction completes', async () => {
-    const tx = await new WiredTransaction(version).start()
-    const handle = tx.leader.markers.handle.bind(tx.leader.markers)
-    vi.spyOn(tx.leader.markers, 'handle').mockImplementationOnce((...args) =>
-      handle(...args).then(() => new Promise(() => {})),
-    )
-    await tx.begin('a')
-    await tx.end(true)
-    expect([await tx.untilComplete(), await tx.log()]).toEqual(['complete-commit', ['a', 'COMMIT', 'COMMIT']])
-  })
-
   it('TX-06, TXN-08, TXN-14: the coordinator loses power after its decision -> the next one completes and confirms it', async () => {
     const tx = await new WiredTransaction(version).start()
     const { producer } = tx
@@ -92,17 +58,6 @@ describe.each([1, 2] as const)('markers of transaction version %d', (version) =>
       'complete-commit',
       ['a', 'COMMIT'],
     ])
-  })
-
-  it('TX-07: the coordinator moves away and back while markers are in flight -> completes', async () => {
-    const tx = await new WiredTransaction(version).start()
-    const release = holdMarkers(tx)
-    await tx.begin('a')
-    await tx.end(false)
-    for (const leader of [tx.leader.nodeId, tx.coordinatorNode.id]) await moveCoordinator(tx, leader)
-    expect(await tx.state()).toBe('prepare-abort')
-    release()
-    expect([await tx.untilComplete(), tx.unstableOffsets]).toEqual(['complete-abort', 0])
   })
 })
 

@@ -4,21 +4,6 @@ import { PASSWORD } from '../../security/acl/ruled-cluster.ts'
 import { expectError, open, queue, run, unique } from './stage.ts'
 
 describe('the status of a job', () => {
-  it.each([
-    ['ok', { state: 'succeeded', attempt: 1, lastError: null }],
-    ['reject', { state: 'failed', attempt: 1, lastError: 'PermanentError: no good' }],
-    ['throw', { state: 'backoff', attempt: 2, lastError: 'Error: busy', dueMs: expect.any(Number) }],
-  ])('a job that does "%s" -> the same by id and receipt, also without a worker', (value, expected) =>
-    run(async ({ sim, jobs, job, handler }) => {
-      const receipt = JSON.parse(JSON.stringify(await jobs.send(value, { id: 'a', key: 'k' })))
-      expect(await job('a', 'k').status()).toMatchObject({ state: 'waiting', attempt: 1 })
-      await jobs.work(queue, handler, { limit: 1, deadLetter: false, retry: { backoff: '1h' } }).done
-      expect(await job('a', 'k').status()).toMatchObject(expected)
-      await sim.sleep(5_000)
-      expect(await jobs.job({ queue, receipt }).status()).toMatchObject({ ...expected, id: 'a' })
-    }),
-  )
-
   it('no such job, an aborted one, or one that a reset has skipped -> unknown', () =>
     run(async ({ client, jobs, results, job, handler }) => {
       const receipt = await jobs.send('ok', { id: 'a' })

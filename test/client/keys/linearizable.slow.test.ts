@@ -6,81 +6,17 @@ import { getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { errorOf } from '../groups/stage.ts'
 import {
-  connectionLost,
-  increment,
-  type KeyStage,
-  type Numbers,
-  numbersOf,
-  playKeys,
-  range,
-  tap,
-} from './stage.ts'
-
-const LINEARIZABLE = { linearizable: true } as const
-const CONTROLLER = 1
-const INSUFFICIENT = new RangeError('insufficient funds')
-
-function pay(cents: number | null): number {
-  if (cents === null || cents < 80) throw INSUFFICIENT
-  return cents - 80
-}
-
-/** Stores 0 under the key `a`, through a client that is connected only to the leader. */
-async function clientOfLeader({ virtual, leader }: KeyStage): Promise<Numbers> {
-  const topic = numbersOf(virtual.cluster.client({ bootstrapNodes: [leader] }).client)
-  await topic.append('a', [0])
-  return topic
-}
-
-/** A follower takes over and stores the value, while the leader and its allies learn nothing of it. */
-async function replaceLeader(
-  { virtual, leader, followers, sleep }: KeyStage,
-  value: number | null,
-  allies: readonly number[] = [],
-): Promise<void> {
-  const { cluster, network } = virtual
-  const cutOff = [leader, ...allies].map((id) => `node-${id}`)
-  const rest = cluster.nodes.map(({ name }) => name).filter((name) => !cutOff.includes(name))
-  network.partition([cutOff, rest])
-  // The controller fences a broker soon after its connection closes.
-  for (const name of cutOff) for (const other of rest) network.breakChannels(name, other)
-  const { client } = cluster.client({ bootstrapNodes: [CONTROLLER] })
-  await client.admin.electLeaders({ topic: 't', election: { kind: 'replica', replica: followers[0] } })
-  await sleep(10)
-  await numbersOf(client).append('a', [value])
-}
+  CONTROLLER,
+  clientOfLeader,
+  INSUFFICIENT,
+  LINEARIZABLE,
+  pay,
+  replaceLeader,
+  stale,
+} from './replaced-leader.ts'
+import { connectionLost, increment, type KeyStage, type Numbers, playKeys, range, tap } from './stage.ts'
 
 describe('a replaced leader that still serves plain gets', () => {
-  const stale = (value: number | null, scene: (topic: Numbers) => Promise<void>): Promise<void> =>
-    playKeys({}, async (stage) => {
-      const topic = await clientOfLeader(stage)
-      await replaceLeader(stage, value)
-      expect(await topic.get('a')).toMatchObject({ value: 0 })
-      await scene(topic)
-    })
-
-  it.each<[string, number | null, (topic: Numbers) => Promise<unknown>, object]>([
-    ['KEY-22: a linearizable get', 100, (topic) => topic.get('a', LINEARIZABLE), { value: 100 }],
-    ['KEY-23: a function that throws', 100, (topic) => topic.update('a', pay), { value: 20 }],
-    ['KEY-23: the same with an id', 100, (topic) => topic.update('a', pay, { id: 'i' }), { value: 20 }],
-    [
-      'KEY-23: a function that returns nothing',
-      100,
-      (topic) => topic.update('a', (cents) => (cents || undefined) as number),
-      { value: 100 },
-    ],
-    [
-      'KEY-23: the same in the last attempt',
-      100,
-      (topic) => errorOf(topic.update('a', pay, { attempts: 1 })),
-      { code: 'CONDITION_FAILED', definite: true, cause: INSUFFICIENT },
-    ],
-    ['KEY-23: ifVersion', null, (topic) => topic.append('a', [1], { ifVersion: null }), { offset: 2 }],
-    ['KEY-23: ifEndOffset', 100, (topic) => topic.append('a', [1], { ifEndOffset: 2 }), { offset: 2 }],
-  ])('%s -> decided by the new value %s', (_, value, call, expected) =>
-    stale(value, async (topic) => expect(await call(topic)).toMatchObject(expected)),
-  )
-
   it('the function throws on the new value too -> its error, after one more call', () =>
     stale(50, async (topic) => {
       const change = vi.fn(pay)

@@ -1,7 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../src/base/random.ts'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import { append, getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { text, UNCHANGED } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
@@ -9,32 +8,8 @@ import { failureOf, forged } from '../../scenarios/reads/stage.ts'
 import { sweepSeeds } from '../../support/sweeps.ts'
 import { errorOf, never } from '../groups/stage.ts'
 import { toArray } from '../typed/stage.ts'
-import {
-  connectionLost,
-  INDEXED,
-  increment,
-  type KeyStage,
-  numbersOf,
-  playKeys,
-  range,
-  storedValues,
-  tap,
-} from './stage.ts'
-
-/** The next append seems lost while another client creates the key. The result deletes the key and lets that attempt arrive. */
-function delayFirstAttempt({ other }: KeyStage): () => Promise<void> {
-  const rival = other()
-  let deliver: () => Promise<unknown>
-  tap(append).next.push(async (send) => {
-    deliver = send
-    await rival.append('a', [100])
-    return await connectionLost()
-  })
-  return async () => {
-    await rival.append('a', [null])
-    await deliver()
-  }
-}
+import { delayFirstAttempt } from './fault-fixtures.ts'
+import { connectionLost, INDEXED, increment, numbersOf, playKeys, range, storedValues, tap } from './stage.ts'
 
 describe('append under faults', () => {
   it.each([{ ifVersion: null }, { ifEndOffset: 0 }, {}])(
@@ -82,18 +57,6 @@ describe('append under faults', () => {
       expect(await storedValues(numbers)).toEqual([2, 3])
     }))
 
-  it('KEY-05: "if absent" is refused while its first attempt is delayed -> not definite', () =>
-    playKeys({}, async (stage) => {
-      const deliver = delayFirstAttempt(stage)
-      expect(await errorOf(stage.numbers.append('a', [1], { ifVersion: null }))).toMatchObject({
-        code: 'CONDITION_FAILED',
-        definite: false,
-        currentVersion: expect.any(String),
-      })
-      await deliver()
-      expect(await storedValues(stage.numbers)).toEqual([100, null, 1])
-    }))
-
   it('KEY-05: the same with a version, which cannot return -> definite', () =>
     playKeys({}, async (stage) => {
       const { version } = await stage.numbers.append('a', [0])
@@ -104,20 +67,6 @@ describe('append under faults', () => {
       })
       await deliver()
       expect(await storedValues(stage.numbers)).toEqual([0, 100, null])
-    }))
-
-  it('KEY-05: refusals until the timeout -> definite, unless an earlier attempt was lost', () =>
-    playKeys({}, async ({ numbers }) => {
-      const { next } = tap(append)
-      const refuse = () =>
-        Promise.resolve({ body: { partitions: [{ error: wireError('STORAGE_ERROR'), items: [] }] } })
-      for (const first of [refuse, connectionLost]) {
-        next.unshift(first, ...range(20).map(() => refuse))
-        expect(await errorOf(numbers.append('a', [1], { timeout: '1s' }))).toMatchObject({
-          code: 'STORAGE_ERROR',
-          definite: first === refuse,
-        })
-      }
     }))
 
   it('KEY-07: a version of another topic, partition or epoch, or of a deleted topic -> a token error', () =>

@@ -1,94 +1,13 @@
 // Uploads, retention and deletions of a tiered partition, with faults of the store and of its leaders, on virtual time.
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
 import { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { emptyRange } from '../../../src/model/object-storage/remote-log.ts'
-import { abort, data } from '../../io/storage/transactions/transaction-fixtures.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
-import { lines, VirtualTopic } from '../virtual-topic.ts'
-
-const SETTINGS = {
-  'remote.storage.url': 'memory://store',
-  'remote.log.upload.interval.ms': 1_000,
-  'remote.log.manager.task.interval.ms': 100,
-  'log.retention.check.interval.ms': 500,
-  'log.cleaner.backoff.ms': 500,
-  'remote.storage.cleanup.interval.ms': 500,
-  'remote.storage.delete.delay.ms': 1_000,
-}
-
-const CONFIGS = {
-  'remote.storage.enable': 'true',
-  'segment.bytes': '16384',
-  'local.retention.bytes': '0',
-  'min.insync.replicas': '1',
-}
+import { lines } from '../virtual-topic.ts'
+import { CONFIGS, large, PAUSED, started } from './uploads-stage.ts'
 
 const ONLY_BY_SIZE = { 'remote.log.upload.interval.ms': 3_600_000 }
-const PAUSED = { 'remote.log.copy.disable': 'true' }
 const RESUMED = { 'remote.log.copy.disable': 'false' }
-
-/** Three of these fit into a segment, and four fill an object. */
-const large = (name: string, count: number): string[] => lines(name, count).map((line) => line.padEnd(5_000))
-
-/** Node 1 is the only controller, and the replicas are on the nodes 2 and 3. */
-async function started(configs: Record<string, string> = {}, settings: Record<string, number> = {}) {
-  const virtual = new VirtualCluster({
-    seed: 62,
-    nodes: 3,
-    voters: 1,
-    settings: { ...SETTINGS, ...settings },
-  })
-  onTestFinished(() => expect(virtual.failures).toEqual([]))
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const { client } = virtual.cluster.client()
-  const { admin } = client
-  await virtual.done(admin.createTopic({ name: 't', configs: { ...CONFIGS, ...configs } }))
-  const topic = await VirtualTopic.find(virtual, 't')
-  await virtual.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [2, 3] }]))
-  await virtual.until(() => topic.image.reassignment === null)
-  await virtual.done(admin.electLeaders({ topic: 't' }))
-  const bucket = virtual.cluster.buckets.get('store')
-  const replicas = [virtual.cluster.node(2), virtual.cluster.node(3)] as const
-  const range = () => topic.image.remoteLog?.range ?? emptyRange(0)
-  const localStarts = () => replicas.map((node) => topic.replicaOn(node)?.log.localLogStartOffset)
-  return {
-    virtual,
-    client,
-    topic,
-    bucket,
-    replicas,
-    range,
-    localStarts,
-    leader: () => topic.replicaOn(topic.leaders[0]!)!.requireLeader(),
-    stats: () => topic.leaders[0]!.server!.broker!.remote.tiering.stats,
-    keys: (suffix = '') => bucket.keys().filter((key) => key.includes('/logs/') && key.endsWith(suffix)),
-    configure: (set: Record<string, string>) => virtual.done(admin.alterConfigs({ topic: 't', set })),
-    deleteBefore: (before: number) =>
-      virtual.done(admin.deleteRecords({ topic: 't', partition: 0, before, timeoutMs: 5_000 })),
-    untilUploaded: (offset: number) => virtual.until(() => range().endOffset === offset, 60_000),
-    untilLocalStart: (offset: number) =>
-      virtual.until(() => localStarts().every((start) => start === offset), 60_000),
-    elect: async (replica: number) => {
-      await virtual.done(admin.electLeaders({ topic: 't', election: { kind: 'replica', replica } }))
-      await virtual.until(() => topic.leaders[0]?.id === replica)
-    },
-    /** Waits for the next PUT of such a key, and holds it until the result is called. */
-    holdPut: async (suffix: string): Promise<() => void> => {
-      const release = deferred<void>()
-      let isHeld = false
-      bucket.intercept = ({ operation, key }) => {
-        if (isHeld || operation !== 'put' || !key.endsWith(suffix)) return undefined
-        isHeld = true
-        return { until: release.promise }
-      }
-      await virtual.until(() => isHeld)
-      return () => release.resolve()
-    },
-  }
-}
 
 describe('uploads', () => {
   it('OBJ-06: by size, across an election -> objects ignore segment borders, and only uploaded segments go', async () => {
@@ -112,22 +31,6 @@ describe('uploads', () => {
     await topic.send([...large('a', 3), ...lines('b', 150)])
     expect(range().objectCount).toBeGreaterThan(1)
     expect(range().objectCount).toBeLessThanOrEqual(2 + (virtual.kernel.nowMs - startMs) / 100)
-  })
-
-  it('an open transaction -> nothing from it on is uploaded until it ends', async () => {
-    const { virtual, topic, range, leader, untilLocalStart } = await started()
-    await topic.send(['before'])
-    await virtual.done(leader().appendValidated(data(1), -1, false).written)
-    await topic.send(large('a', 9))
-    await virtual.pass(3_000)
-    expect(range().endOffset).toBe(1)
-    await virtual.done(leader().appendValidated(abort(1), -1, false).written)
-    await untilLocalStart(12)
-    expect(await topic.send(['after']).then(() => topic.readAll())).toEqual([
-      'before',
-      ...large('a', 9),
-      'after',
-    ])
   })
 
   it('OBJ-01: leaders A, B, A, and the first PUT lands last -> it has its own key, and is collected', async () => {
@@ -309,27 +212,6 @@ describe('uploads', () => {
 })
 
 describe('retention over both tiers', () => {
-  it('OBJ-07: by size, after an election, with records in both tiers -> each offset counts once', async () => {
-    const configs = { 'local.retention.bytes': '-2', 'index.interval.bytes': '100000' }
-    const { virtual, topic, range, configure, elect, untilUploaded } = await started(configs)
-    await topic.send(large('a', 16))
-    await untilUploaded(16)
-    await configure(PAUSED)
-    await topic.send(large('b', 7))
-    const batchBytes = range().sizeBytes / 16
-    await elect(3)
-    for (const [bytes, startOffset] of [
-      [15 * batchBytes + 1, 4],
-      [15 * batchBytes, 8],
-      [5 * batchBytes, 18],
-    ]) {
-      await configure({ 'retention.bytes': String(bytes) })
-      await virtual.pass(1_500)
-      expect(range().startOffset).toBe(startOffset)
-      expect(await topic.readAll()).toEqual([...large('a', 16), ...large('b', 7)].slice(startOffset))
-    }
-  })
-
   it('by time -> records leave the disks, and later the log and the store', async () => {
     const configs = { 'local.retention.bytes': '-2', 'local.retention.ms': '3000', 'retention.ms': '8000' }
     const { virtual, topic, range, keys, localStarts, untilUploaded, untilLocalStart } =

@@ -1,45 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import type { ConsumerBatch } from '../../../src/client/consumer/consumer.ts'
 import { ISOLATION_LEVELS } from '../../../src/model/transactions/transaction.ts'
-import { offsetsOf, producerIdFor, randomScript, ScriptedLog } from '../../broker/scripted-log.ts'
-import { failureOf, play, type Stage, type StageOptions, take, topic, valuesOf } from './stage.ts'
-
-function playScript(
-  script: string,
-  options: StageOptions & { readonly valueBytes?: number },
-  scene: (stage: Stage & { readonly log: ScriptedLog }) => Promise<void>,
-): Promise<void> {
-  const settings = { 'offsets.topic.num.partitions': 1, ...options.settings }
-  return play({ ...options, settings }, async (stage) => {
-    const log = ScriptedLog.of(
-      stage.virtual.cluster.nodes.map(({ server }) => server!),
-      topic,
-      options.valueBytes,
-    )
-    await log.write(script)
-    await stage.sleep(100)
-    await scene({ ...stage, log })
-  })
-}
-
-/** The loop of the manual. Returns the offsets of each batch. */
-async function readToEnd(consumer: {
-  batches(): AsyncIterable<ConsumerBatch>
-  close(): Promise<void>
-}): Promise<number[][]> {
-  const batches: number[][] = []
-  for await (const batch of consumer.batches()) {
-    expect(batch.recordsCount).toBe(batch.records.length)
-    expect(valuesOf(batch)).toEqual(offsetsOf(batch).map(String))
-    batches.push(offsetsOf(batch))
-    if (batch.nextOffset === batch.highWatermark) break
-  }
-  await consumer.close()
-  return batches
-}
-
-const FROM_FILES = { settings: { 'log.tail.cache.bytes': 0 }, configs: { 'segment.bytes': '16384' } }
+import { offsetsOf, producerIdFor, randomScript } from '../../broker/scripted-log.ts'
+import { failureOf, take, topic, valuesOf } from './stage.ts'
+import { FROM_FILES, playScript, readToEnd } from './transaction-script.ts'
 
 describe.each([
   ['memory', 1, {}],
@@ -71,22 +35,6 @@ describe.each([
       },
     )
   })
-
-  it('the last N records -> N records, however many markers and aborted records lie between them', () =>
-    playScript(
-      `${randomScript(seededRandom(seed), 40)} B9 B9 B- A p`,
-      { ...options, valueBytes: 400 },
-      async ({ client, log }) => {
-        for (const isolation of ISOLATION_LEVELS)
-          for (const last of [1, 2, 3, 5, 8, 13, 34, 999]) {
-            const expected = log.expected(0, isolation).slice(-last)
-            expect(offsetsOf(await client.read({ topic, isolation, from: { last } }))).toEqual(expected)
-            expect((await readToEnd(client.consumer({ topic, isolation, from: { last } }))).flat()).toEqual(
-              expected,
-            )
-          }
-      },
-    ))
 })
 
 describe('the end of the log', () => {

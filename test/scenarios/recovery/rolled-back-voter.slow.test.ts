@@ -1,24 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import { conflicts, createTopics } from './rolled-back-voter-stage.ts'
 import { Stage } from './stage.ts'
 
 const FREQUENT_SNAPSHOTS = { 'metadata.log.max.record.bytes.between.snapshots': 1_024 }
-
-async function createTopics(stage: Stage, prefix: string, count = 1): Promise<void> {
-  const client = stage.client()
-  for (let i = 0; i < count; i++)
-    await stage.virtual.done(
-      client.admin.createTopic({ name: `${prefix}-${i}`, partitions: 1, replicationFactor: 1 }),
-    )
-  await stage.virtual.done(client.close())
-  await stage.virtual.pass(500)
-}
-
-async function conflicts(stage: Stage): Promise<string[]> {
-  const { problems } = await stage.virtual.done(stage.client().admin.cluster.health())
-  return problems
-    .filter(({ code }) => code === 'metadata-conflict')
-    .map(({ message, advice }) => `${message}. ${advice}`)
-}
 
 function leaderAndFollowers(stage: Stage): [number, number, number] {
   const leader = stage.node(1).server!.controller!.controllerId!
@@ -132,29 +116,4 @@ describe('a voter on a rolled-back disk', () => {
     expect([...broker.image.topicIds.keys()]).toEqual(['kept-0', 'kept-1'])
     expect([await conflicts(stage), virtual.failures]).toEqual([[], []])
   })
-
-  it.each(['runs', 'restarts'])(
-    'the sole controller forgets a move, and the broker %s -> it keeps the log',
-    async (broker) => {
-      const stage = await Stage.start({ voters: 1, nodes: 2 })
-      const { virtual } = stage
-      const { admin } = stage.client()
-      const moveTo = async (id: number): Promise<void> => {
-        await virtual.done(admin.reassignPartitions([{ topic: 'kept-0', partition: 0, replicas: [id] }]))
-        await virtual.pass(3_000)
-      }
-      await createTopics(stage, 'kept')
-      await moveTo(1)
-      const rollBack = stage.node(1).disk.snapshot()
-      await moveTo(2)
-      stage.kill(1)
-      if (broker === 'restarts') stage.kill(2)
-      rollBack()
-      for (const id of [1, 2]) stage.node(id).start()
-      await virtual.pass(15_000)
-      expect(stage.node(2).server!.directory.partitions()).toHaveLength(1)
-      expect(stage.imageOn(1).brokers.get(2)!.fenced).toBe(true)
-      expect([await conflicts(stage), virtual.failures]).toEqual([[expect.stringMatching('^Node 2 ')], []])
-    },
-  )
 })

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
 import { Regions } from './regions.ts'
 
 it.each([3, 1])(
@@ -28,3 +29,28 @@ it.each([3, 1])(
     expect(await regions.values('payments')).toEqual(['kept'])
   },
 )
+
+it('a transaction is open at the point of the standby -> the recovery aborts it, and later records are readable', async () => {
+  const regions = await Regions.start({ ordinary: 1 })
+  const orders = await regions.topic('orders')
+  const [hasWritten, mayCommit] = [deferred<void>(), deferred<void>()]
+  const transaction = regions.client.transaction(
+    async (tx) => {
+      await orders.send('open at the point', { tx })
+      hasWritten.resolve()
+      await mayCommit.promise
+    },
+    { timeoutMs: 600_000 },
+  )
+  await regions.done(hasWritten.promise)
+  await regions.done(orders.send('plain'))
+  await regions.untilPoint()
+
+  await regions.failOver()
+  expect(regions.logOn(regions.standbyId, 'orders')!.transactions.openTransactions()).toEqual([])
+  expect(await regions.values('orders')).toEqual(['plain'])
+  mayCommit.resolve()
+  await expect(regions.done(transaction)).rejects.toMatchObject({
+    code: expect.stringMatching(/^TRANSACTION_(ABORTED|OUTCOME_UNKNOWN)$/),
+  })
+})

@@ -83,22 +83,6 @@ describe('the point of a standby', () => {
     expect(regions.virtual.events).not.toContain('standby-point-removed')
   })
 
-  it('SBY-06: jobs are finished and deleted after it -> they run again', async () => {
-    const regions = await Regions.start({ settings: EAGER_CLEANUP })
-    const configs = { ...SMALL_SEGMENTS, 'retention.ms': '1', 'retention.wait.for.queues': 'true' }
-    const [jobs, done] = [await regions.topic('jobs', { configs }), await regions.topic('done')]
-    const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g']
-    for (const name of names) await regions.done(jobs.send(large(name)))
-    await regions.freezePoint()
-    jobs.work('workers', ({ value }) => done.send((value as string).trim()))
-    await regions.virtual.until(() => regions.logOn(1, 'jobs')!.logStartOffset === names.length, 20_000)
-    await regions.virtual.pass(1_000)
-
-    await regions.failOver()
-    await regions.virtual.until(() => regions.logOn(4, 'done')!.logEndOffset >= names.length)
-    expect((await regions.values('done')).map(String).sort()).toEqual(names)
-  })
-
   it('records are deleted in an idle partition -> the standby deletes them with its next point, and does not poll meanwhile', async () => {
     const regions = await Regions.start()
     const orders = await regions.topic('orders')

@@ -9,7 +9,7 @@ import { switchedSource } from './mutant-switch.ts'
 import { MUTANTS, mutantOf } from './mutants.ts'
 import { repositoryUrl } from './paths.ts'
 import { RECORDED_MAX, readRecordedSeeds } from './recorded-seeds.ts'
-import { SCENARIOS } from './scenarios.ts'
+import { SCENARIOS, WITHOUT_QUICK_TEST } from './scenarios.ts'
 
 const LAST_OF_CATALOGUE = 38
 
@@ -124,6 +124,14 @@ describe('mutants', () => {
       for (const file of files) expect(readFileSync(new URL(file, repositoryUrl), 'utf8')).toMatch(expected)
     },
   )
+
+  it('the mutants whose tests are not in `npm test` -> only the listed ones', () => {
+    const isQuick = ({ id, killer }: Mutant): boolean =>
+      (killer.kind === 'tests' ? killer : SCENARIOS[id])?.files.some((file) => !file.includes('.slow.')) ===
+      true
+    const ids = MUTANTS.filter((mutant) => !isQuick(mutant)).map(({ id }) => id)
+    expect(ids.toSorted()).toEqual(WITHOUT_QUICK_TEST.toSorted())
+  })
 
   it('an id that is none -> says which there are', () => {
     expect(() => mutantOf('M99')).toThrow(/There is no mutant M99; there are M1, /)

@@ -25,7 +25,7 @@ export const PRODUCER_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/io/storage/append/log-producers.slow.test.ts'],
+      files: ['test/io/storage/append/log-producers.test.ts'],
       expected: /truncated/,
       reason: 'a replica rarely leads between its truncation and the retry',
     },
@@ -52,7 +52,10 @@ export const PRODUCER_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/client/producer/producer-idempotence.slow.test.ts'],
+      files: [
+        'test/client/producer/producer-idempotence.test.ts',
+        'test/client/producer/producer-idempotence.slow.test.ts',
+      ],
       expected: /TXN-01/,
       reason: 'a simulated producer is replaced after a send of unknown outcome',
     },

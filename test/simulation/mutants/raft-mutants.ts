@@ -15,7 +15,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/controller/raft-log-store.slow.test.ts'],
+      files: ['test/controller/raft-log-store.test.ts'],
       expected: /the persisted state is found again/,
       reason:
         'a voter would have to restart between two candidates of the same term; a term without any vote is noticed at once (M19b)',
@@ -87,7 +87,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/scenarios/recovery/rolled-back-voter.slow.test.ts'],
+      files: ['test/scenarios/recovery/rolled-back-voter.test.ts'],
       expected: /forgets a move/,
       reason: 'the simulated operator never lets a second history of the metadata begin',
     },

@@ -22,7 +22,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     edit: { file: 'src/client/common/token.ts', text: 'leaderEpoch + 1, offset]', replacement: '0, offset]' },
     killer: {
       kind: 'tests',
-      files: ['test/scenarios/reads/point-reads.slow.test.ts'],
+      files: ['test/scenarios/reads/point-reads.test.ts'],
       expected: /a lost record -> TOKEN_TRUNCATED on every replica/,
       reason: 'whole clusters find it (OWN-WRITES), but rarely',
     },
@@ -49,8 +49,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/scenarios/reads/causal.slow.test.ts'],
-      expected: /an answer that arrives first -> it waits for its question/,
+      files: ['test/client/consumer/batch-cursor.test.ts'],
+      expected: /causal -> stops before the record that waits/,
       reason: 'whole clusters find it (CAUSAL), but rarely',
     },
   },

@@ -16,7 +16,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/io/storage/segment/recovery.slow.test.ts'],
+      files: ['test/io/storage/segment/recovery.test.ts'],
       expected: /damage, not a torn tail/,
       reason: 'whole clusters find it (INV-5, dead-flip), but rarely',
     },

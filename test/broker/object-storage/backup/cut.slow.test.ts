@@ -1,34 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../../src/base/async/deferred.ts'
 import { createPartitions } from '../../../../src/formats/protocol/topics.ts'
 import { OFFSETS_TOPIC } from '../../../../src/model/group-names.ts'
-import { TRANSACTIONS_TOPIC } from '../../../../src/model/topic-name.ts'
-import { lines, VirtualTopic } from '../../../scenarios/virtual-topic.ts'
 import { BackupStage } from './backup-stage.ts'
-
-/** Writes the value to `a` and `b` in one transaction. */
-function transfer({ client }: BackupStage, value: string, beforeCommit?: Promise<void>): Promise<void> {
-  return client.transaction(async (tx) => {
-    await Promise.all(['a', 'b'].map((topic) => tx.send({ topic, value })))
-    await beforeCommit
-  })
-}
-
-function delayLink(stage: BackupStage, from: number, to: number, ms: number): void {
-  stage.virtual.network.setLink(stage.node(from).name, stage.node(to).name, {
-    latency: { minMs: ms, meanMs: ms },
-  })
-}
-
-/** Node 3 coordinates the transactions. */
-async function startWithTransactions(): Promise<BackupStage> {
-  const stage = await BackupStage.start()
-  await stage.topic('a', [1])
-  await stage.topic('b', [2])
-  await stage.done(transfer(stage, 'first'))
-  await stage.place(TRANSACTIONS_TOPIC, [3, 1, 2])
-  return stage
-}
+import { delayLink, startWithTransactions, transfer } from './cut-stage.ts'
 
 /** Takes a backup while the step is repeated. */
 async function backUpDuring(stage: BackupStage, step: (i: number) => Promise<unknown>): Promise<void> {
@@ -43,29 +17,6 @@ async function backUpDuring(stage: BackupStage, step: (i: number) => Promise<unk
 }
 
 describe('the cut of a backup', () => {
-  it('OBJ-25: a transaction is open at the cut and commits during the upload -> absent; those after it are whole', async () => {
-    const stage = await startWithTransactions()
-    const mayCommit = deferred<void>()
-    const open = transfer(stage, 'open', mayCommit.promise)
-    await stage.virtual.pass(1_000)
-    const later = lines('later', 12)
-    for (const value of later) await stage.done(transfer(stage, value))
-    const aborted = stage.client.transaction(async (tx) => {
-      await tx.send({ topic: 'a', value: 'aborted' })
-      throw new Error('no')
-    })
-    await expect(stage.done(aborted)).rejects.toThrow('no')
-    const { backupId, finish } = await stage.startHeld()
-    mayCommit.resolve()
-    await stage.done(open)
-    await finish()
-    await stage.done(stage.backups.create())
-    for (const topic of ['a', 'b']) {
-      expect(await stage.values(topic, backupId)).toEqual(['first', ...later])
-      expect(await stage.values(topic)).toEqual(['first', 'open', ...later])
-    }
-  })
-
   it('OBJ-25: one leader notes its end 50 ms after the other, under load -> each transaction is whole or absent', async () => {
     const stage = await startWithTransactions()
     await stage.done(transfer(stage, 'finds the coordinator'))
@@ -74,20 +25,6 @@ describe('the cut of a backup', () => {
     const a = await stage.values('a')
     expect(a.length).toBeGreaterThan(2)
     expect(await stage.values('b')).toEqual(a)
-  })
-
-  it('OBJ-25: a commit has reached only one partition for longer than the lease -> the cut waits for the other', async () => {
-    const stage = await startWithTransactions()
-    const mayCommit = deferred<void>()
-    const commit = transfer(stage, 'half', mayCommit.promise)
-    await stage.virtual.pass(1_000)
-    delayLink(stage, 3, 2, 1_500)
-    const { log } = (await VirtualTopic.find(stage.virtual, 'a')).replicaOn(stage.node(1))!
-    const { lastMarkerOffset } = log.transactions
-    mayCommit.resolve()
-    await stage.virtual.until(() => log.transactions.lastMarkerOffset > lastMarkerOffset)
-    await stage.done(Promise.all([stage.backups.create(), commit]))
-    for (const topic of ['a', 'b']) expect(await stage.values(topic)).toEqual(['first', 'half'])
   })
 
   it('transactions overlap, and the markers of each take over 8 s -> the hold grows until the cut succeeds', async () => {

@@ -1,56 +1,9 @@
 // Broker 2 is elected while its log is behind damaged objects.
 import { describe, expect, it } from 'vitest'
 import { DamageStage, OLD } from './damage-stage.ts'
-
-async function elect({ stage, admin, topic }: DamageStage): Promise<void> {
-  stage.node(2).start()
-  await stage.virtual.until(() => stage.node(2).isReady && topic.image.leader === null)
-  await stage.done(admin.electLeaders({ topic: 't', election: { kind: 'unclean', replica: 2 } }))
-}
-
-async function untilLeading(site: DamageStage): Promise<void> {
-  await site.stage.virtual.until(() => site.topic.leaders.length > 0 && site.damage === undefined)
-}
-
-/** Broker 2 has missed the last record, and the leader is gone. */
-async function startBehind(): Promise<DamageStage> {
-  const site = await DamageStage.start({ replicas: [3, 2] })
-  site.stage.node(2).kill()
-  await site.topic.send(['later'])
-  await site.untilUploaded()
-  site.stage.node(3).kill()
-  return site
-}
+import { elect, startBehind, untilLeading } from './loading-leader-stage.ts'
 
 describe('a leader that is behind the objects has the last copy', () => {
-  it.each<[string, (site: DamageStage) => unknown]>([
-    [
-      'a data object and its index are missing',
-      (site) => site.remove([site.keys('log')[1]!, site.keys('index')[1]!]),
-    ],
-    [
-      'a data object and the manifests are missing',
-      (site) => site.remove([site.keys('log')[1]!, ...site.keys('manifest')]),
-    ],
-    [
-      'an object is corrupt, and the store forbids overwrites',
-      (site) => {
-        const { bucket } = site.stage
-        site.corrupt(site.keys('log')[1]!)
-        bucket.intercept = ({ operation, key }) =>
-          operation === 'put' && key.includes('/logs/') && bucket.peek(key) !== null
-            ? { outcome: 'denied' }
-            : undefined
-      },
-    ],
-  ])('%s -> it uploads the records before it empties its log', async (_, lose) => {
-    const site = await startBehind()
-    lose(site)
-    await elect(site)
-    await untilLeading(site)
-    expect(await site.storedValues()).toEqual([...OLD, 'later'])
-  })
-
   it('it cannot repair everything -> it keeps its log until an operator gives up the records', async () => {
     const site = await startBehind()
     const { stage } = site

@@ -3,24 +3,8 @@ import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
 import { restoringPartitions } from '../../../../src/core/metadata/object-storage/decide-restore.ts'
 import { JOB_CONTROLS_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { toArray } from '../../../client/typed/stage.ts'
+import { backedUp, blockCopies, COMPACTED, error } from './restore-stage.ts'
 import { NEW, OLD, Site, TIERED, writeTransactions } from './site.ts'
-
-const COMPACTED = { 'cleanup.policy': 'compact' }
-const error = (code: string, message: string | RegExp) => ({ code, message: expect.stringMatching(message) })
-
-/** A cluster with a backup of the topics `plain` and `table`. */
-async function backedUp(nodes = 1) {
-  const old = await Site.start({ url: OLD, nodes })
-  await old.fill('plain')
-  await old.fill('table', COMPACTED)
-  return { old, backupId: await old.backUp(), plain: await old.read('plain'), table: await old.read('table') }
-}
-
-/** Lets a restore copy only the first data object of each partition. */
-function blockCopies(site: Site, url: string): void {
-  site.bucket(url).intercept = ({ operation, key }) =>
-    operation === 'put' && /-b-.*\.log$/.test(key) && !/\/0{20}-/.test(key) ? { outcome: 'down' } : undefined
-}
 
 describe('the restore of a cluster', () => {
   it.each([
@@ -176,31 +160,6 @@ describe('the restore of a cluster', () => {
       ),
     ).toBe('CLUSTER_AUTHORIZATION_FAILED')
     expect([...site.image.quotas.values()]).toEqual([...old.image.quotas.values()])
-  })
-
-  it('OBJ-11, OBJ-12: both clusters collect garbage in one bucket -> the history is readable throughout', async () => {
-    const { old, backupId, plain } = await backedUp()
-    const site = await Site.start({ url: OLD, after: old })
-    await site.backUp()
-    blockCopies(site, OLD)
-    const { restoreId, status } = await site.restore({ from: OLD, download: false }, 'usable')
-    expect(status).toBe('copying')
-    await expect(site.backUp()).rejects.toMatchObject(error('BACKUP_FAILED', 'restored'))
-    await old.done(old.admin.deleteTopic('plain'))
-    await expect(old.done(old.admin.backups.delete(backupId))).rejects.toMatchObject(
-      error('BACKUP_FAILED', restoreId),
-    )
-    for (const { virtual } of [old, site]) await virtual.pass(5_000)
-    expect(await site.read('plain')).toEqual(plain)
-    expect(site.dataKeys('plain')).toHaveLength(1)
-
-    site.bucket(OLD).heal()
-    await site.done(site.admin.restores.wait(restoreId))
-    await old.done(old.admin.backups.delete(backupId))
-    await old.virtual.until(() => old.bucket(OLD).keys(`${old.image.clusterId}/logs/`).length === 0)
-    await site.restartAll()
-    await site.virtual.pass(5_000)
-    expect(await site.read('plain')).toEqual(plain)
   })
 
   it('faulty stores, and a power loss in each phase -> it resumes, and a repeated start finds it', async () => {

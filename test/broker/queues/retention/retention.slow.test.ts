@@ -6,6 +6,7 @@ import { NEW, OLD, Site, TIERED } from '../../object-storage/restore/site.ts'
 import { Stage, WAIT } from './stage.ts'
 
 const JOBS = ['0', '1', '2', '3']
+
 const FIXED_LEADERS = { 'leader.imbalance.check.interval.seconds': 0 }
 
 describe('retention that waits for queues', () => {
@@ -129,20 +130,6 @@ describe('retention that waits for queues', () => {
     await stage.drain('a')
     expect(stage.handled).toEqual(['shared', ...JOBS, 'new', 'newer'])
     expect(await stage.starts()).toEqual([3])
-  })
-
-  it('JOB-05: a forgotten queue -> a warning and a metric name it, and deleting it frees the records', async () => {
-    const stage = await Stage.start({}, { retention: 1, partitions: 2 })
-    const { site } = stage
-    await stage.drain('forgotten')
-    for (const partition of [0, 1]) await stage.send(JOBS, partition)
-    await stage.drain('a')
-    expect(await stage.starts()).toEqual([0])
-    expect(await stage.warnings()).toEqual([expect.stringMatching(/Topic jobs .* queue "forgotten"/)])
-    expect(await stage.samples()).toEqual(['{topic="jobs",group="forgotten",reason="unfinished"} 8'])
-    await site.done(site.admin.queues.delete('forgotten'))
-    expect(await stage.starts()).toEqual([4])
-    expect([await stage.warnings(), await stage.samples()]).toEqual([[], []])
   })
 
   it('JOB-05: the last queue is deleted -> a warning, until the records or the config go', async () => {

@@ -11,73 +11,21 @@ import type { PartitionLog } from '../../../../src/io/storage/partition-log/part
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import {
   batchOf,
-  joined,
   LOG_PATH,
-  openTestLog,
   readFile,
   recordsOf,
   segmentPath,
   stamped,
-  type TestLogOptions,
   textsOf,
   writeFile,
 } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 import { GatedDisk, settled } from './gated-disk.ts'
+import { batchAt, copyOf, fiveBatches, open, send, specOf } from './producer-fixtures.ts'
 
 const SNAPSHOT = `${LOG_PATH}/producer-state`
 
-/** Two batches fill a segment. */
-async function open(disk: MemoryFileSystem, options: TestLogOptions = {}): Promise<PartitionLog> {
-  const settings = { segmentBytes: 150, cleanupCompacts: true }
-  return (await openTestLog(disk, { settings, toleratesCorruption: true, ...options })).log
-}
-
-const specOf = (sequence: number, producerId = 7) =>
-  ({ text: `${sequence}`, key: 'k', producer: [producerId, 0, sequence] }) as const
-
-/** @returns such as "new at 3", or "duplicate of 3 in 1" with the leader epoch of the original. */
-async function send(
-  log: PartitionLog,
-  sequence: number,
-  { leaderEpoch = 1, producerId = 7 } = {},
-): Promise<string> {
-  const appended = log.appendAsLeader(batchOf(specOf(sequence, producerId)), leaderEpoch)
-  await appended.written
-  await log.flush()
-  return appended.isDuplicate
-    ? `duplicate of ${appended.baseOffset} in ${appended.leaderEpoch}`
-    : `new at ${appended.baseOffset}`
-}
-
-async function fiveBatches(disk: MemoryFileSystem, options: TestLogOptions = {}): Promise<PartitionLog> {
-  const log = await open(disk, options)
-  for (let sequence = 0; sequence < 5; sequence++) await send(log, sequence)
-  return log
-}
-
-/** A follower that has never seen the client. */
-async function copyOf(leader: PartitionLog): Promise<PartitionLog> {
-  const follower = await open(memoryDisk())
-  await follower.truncateFullyAndStartAt(leader.logStartOffset)
-  while (follower.logEndOffset < leader.logEndOffset) {
-    await follower.appendAsFollower(joined(await batchAt(leader, follower.logEndOffset))).written
-  }
-  return follower
-}
-
-async function batchAt(log: PartitionLog, offset: number): Promise<Uint8Array[]> {
-  return await log.read({ offset, endOffset: log.logEndOffset, maxBytes: 1, atLeastOneBatch: true })
-}
-
 describe('the producers of a log', () => {
-  it('TXN-03: a follower becomes leader -> it knows the retry, with the offset and epoch of the original', async () => {
-    const promoted = await copyOf(await fiveBatches(memoryDisk()))
-    await promoted.beginEpoch(2)
-    expect(await send(promoted, 3, { leaderEpoch: 2 })).toBe('duplicate of 3 in 1')
-    expect(await send(promoted, 5, { leaderEpoch: 2 })).toBe('new at 5')
-  })
-
   it.each<[string, (disk: MemoryFileSystem) => unknown]>([
     ['sound', () => {}],
     ['missing', (disk) => disk.remove(SNAPSHOT)],
@@ -171,12 +119,6 @@ describe('the producers of a log', () => {
     await log.deleteRecordsBefore(2)
     await log.truncateTo(3)
     expect([await send(log, 1), await send(log, 3)]).toEqual(['duplicate of 1 in 1', 'new at 3'])
-  })
-
-  it('TXN-03: a truncated batch is sent again -> it is appended; the one before it is not', async () => {
-    const log = await fiveBatches(memoryDisk())
-    await log.truncateTo(3)
-    expect([await send(log, 2), await send(log, 3)]).toEqual(['duplicate of 2 in 1', 'new at 3'])
   })
 
   it.each<[string, (log: PartitionLog) => Promise<void>]>([

@@ -1,14 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import type { KeyHasher } from '../../../../src/core/keys/key-entry.ts'
-import { entryCountOf } from '../../../../src/core/keys/run-plan.ts'
 import { posixError, randomPowerLoss } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { LOG_PATH, openTestLog, seededRandom, segmentPath } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 import { compact } from '../upkeep/compaction-fixtures.ts'
 import { keyedBatch, openIndexedLog, type Pair } from './indexed-log.ts'
+import { keysOf, pairsOf } from './key-index-fixtures.ts'
 
-const keysOf = (count: number) => Array.from({ length: count }, (_, i) => `k${i}`)
-const pairsOf = (count: number, value = 'v'): Pair[] => keysOf(count).map((key) => [key, `${value} ${key}`])
 const SEEDS = Array.from({ length: Number(process.env['KEY_INDEX_SEEDS'] ?? 12) }, (_, i) => i)
 
 describe('a key index', () => {
@@ -148,21 +146,6 @@ describe('a key index', () => {
     await store.done(store.indexes.whenAdvanced(last, Number.MAX_SAFE_INTEGER))
     expect(last.lag).toBe(0)
     expect(store.indexes.budget.tailBytes).toBeLessThanOrEqual(512 * 1024 + 64 * 1024)
-  })
-
-  it('compaction and retention -> the entries of removed records leave the disk', async () => {
-    const store = await openIndexedLog(memoryDisk())
-    for (let round = 0; round < 40; round++) await store.append(pairsOf(50, `v${round}`))
-    await store.settle()
-    expect(entryCountOf(store.index.runs)).toBeGreaterThan(1_900)
-    await compact(store.log)
-    await store.expectEqualToScan(keysOf(50))
-    await store.settle()
-    expect(entryCountOf(store.index.runs)).toBeLessThanOrEqual(150)
-    await store.expectEqualToScan(keysOf(50))
-    await store.log.deleteRecordsBefore(store.log.logEndOffset)
-    await store.settle()
-    expect([store.runFiles(), await store.get('k1')]).toEqual([[], null])
   })
 
   it('KEY-13: a hash of 4 bits -> no record of another key', async () => {

@@ -1,6 +1,8 @@
 // Shared by the tests of recovery: one log file whose bytes a test makes up.
+
 import { AtomicFile } from '../../../../src/io/storage/files/atomic-file.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
+import { CorruptLogError } from '../../../../src/io/storage/segment/batch-scan.ts'
 import { cpu, joined, LOG_PATH, segmentPath, stamped, writeFile } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 
@@ -34,4 +36,13 @@ export function flipped(bytes: Uint8Array, position: number, bit = 0): Uint8Arra
   const copy = bytes.slice()
   copy[position]! ^= 1 << bit
   return copy
+}
+
+export async function corruption(open: Promise<unknown>): Promise<CorruptLogError> {
+  const error: unknown = await open.then(
+    () => new Error('it opened'),
+    (thrown: unknown) => thrown,
+  )
+  if (!(error instanceof CorruptLogError)) throw error
+  return error
 }

@@ -7,7 +7,6 @@ import {
   randomPowerLoss,
 } from '../../../../src/io/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
-import { CorruptLogError } from '../../../../src/io/storage/segment/batch-scan.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
 import {
   baseOffsetsOf,
@@ -25,16 +24,17 @@ import {
   writeFile,
 } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
-import { ACTIVE, BATCHES, diskWith, ENDS, EPOCHS, flipped, NEXT_OFFSETS, WHOLE } from './recovery-fixtures.ts'
-
-async function corruption(open: Promise<unknown>): Promise<CorruptLogError> {
-  const error: unknown = await open.then(
-    () => new Error('it opened'),
-    (thrown: unknown) => thrown,
-  )
-  if (!(error instanceof CorruptLogError)) throw error
-  return error
-}
+import {
+  ACTIVE,
+  BATCHES,
+  corruption,
+  diskWith,
+  ENDS,
+  EPOCHS,
+  flipped,
+  NEXT_OFFSETS,
+  WHOLE,
+} from './recovery-fixtures.ts'
 
 describe('recovery: torn tail', () => {
   it('STO-01: the file cut at every byte -> the whole batches before, appends go on there', async () => {
@@ -239,24 +239,6 @@ describe('recovery: damage', () => {
         expect(error.corruption.offset).toBeLessThanOrEqual(position === 26 ? 5 : 3)
       } else await opened
       expect(await readFile(disk, ACTIVE)).toEqual(flipped(WHOLE, ENDS[0]! + position, 1))
-    },
-  )
-
-  it.each([
-    ['length', 11],
-    ['leader epoch', 12],
-    ['magic', 16],
-    ['checksum', 18],
-    ['records count', 60],
-    ['payload', 200],
-  ])(
-    'a flipped bit above the recovery point, sound batches behind it: %s -> damage, not a torn tail',
-    async (_name, position) => {
-      const damaged = flipped(WHOLE, ENDS[0]! + position, 7)
-      const disk = await diskWith(damaged)
-      const error = await corruption(openTestLog(disk))
-      expect(error.corruption).toMatchObject({ path: ACTIVE, position: ENDS[0], offset: 2 })
-      expect(await readFile(disk, ACTIVE)).toEqual(damaged)
     },
   )
 

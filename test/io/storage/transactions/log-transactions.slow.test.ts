@@ -11,6 +11,7 @@ import { eio, GatedDisk, settled } from '../append/gated-disk.ts'
 import { CREATE, openDirectory, P0 } from '../directory-fixtures.ts'
 import { batchOf, cpu, LOG_PATH, readFile, segmentPath } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
+import { logOf } from './log-fixtures.ts'
 import {
   abort,
   abortedOf,
@@ -30,16 +31,6 @@ const FIRST_INDEX_FILE = segmentPath(1, 'txnindex')
 const noSpace = (): Error => posixError('ENOSPC', LOG_PATH)
 const emptyAt = (baseOffset: number): Uint8Array =>
   emptyBatch({ baseOffset, nextOffset: baseOffset + 1, leaderEpoch: 1 }, cpu)
-
-/** Everything is flushed, and covered by the snapshot. */
-async function logOf(batches: readonly Uint8Array[], disk = memoryDisk()): Promise<PartitionLog> {
-  const log = await open(disk)
-  await replicate(log, batches)
-  await log.flush()
-  await log.transactions.maintain()
-  await log.producers.snapshotManager.saveNow()
-  return log
-}
 
 /** Each batch gets a segment of its own. */
 async function segmentsOf(batches: readonly Uint8Array[]): Promise<MemoryFileSystem> {
@@ -115,31 +106,6 @@ describe('appends', () => {
 })
 
 describe('truncation', () => {
-  it.each([
-    [0, false],
-    [0, true],
-    [700, false],
-    [700, true],
-  ])(
-    'TX-22: a marker and %i later transactions are cut, old snapshot: %s -> open until the marker comes again',
-    async (laterCount, hasOldSnapshot) => {
-      const disk = memoryDisk()
-      let log = await logOf(
-        [...aborts(1, 2), data(1), plain(), abort(1, { epoch: 1 }), ...aborts(laterCount, 2)],
-        disk,
-      )
-      const snapshot = await readFile(disk, SNAPSHOT)
-      await log.truncateTo(4)
-      if (hasOldSnapshot) {
-        disk.plant(SNAPSHOT, snapshot)
-        log = await open(disk.afterPowerLoss())
-      }
-      expect([stableOffset(log), await abortedOf(log)]).toEqual([2, ['2: 0-1']])
-      await log.appendAsLeader(abort(1, { epoch: 1 }), 2, { transactionVersion: 2 }).written
-      expect([stableOffset(log), await abortedOf(log)]).toEqual([5, ['2: 0-1', '1: 2-4']])
-    },
-  )
-
   it('TX-23: the marker of an expired producer is cut -> its epoch is known again', async () => {
     const log = await logOf([data(1, { epoch: 3 }), commit(1, { epoch: 3 })])
     log.producers.state.expire(Number.POSITIVE_INFINITY)

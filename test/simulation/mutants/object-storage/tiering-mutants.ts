@@ -101,7 +101,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/broker/object-storage/backup/cut.slow.test.ts'],
+      files: ['test/broker/object-storage/backup/cut.test.ts'],
       expected: /OBJ-25: a commit has reached only one partition/,
       reason: 'whole clusters find it (BACKUP-CUT), but at about one seed in a hundred',
     },
@@ -139,7 +139,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/broker/object-storage/damage/last-copies.slow.test.ts'],
+      files: ['test/broker/object-storage/damage/last-copies.test.ts'],
       expected: /before the records leave the disk/,
       reason: 'no seed corrupts an object just before its local copies go',
     },
@@ -155,7 +155,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/broker/object-storage/damage/last-copies.slow.test.ts'],
+      files: ['test/broker/object-storage/damage/last-copies.test.ts'],
       expected: /before the other replica goes/,
       reason: 'no seed corrupts the only replica that stays',
     },
@@ -171,7 +171,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/broker/object-storage/damage/loading-leader.slow.test.ts'],
+      files: ['test/broker/object-storage/damage/loading-leader.test.ts'],
       expected: /before it empties its log/,
       reason: 'it takes lost objects and an unclean election at once',
     },
@@ -187,8 +187,8 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/broker/object-storage/ownership/copies.slow.test.ts'],
-      expected: /not taken from the other history/,
+      files: ['test/core/object-storage/provenance.test.ts'],
+      expected: /went on in another history/,
       reason: 'no seed runs two histories of a cluster',
     },
   },

@@ -189,7 +189,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/client/jobs/ids.slow.test.ts'],
+      files: ['test/client/jobs/ids.test.ts'],
       expected: /response is lost/,
       reason: 'a fault that loses a response seldom lets the job end before the retry',
     },

@@ -90,7 +90,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/client/transactions/exactly-once.slow.test.ts'],
+      files: ['test/client/transactions/exactly-once.test.ts'],
       expected: /a commit arrives after/,
       reason: 'a commit must be delayed for longer than a rebalance',
     },
@@ -106,7 +106,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/client/transactions/exactly-once.slow.test.ts'],
+      files: ['test/client/transactions/exactly-once.test.ts'],
       expected: /a zombie that has not noticed/,
       reason: 'a removed member must lose its heartbeats but not its commits',
     },

@@ -1,0 +1,39 @@
+// A cluster with the indexed topic `t`. The smallest budget for the index makes the brokers write and merge its files.
+import { expect, onTestFinished } from 'vitest'
+import { json } from '../../../src/client/typed/codecs/text-codecs.ts'
+import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
+import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+
+export async function start({ nodes = 3, configs = {}, settings = {} } = {}) {
+  const small = {
+    'key.index.max.bytes': 16 * 1024,
+    'transaction.state.log.num.partitions': 1,
+    'timer.topic.num.partitions': 1,
+  }
+  const virtual = new VirtualCluster({
+    seed: 1,
+    nodes,
+    voters: Math.min(3, nodes),
+    settings: { ...small, ...settings },
+  })
+  onTestFinished(() => expect(virtual.failures).toEqual([]))
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  const run = <T>(work: Promise<T>) => virtual.done(work, 60_000)
+  const { client } = virtual.cluster.client()
+  await run(
+    client.admin.createTopic({
+      name: 't',
+      partitions: 1,
+      replicationFactor: Math.min(3, nodes),
+      configs: { 'key.index': 'true', ...configs },
+    }),
+  )
+  const topic = client.topic('t', { value: json(), tombstones: true })
+  const log = await VirtualTopic.find(virtual, 't')
+  const fill = (count = 200, value: unknown = 0) =>
+    run(topic.sendAll(Array.from({ length: count }, (_, i) => ({ key: `k${i}`, value }))))
+  const indexOn = (node: SimulatedNode) => log.replicaOn(node)!.keyIndex!
+  return { virtual, run, client, topic, log, fill, indexOn }
+}

@@ -1,0 +1,17 @@
+import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
+import { connectionLost, type KeyStage, tap } from './stage.ts'
+
+/** The next append seems lost while another client creates the key. The result deletes the key and lets that attempt arrive. */
+export function delayFirstAttempt({ other }: KeyStage): () => Promise<void> {
+  const rival = other()
+  let deliver: () => Promise<unknown>
+  tap(append).next.push(async (send) => {
+    deliver = send
+    await rival.append('a', [100])
+    return await connectionLost()
+  })
+  return async () => {
+    await rival.append('a', [null])
+    await deliver()
+  }
+}

@@ -1,0 +1,85 @@
+import { seededRandom } from '../../src/base/random.ts'
+import { HardStateFile } from '../../src/controller/hard-state-file.ts'
+import type { PersistedState } from '../../src/controller/raft-driver.ts'
+import { RaftLogStore, type StoredLog } from '../../src/controller/raft-log-store.ts'
+import { SnapshotFiles } from '../../src/controller/snapshot-files.ts'
+import type { Entry, HardState, Snapshot } from '../../src/core/raft/types.ts'
+import { createNodeCpu } from '../../src/io/platform/node/node-cpu.ts'
+import { makeDurableDirectory } from '../../src/io/storage/files/file-io.ts'
+import type { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
+import { LOG_DIRECTORY_SETTINGS_DEFAULT, LogDirectory } from '../../src/io/storage/log-directory.ts'
+import { ManualClock } from '../../src/testing/process/manual-clock.ts'
+import { MemoryMachine, MemoryProcess } from '../../src/testing/process/memory-process.ts'
+import { RecordingLog } from '../../src/testing/process/recording-log.ts'
+
+export const METADATA = '/data/metadata'
+const SEGMENT_BYTES = 64 * 1024
+
+export function entry(index: number, term: number, text: string | null = `${term}.${index}`): Entry {
+  return { index, term, data: text === null ? null : new Uint8Array(new TextEncoder().encode(text)) }
+}
+
+function shown({ hardState, loadedSnapshot: loaded, entries }: StoredLog): string {
+  const list = entries.map(({ index, term, data }) => {
+    return `${index}/${term}:${data === null ? 'null' : new TextDecoder().decode(data)}`
+  })
+  const snapshot = loaded === null ? '' : `snapshot ${loaded.snapshot.index}/${loaded.snapshot.term} `
+  return `term ${hardState.term} vote ${hardState.votedFor ?? 'none'} | ${snapshot}${list.join(' ')}`
+}
+
+const machine = new MemoryMachine()
+
+/** One run of the store on a disk; the run before has ended by then. */
+export async function opened(
+  fileSystem: MemoryFileSystem,
+  segmentBytes = SEGMENT_BYTES,
+): Promise<{
+  readonly store: RaftLogStore
+  readonly snapshots: SnapshotFiles
+  readonly log: RecordingLog
+  readonly stored: StoredLog
+  readonly close: () => Promise<void>
+}> {
+  machine.reboot()
+  const log = new RecordingLog()
+  const environment = {
+    fileSystem,
+    clock: new ManualClock(),
+    random: seededRandom(1),
+    cpu: createNodeCpu(null),
+    log,
+    process: new MemoryProcess({ machine }),
+  }
+  const directory = await LogDirectory.open({
+    ...environment,
+    path: '/data',
+    nodeId: 1,
+    settings: LOG_DIRECTORY_SETTINGS_DEFAULT,
+    onFailure: () => {},
+  })
+  await makeDurableDirectory(fileSystem, METADATA)
+  const hardState = new HardStateFile(environment, METADATA)
+  await hardState.createIfAbsent()
+  const snapshots = new SnapshotFiles({ ...environment, path: METADATA })
+  const store = new RaftLogStore({ environment, directory, hardState, snapshots, segmentBytes })
+  const stored = await store.open()
+  return { store, snapshots, log, stored, close: () => directory.close({ cleanBrokerEpoch: null }) }
+}
+
+export async function found(fileSystem: MemoryFileSystem): Promise<string> {
+  const { stored } = await opened(fileSystem)
+  return shown(stored)
+}
+
+export interface Step {
+  readonly hardState?: HardState
+  readonly snapshot?: Snapshot
+  readonly entries?: readonly Entry[]
+}
+
+export async function persist(
+  store: RaftLogStore,
+  { hardState = null, snapshot = null, entries = [] }: Partial<PersistedState>,
+): Promise<void> {
+  await store.persist({ hardState, snapshot, entries })
+}
