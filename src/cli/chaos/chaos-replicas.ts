@@ -1,5 +1,5 @@
-// The checks of the replicas at the end of a chaos run: every replica must rejoin the ISR, and its segment files must equal those of the
-// others.
+// The checks of the replicas at the end of a chaos run. Every replica except the observers must rejoin the ISR, and the logs of a
+// partition's replicas must be equal byte for byte.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TopicDescription } from '../../client/admin/admin.ts'

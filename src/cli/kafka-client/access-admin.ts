@@ -1,5 +1,5 @@
 // Reads a Kafka cluster's ACLs, users and quotas, and creates ACLs, for `vltava migrate`. A cluster may lack the APIs for reading, or deny
-// them. The result is then `unreadable` with the reason, and nothing is thrown.
+// them. The result is then `unreadable` with the reason, instead of an exception.
 import { createAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import {
   describeClientQuotasApi,

@@ -1,3 +1,4 @@
+// `vltava acl add | list | remove`. acl-options.ts expands the flags into ACLs and filters.
 import type { Command } from 'commander'
 import type { AclFilter, Client } from '../../client/node.ts'
 import { ACL_OPERATIONS, type Acl, aclKey } from '../../model/acls.ts'

@@ -8,8 +8,8 @@ import { PHRASES, SYNONYMS } from './command-words.ts'
 const SUGGESTIONS_MAX = 4
 const PREFIX_MIN_LENGTH = 3
 /**
- * Two typos are tolerated only in names of this length. Shorter words that differ in two letters are mostly other words, such as "import"
- * and "export".
+ * Two typos are tolerated only in names of at least this length. Shorter words that differ in two letters are mostly other words, such as
+ * "import" and "export".
  */
 const TWO_TYPOS_MIN_LENGTH = 8
 

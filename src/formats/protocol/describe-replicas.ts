@@ -1,5 +1,6 @@
-// An admin client sends this request to partition leaders to learn how far each replica lags, and how much of a log is in the object store.
-// Brokers and the controller send it without partitions, only to probe whether a broker responds.
+// Admin clients send this request to partition leaders to learn how far each replica lags, and how much of a log is in the object store.
+// Consumers also poll it for the lag of replicas. Brokers and the controller send it without partitions, only to probe whether a broker
+// responds.
 import { boolean, integer, list, nullable, oneOf, optional, struct } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,

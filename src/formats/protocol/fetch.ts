@@ -193,9 +193,9 @@ export const read = defineApi({
   }),
   response: struct({
     /**
-     * For each log position in the request's `after`, whether the replica has committed it. `met`: it has. `behind`: the record may still
-     * arrive. `lost`: no clean election can bring it back. `unwritten`: the leader of its epoch never wrote it. If any is `lost` or
-     * `unwritten`, no records are returned.
+     * For each log position in the request's `after`, whether the replica has committed it. `met`: it has, or the record was deleted since.
+     * `behind`: the record may still arrive. `lost`: no clean election can bring it back. `unwritten`: the leader of its epoch never wrote
+     * it. If any is `lost` or `unwritten`, no records are returned.
      */
     verdicts: list(oneOf(['met', 'behind', 'lost', 'unwritten']), CONSISTENCY_TOKEN_EPOCHS_MAX),
     /** The replica's high watermark. For monotonic reads, pass it in the next request's `after`. */

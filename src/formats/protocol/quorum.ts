@@ -1,6 +1,6 @@
 // The messages to controllers that form and run their Raft quorum. Controllers send each other `quorum-probe` when they start, to form a
-// new cluster or find the existing one, and `raft-message` from then on. Brokers send `find-controller` to find the active controller, and
-// to compare their clocks with those of the voters.
+// new cluster or find the existing one, and to compare their metadata logs. From then on they send `raft-message`. Brokers send
+// `find-controller` to find the active controller, and to compare their clocks with those of the voters.
 import {
   boolean,
   integer,

@@ -49,8 +49,8 @@ export function buildMarker(
 }
 
 /**
- * A marker that ends no transaction. It fills an offset that has no record, because every Kafka client advances over a marker, but not over
- * an empty batch. Its producer id 0 is never assigned, because the blocks of ids are numbered from 1.
+ * A marker that ends no transaction. It fills an offset that has no record, because all Kafka clients advance over a marker, and only some
+ * advance over an empty batch. Its producer id 0 is never assigned, because the blocks of ids are numbered from 1.
  */
 export function neutralMarker(
   position: { readonly baseOffset: Offset; readonly leaderEpoch: LeaderEpoch },

@@ -1,4 +1,4 @@
-// Serves Kafka's ListConfigResources: the names of the topics, brokers and groups that have configs.
+// Serves Kafka's ListConfigResources. It lists all topics, the unfenced brokers, and the groups for which a config is set.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { listConfigResourcesApi } from '../../formats/kafka-wire/apis/configs.ts'

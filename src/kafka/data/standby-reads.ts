@@ -16,7 +16,7 @@ import type { KafkaClientConnection } from '../serving/call.ts'
 export const REDIRECT_PAUSE_MS = 60_000
 
 /**
- * A high watermark of the leader that the standby had not reached at `setAtMs`. The standby's lag is the time that it needs to reach it.
+ * A high watermark of the leader that the standby had not reached at `setAtMs`. The standby is lagging if it takes too long to reach it.
  */
 interface CatchUpTarget {
   readonly offset: Offset

@@ -1,4 +1,5 @@
-// Describes share groups, and changes the start offsets of those without members.
+// Serves Kafka's ShareGroupDescribe, DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932). The start
+// offsets of a group can be changed only while it has no members.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import type {

@@ -37,7 +37,7 @@ export const RETRY_HEADER = 'vltava-retry'
 
 /**
  * How many outcomes of jobs each list of a share partition's job history keeps. Every write of the state repeats them, so a topic without a
- * key index, whose jobs have no ids, keeps fewer.
+ * key index, whose jobs have no ids, keeps only `plain`. So does any topic while its leader is short of memory.
  */
 export const JOB_HISTORY_ENTRIES = { indexed: 1_000, plain: 100 } as const
 

@@ -1,7 +1,9 @@
 // A queue's rate limit and concurrency limit cover all its partitions, which have different leaders. So a leader needs a permit from the
 // queue's coordinator for each delivery. Whenever a leader writes the state of a share partition to the coordinator, it adds a report of
-// its permits, and the response has a grant of new ones (docs/adr/0087-the-coordinator-grants-permits.md). A leader asks only for as many
-// permits as its workers have free slots, which is the number of further jobs that they could start.
+// its permits, and the response has a grant of new ones (docs/adr/0087-the-coordinator-grants-permits.md).
+//
+// A worker's free slots are the further jobs that it could start. A leader asks for the permits that those slots need, and separately for
+// spare permits for its other waiting records.
 import type { QueuePolicy, QueueRateLimit } from './queue-policy.ts'
 
 const REPORT_TIMEOUT_MS = 30_000

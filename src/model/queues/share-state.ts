@@ -1,5 +1,5 @@
 // The types of a share partition's state. The partition's leader keeps that state in memory, and writes it to the queue's coordinator as a
-// summary of counts plus a snapshot: the encoded unfinished records, which only leaders decode.
+// summary of counts plus a snapshot, which is the encoded list of the unfinished records.
 import type { LeaderEpoch, Offset } from '../ids.ts'
 
 /**

@@ -1,5 +1,5 @@
-// The progress of a move, which transfers all replicas, leaders and controller votes of a running cluster to other nodes, the targets (ADR
-// 116). The former nodes end up as standbys.
+// The progress of a move (ADR 116), which transfers all replicas, leaders and controller votes of a running cluster to other nodes, the
+// targets. The former nodes end up as standbys.
 import { integer, list, nullable, oneOf, struct, text } from '../../base/schema.ts'
 import { nodeIdSchema } from '../id-schemas.ts'
 import type { NodeId } from '../ids.ts'

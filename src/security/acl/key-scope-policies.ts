@@ -1,6 +1,6 @@
-// The ACL checks of the native APIs that can name keys: `fetch`, `read`, `append` and `get-keys`. A login token can have a `topic-key`
-// scope, which grants only certain keys of a topic. These APIs are the only way for such a token to reach records, so their checks cover
-// each requested key (KEY-17).
+// The ACL checks of the native APIs that read or write records by key: `fetch`, `read`, `append` and `get-keys`. A login token can have a
+// `topic-key` scope, which grants only certain keys of a topic. These APIs are the only way for such a token to reach records, so their
+// checks cover each requested key (KEY-17).
 import { concatBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'

@@ -1,3 +1,5 @@
+// Authenticates one client connection of either protocol, by SASL or by a client certificate, and closes it when the login expires or is
+// revoked. A grant is the result of a successful login: who the client is, and until when.
 import { authenticationFailed } from '../../core/security/sasl-messages.ts'
 import type { TlsInfo } from '../../io/net/tls.ts'
 import { VltavaError } from '../../model/errors.ts'

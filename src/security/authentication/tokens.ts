@@ -1,5 +1,6 @@
 // Issues and verifies the bearer tokens with which clients log in through OAUTHBEARER. There are three kinds:
-// - A token that the cluster issued for an authenticated client. It is limited to scopes, and ends when its creator's password changes.
+// - A token that the cluster issued for an authenticated client. It is limited to scopes. If its creator logged in with a password, the
+//   token ends when that password changes.
 // - An operator token, which the holder of the cluster secret signs without asking the cluster.
 // - A JWT of an external identity provider.
 import type { Clock } from '../../base/clock.ts'

@@ -1,5 +1,5 @@
-// Throttles one native connection. A client's producers, consumers and group members share it, so single requests are delayed
-// instead of muting the socket as Kafka does.
+// Throttles one connection of the native protocol. A client's producers, consumers and group members share that connection, so single
+// requests are delayed instead of muting the socket as Kafka does.
 
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { read } from '../../formats/protocol/fetch.ts'

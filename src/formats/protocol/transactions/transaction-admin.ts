@@ -1,4 +1,5 @@
-// The requests with which operators inspect and abort transactions.
+// The requests with which operators inspect and abort transactions. A hanging transaction is open in a partition although no coordinator
+// knows it, so it blocks read_committed consumers until an operator aborts it.
 
 import {
   boolean,
