@@ -17,6 +17,7 @@ describe('ReplicaFetcher', () => {
       },
       nextFetch: (): object | null => (role.remainingBackoffMs > 0 ? null : {}),
       replica: { setLeaderLiveness: () => {} },
+      logChanges: {},
       log: { health: { corruptRanges: [] } },
     }
     const fetcher = new ReplicaFetcher({
