@@ -78,7 +78,7 @@ export class LeaseKeeper {
 
   onImagePublished(image: ClusterImage): void {
     this.#image = image
-    // One of at most two voters needs no lease, because no election can be committed without it.
+    // If this node is a voter, and there are at most two, it needs no lease: no election can be committed without it.
     const { voters } = image
     this.#needsLease = voters.length > 2 || !voters.some(({ nodeId }) => nodeId === this.#options.nodeId)
     if (this.#knownOffset === image.metadataOffset) this.#peerMetadata = null

@@ -1,8 +1,8 @@
 // Keeps this broker's *image*, the cluster's metadata in memory, up to date. It fetches the committed entries of the metadata log
 // from the active controller and applies them, or downloads a snapshot if the controller no longer has those entries.
 //
-// Each fetch names the latest metadata that this broker has seen, also before a restart. A controller whose log lacks that
-// metadata refuses the fetch, which is called a *conflict* here.
+// Each fetch names the latest metadata that this broker has seen, in this run or an earlier one. A controller whose log lacks that metadata
+// refuses the fetch, which is called a *conflict* here.
 
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'

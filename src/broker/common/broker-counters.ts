@@ -44,7 +44,7 @@ export class BrokerCounters {
   isrExpands = 0
   /** ISR proposals that the controller rejected or did not respond to. */
   failedIsrUpdates = 0
-  /** The responses that were sent within the window of a fetch, by the kind of fetcher. */
+  /** The further responses that were pushed to distant fetchers without a new request (ADR 105), by the kind of fetcher. */
   readonly pushes: Record<'follower' | 'consumer' | 'worker', number> = {
     follower: 0,
     consumer: 0,

@@ -1,3 +1,4 @@
+// What the node gives its broker: access to the outside world (which a simulation replaces), the settings, and the broker's identity.
 import type { Clock } from '../../base/clock.ts'
 import type { BackgroundCompressors } from '../../base/codec.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -41,7 +42,7 @@ export interface BrokerEnvironment {
 /** The settings from node-settings.ts, plus derived ones. Some are dynamic, so read them at each use. */
 export interface BrokerSettings extends ComponentSettings<'broker'> {
   readonly controllerRequestTimeoutMs: number
-  /** For a response of another node that needs no write. */
+  /** The timeout of a request that the other node can serve without a write. */
   readonly roundTripTimeoutMs: number
   /** Well below the session timeout, so that a broker can retry with a new controller before its session expires. */
   readonly heartbeatTimeoutMs: number

@@ -30,7 +30,7 @@ export interface BrokerContext {
   readonly newestImage: () => ClusterImage
   /** Resolves to an applied image with every change that was committed before the call. Rejects without a quorum. */
   readonly freshImage: () => Promise<ClusterImage>
-  /** Resolves when `image` has reached the offset and the logs of its new partitions exist, or else after the timeout. */
+  /** Resolves when `image` has reached the offset, or after the timeout. It also waits briefly for the logs of new partitions. */
   readonly whenApplied: (offset: MetadataOffset, timeoutMs: number) => Promise<void>
 }
 

@@ -45,7 +45,7 @@ type PartitionRequest = Request['partitions'][number]
 interface FollowerPosition extends TopicPartition, ReadPosition {
   readonly replicaId: NodeId
   readonly brokerEpoch: number
-  /** The next offset to send. After a push it is beyond the request's offset, so it says nothing about the follower's log. */
+  /** The next offset to send. With a window it can run ahead of the request's offset, so it says nothing about the follower's log. */
   readonly fetchOffset: Offset
   readonly request: PartitionRequest
   readonly hosted: Partition | null

@@ -1,4 +1,5 @@
-// When a replica may serve `read` and `get-keys`: once it has the records that the client's consistency token requires.
+// Decides when a replica may serve `read` and `get-keys`. The client can send a consistency token (`after`), which lists log positions that
+// the result must include, such as those of its own writes. The request waits until the replica has committed those records.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Clock } from '../../base/clock.ts'
 import { type ConsistencyTokenStatus, checkTokenPosition } from '../../core/replication/token-check.ts'
@@ -48,7 +49,7 @@ export async function whenReplicaReady(
   { clock, connection }: { readonly clock: Clock; readonly connection: Connection },
 ): Promise<void> {
   const { after, maxWaitMs } = request
-  // A token says how fresh the result must be. Without one, a delayed high watermark must not make it staler.
+  // A token says how fresh the result must be. Without one, a follower first requests any high watermark that its leader is delaying.
   const refreshed = after.length === 0 ? partition.follower?.replica.refreshHighWatermark() : null
   if (refreshed) await settledWithin(clock, [refreshed], maxWaitMs)
   const isReady = (): boolean => typeof checkReplicaReady(partition, request) !== 'string'

@@ -53,7 +53,8 @@ export class WaitingFetches {
       })
     const response = respond(mayWait ? request : { ...request, minBytes: 0 })
     if (!(response instanceof Promise)) {
-      // Kafka's clients would fetch again at once. Holding the response back would take the memory that is lacking.
+      // Kafka's clients would fetch again at once. So delay their next request: delaying this response would use the very memory that is
+      // lacking.
       if (
         !mayWait &&
         request.minBytes > 0 &&

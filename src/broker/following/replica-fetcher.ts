@@ -49,8 +49,8 @@ const KEEPALIVE_MARGIN_MS = 250
 /** A fetch response is overdue once the fetch's `maxWaitMs` plus this time have passed. */
 const RESPONSE_OVERDUE_AFTER_MS = 500
 /**
- * A leader may delay the news of a high watermark, because it matters only to consumers that read from the follower. After such a
- * read, this fetcher asks the leader for this long not to delay it.
+ * A leader may briefly delay the news of a high watermark, which would slow down consumers that read from the follower. For this long after
+ * such a read, the fetcher asks the leader not to delay it.
  */
 const PROMPT_HIGH_WATERMARKS_MS = 60_000
 

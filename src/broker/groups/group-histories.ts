@@ -7,8 +7,8 @@ import type { MemoryUse } from '../../model/memory-budgets.ts'
 import { type CountedWrite, type GroupExtent, GroupSeries, seriesBytes } from './group-series.ts'
 
 /**
- * `choose` scans a limited number of partitions. Each group costs at least this number, which bounds the work when thousands of small
- * groups each just miss the memory budget.
+ * `choose` scans a limited number of partitions. Each group counts as at least this number of partitions, which bounds the work when
+ * thousands of small groups each just miss the memory budget.
  */
 const SCAN_COST_MIN = 50
 

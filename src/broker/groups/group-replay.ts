@@ -28,7 +28,10 @@ export class GroupReplay implements Replay {
     this.#forgetRestoredMembers(record)
   })
   readonly #restoredEpoch: LeaderEpoch
-  /** By group, the members that were last written by the backup's cluster; null until the replay has passed its batches. */
+  /**
+   * By group, the members whose latest record comes from a backup. The shard removes them after the load, because they belong to the
+   * original cluster. null until the replay has passed the backup's batches.
+   */
   #restoredMembers: Map<string, Set<string>> | null = null
 
   /** @param restoredEpoch batches of earlier leader epochs come from a backup */

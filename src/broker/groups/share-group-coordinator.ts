@@ -1,8 +1,9 @@
 // The group coordinator's requests for share groups, which are the queues. It is protocol-neutral: native-queues.ts and kafka/share
 // translate them.
 //
-// Older releases cannot read the records of queues or of their newer options. So the first use of each opens a version gate, which keeps
-// such releases out of the cluster from then on.
+// Older releases cannot read the records of queues or of their newer options. So the first use of a queue, or of order by key, limits or
+// jitter, opens a version gate, which keeps such releases out of the cluster from then on. `rateLimit.burst` needs a finalized upgrade
+// instead.
 
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import type { TopicCatalog } from '../../core/groups/context.ts'

@@ -60,7 +60,7 @@ export function requireShards(coordinator: GroupCoordinator, shards: Request['sh
   })
 }
 
-/** A retry topic belongs to one queue. Once that is deleted or has become a consumer group, there is no queue to wait for. */
+/** A retry topic belongs to one group or queue. If that owner is deleted or is a consumer group, there is no queue to wait for. */
 function isFormerQueueOf({ groupId, offsets, retryProgress }: Group, log: RequestedLog): boolean {
   if (retryProgress.get(log) !== null) return true
   if (!offsets.includes(log.topic, log.partition)) return false

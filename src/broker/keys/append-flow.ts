@@ -1,4 +1,5 @@
-// Handles the `append` API, which writes records with an id and an optional condition. An item is one such write: one batch with one key.
+// Handles the `append` API, which writes records with an id and an optional condition. An item is one such write: one batch whose records
+// all have the same key, or none.
 // This file splits the request by partition; `PartitionAppend` then decides and appends the items of each.
 
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

@@ -1,5 +1,5 @@
-// Validates one item of an append request, and builds its result. An item is one batch with one key, an id and at most one condition. A job
-// that is delayed, or whose id can be reused, also has a send id: a random id that tells a retry from another send.
+// Validates one item of an append request, and builds its result. An item is one batch with an id, at most one key and at most one
+// condition. A job that is delayed, or whose id can be reused, also has a send id: a random id that tells a retry from another send.
 import { idHeaderOf, sendIdHeaderOf } from '../../core/keys/index-batches.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys/key-apis.ts'

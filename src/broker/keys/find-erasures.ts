@@ -62,8 +62,9 @@ async function findMarkers(
     if (known !== null) {
       const marker = await markerOf(known)
       if (marker === null || marker > offset) return marker !== null
-      // The offset is after the marker. The record counts as erased only if it is older than the marker, and from an earlier topic of this
-      // name. A restore or an unclean election can also lose a record that followed the marker, and its dead letter must stay.
+      // The offset is after the marker. The record counts as erased only if it is not newer than the marker and this log never had it, as
+      // when it is from an earlier topic of this name. A restore or an unclean election can also lose a record that followed the marker,
+      // and its dead letter must stay.
       if (timestampMs > (await readErasureMarker(index, marker)).timestampMs) return false
       return await isOfAnotherLog(lookup, role, { offset, timestampMs, key: known })
     }

@@ -1,5 +1,6 @@
-// Searches the key index for what decides one item of an append (one batch with a key, an id and at most one condition). A condition needs
-// the latest record of the key. Deduplication needs the original, which is an earlier record with the same id.
+// Searches the key index for what decides one item of an append (one batch with an id, at most one key and at most one condition). A
+// condition on the key's version needs the latest record of the key. Deduplication needs the original, which is an earlier record with the
+// same id.
 //
 // `advance` does most of the search, which needs files. `finish` covers the records that arrived meanwhile, from the index's tail in
 // memory. It is synchronous, so that nothing comes between it and the append (KEY-02).

@@ -1,4 +1,4 @@
-// Decides and appends the items of one append request for one partition. An item is one batch with one key, an id and at most one
+// Decides and appends the items of one append request for one partition. An item is one batch with an id, at most one key and at most one
 // condition. It is a duplicate if the log has its original, which is a record with the same id. Items with the same key (or id, if they
 // have no key) share a scope, and are decided in order.
 //

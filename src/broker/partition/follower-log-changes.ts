@@ -112,8 +112,8 @@ export class FollowerLogChanges {
   }
 
   /**
-   * Returns the state with which the log starts again if the leader has the fetch offset only in the object store. Returns null for
-   * any other response, and while that state is being loaded. The response then counts as a failed fetch.
+   * Returns the state with which the log starts again if the leader has the fetch offset only in the object store. Until that state is
+   * loaded, it returns null, and the response counts as a failed fetch. It also returns null for any other response.
    */
   localStartFor(response: FetchResponse<unknown>): LocalStart | null {
     if (response.kind !== 'error' || response.code !== 'OFFSET_MOVED_TO_TIERED_STORAGE') return null

@@ -32,7 +32,10 @@ export interface LogConflictsOptions {
 }
 
 export class LogConflicts {
-  /** The last heartbeat response says this. If the controller compares no logs, no follower is held back, or it would wait forever. */
+  /**
+   * Whether the controller compares logs, by its last response to a heartbeat that reported a conflict. If it does not, no follower is held
+   * back, because that follower would wait forever.
+   */
   controllerComparesLogs = true
   readonly #options: LogConflictsOptions
   /** The truncations that this broker's followers have refused. Each entry lasts until the partition has its next leader. */

@@ -1,9 +1,10 @@
 // One replica of a partition on this broker. It owns the log and the current role (LeaderRole or FollowerRole). When the metadata
 // names a new leader epoch, `update` ends the old role and waits for its writes before it starts the next, so two roles never change
-// the log at once. Only the log, the high watermark and the lists of waiting fetches outlast a role.
+// the log at once. The log, its key index, the high watermark and the lists of waiting fetches outlast a role.
 //
-// This class also checks the *lease*. A broker that has lost contact with the controller cannot learn of a new leader, so after a while
-// its replicas count as *cut off*, and refuse clients (core/replication/leader-lease.ts).
+// This class also checks the *lease*. A broker that has lost contact with the controller may miss an election. After a while, a replica
+// there counts as *cut off* and refuses clients, unless every replica that could be elected confirms that it knows no other leader
+// (core/replication/leader-lease.ts).
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
@@ -109,7 +110,7 @@ export class Partition implements TopicPartition, Tickable {
     return this.#hasSteppedAside && this.isCutOff
   }
 
-  /** This does not check the lease, so only replication and upkeep use it. Clients get `requireLeader` or `readableReplica`. */
+  /** This does not check the lease. To serve a client, use `requireLeader` or `readableReplica`, which do. */
   get leader(): LeaderRole | null {
     return this.#role?.kind === 'leader' ? this.#role : null
   }
@@ -196,7 +197,7 @@ export class Partition implements TopicPartition, Tickable {
 
   /**
    * Takes the result of the periodic lease check. A replica that steps aside ends the client requests that wait here. It keeps its
-   * role, because the lease may be renewed. Returns true if the replica had not stepped aside before.
+   * role, because the lease may be renewed. Returns true if the replica steps aside with this call, and had not before.
    */
   setSteppedAside(hasSteppedAside: boolean): boolean {
     const begins = hasSteppedAside && !this.#hasSteppedAside

@@ -114,7 +114,10 @@ export function requireRemoteReads({ remoteReads }: Pick<Replica, 'remoteReads'>
   return remoteReads
 }
 
-/** Reads from the disk, or from the object store if only that has the offset. Followers get only what is on the disk. */
+/**
+ * Reads from the disk, or from the object store if only that has the offset. A read up to the log end, such as a follower's, gets only what
+ * is on the disk.
+ */
 export function readReplica(
   replica: Omit<Replica, 'read'>,
   request: ReadRequest,

@@ -4,7 +4,8 @@
 // policy travel with the writes that store the partition's state: each write reports what the partition needs, and its response grants
 // permits. So this class also decides when the partition needs a write although its state has not changed.
 //
-// A slot is a member's capacity to start one more job. Spare permits are those beyond the free slots, which save quick jobs a write.
+// A slot is a member's capacity to start one more job. Spare permits are those beyond the free slots. With them, the next job can start
+// without waiting for a write.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { ConfigMap } from '../../core/metadata/settings/topic-configs.ts'
 import { HeldPermits, type PermitDemand } from '../../core/queues/held-permits.ts'

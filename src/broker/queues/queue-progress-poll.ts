@@ -17,7 +17,7 @@ import { findCoordinatorTopic, GROUP_COORDINATOR_TOPIC } from '../cluster/coordi
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
-/** The response waits for the coordinator's writes in flight. */
+/** The timeout is long and can grow, because a coordinator responds only after its writes in flight are committed. */
 const REQUEST_OPTIONS = { timeoutMs: 5_000, isAdaptive: true } as const
 
 type Request = RequestOf<typeof findSlowestQueues>
@@ -91,7 +91,9 @@ function* requestChunks(roles: readonly LeaderRole[]): Iterable<RequestedLog[]> 
   yield chunk
 }
 
-/** Of a log with too many epochs, it describes the oldest part, which is what retention deletes first. */
+/**
+ * If the log has more leader epochs than fit into a request, this describes only its oldest part, which is what retention deletes first.
+ */
 function describeLog({ topicId, partition, limits, log }: LeaderRole): RequestedLog {
   const { entries } = log.epochs
   return {

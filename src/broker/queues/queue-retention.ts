@@ -1,5 +1,5 @@
 // Stops the retention of a topic with `retention.wait.for.queues` at its first unfinished job (ADR 84). To find that job, it polls the
-// group coordinators for the topic's slowest queue. It remembers the expired records that it has kept as holds, for the health check.
+// group coordinators for the topic's slowest queue. If it has to keep expired records, it remembers that as a hold, for the health check.
 // Nothing is stored: a new leader polls again.
 
 import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'

@@ -1,3 +1,4 @@
+// Builds a broker's components for queues, and registers the handlers of their requests.
 import { findQueues } from '../../formats/protocol/queues/find-queues.ts'
 import { expectDeadLetters, findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'

@@ -1,5 +1,6 @@
-// The state of a share partition at its leader, without loading it. A load would write to the coordinator, and fix the start offset
-// of a queue that has none yet.
+// Gives requests that inspect jobs a read-only view of a share partition at its leader. It uses the state in memory if the share partition
+// is loaded, and otherwise the state at the coordinator. It loads nothing, because a load would write to the coordinator, and fix the start
+// offset of a queue that has none yet.
 
 import type { ReadableOffsets } from '../../core/queues/job-spans.ts'
 import { withinLog } from '../../core/queues/log-divergence.ts'
@@ -29,7 +30,7 @@ export interface SharePartitionView extends ReadableOffsets {
   readonly isolation: ConsumerBound
   /** Decodes the snapshot at the first call. */
   readonly stored: () => SharePartitionState
-  /** The state in memory, which has the locks and runs ahead of the stored one; else the stored one. */
+  /** The state in memory, which has the locks and runs ahead of the stored state. If there is none, this is the stored state. */
   readonly current: SharePartitionState
   readonly loaded: SharePartitionHost['loaded']
   readonly isProvisional: boolean

@@ -12,7 +12,7 @@ import { GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import type { PeerRequestOptions, Peers } from '../cluster/peers.ts'
 
-/** Beyond the coordinator's own timeout, so that its error, which names the cause, arrives first. */
+/** Added to the coordinator's own timeout, so that its error, which names the cause, arrives first. */
 const TIMEOUT_MARGIN_MS = 1_000
 
 export interface SharePartitionId extends TopicPartition {

@@ -1,8 +1,8 @@
 // Lets the partitions that one queue (share group) has at this broker store their states together. Writes that begin together share one
 // request to the coordinator and one replicated append, which cost far more than their contents (docs/adr/0082-jobs-share-their-writes.md).
 //
-// So a write that is not urgent is delayed until another begins. A write is also a lease, without which a partition may not deliver
-// records, so idle partitions of a busy queue join in to renew theirs.
+// So a write that is not urgent is delayed until another begins, at most for `WRITE_DELAY_MAX_MS`. A write is also a lease, without which a
+// partition may not deliver records, so idle partitions of a busy queue join in to renew theirs.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import { untilNextTickMs } from '../../base/ticks.ts'

@@ -16,7 +16,10 @@ export interface TieringGateOptions {
   readonly hasStoreCheckFailed: () => boolean
 }
 
-/** False for a request that repeats what is already so, which applications send at each start, also during an outage. */
+/**
+ * Whether the request enables tiering for a topic. False if it would change nothing, because applications repeat such requests at each
+ * start, even during an outage of the store.
+ */
 export function turnsTieringOn(api: AnyApi, request: unknown, image: () => ClusterImage): boolean {
   if (api === alterConfigs) {
     const { resource, name, changes } = request as RequestOf<typeof alterConfigs>

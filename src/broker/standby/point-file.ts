@@ -51,7 +51,7 @@ export class PointFile {
     }
   }
 
-  /** Also removes the copies of the previous point. */
+  /** Also removes the copies of logs that `PointGuard` has saved to keep the previous point usable. */
   async write(point: StandbyPoint): Promise<void> {
     const recoveryId = this.#directory.recovery?.recoveryId ?? null
     await this.#file.write({ point: contentSchema.encode({ ...point, recoveryId }) })

@@ -2,8 +2,8 @@
 // There are several, because an id cannot begin a transaction until every partition of its last one has the marker, and one unavailable
 // target topic must not stop the others.
 //
-// No id needs to be fenced for safety: a transaction first commits tombstones in the timer topic, which a deposed leader cannot do, so it
-// never writes to a target.
+// No id needs to be fenced for safety: a transaction writes to its targets only after its tombstones in the timer topic are replicated. A
+// deposed leader never gets that far.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

@@ -1,4 +1,4 @@
-// Publishes due timers in one transaction. Their tombstones are committed in the timer topic before any target topic is written, which
+// Publishes due timers in one transaction. Their tombstones in the timer topic are replicated before any target topic is written, which
 // proves that this broker still leads. The transaction's marker then decides for the index: a commit ends the timers, and an abort makes
 // them pending again. The next timer of a schedule is in the same transaction, so it exists exactly if the run was published.
 

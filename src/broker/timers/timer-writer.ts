@@ -2,8 +2,7 @@
 // form: its records are checked and authorized, a delay becomes a due time, and the key becomes the target's topic id and the timer id.
 //
 // A batch may wait briefly: for the index of timers to load, for the controllers to confirm the time from which delays count, or for the
-// metadata of a target topic that was created a moment ago. Each wait counts from the arrival of the batch, so the waits of queued batches
-// do not add up.
+// metadata of a target topic that was created a moment ago.
 //
 // A record that creates or replaces a schedule is an upsert. A batch with upserts is converted twice: once to find and check them, and
 // again once the times of their first runs are computed.

@@ -1,3 +1,4 @@
+// The native protocol's handlers for transactions: those of producers, and the verifications and markers that brokers send each other.
 import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { verifyTransactions, writeMarkers } from '../../formats/protocol/transactions/peer-apis.ts'
 import {

@@ -1,5 +1,6 @@
-// The transaction coordinator (docs/adr/0056-the-stored-decision-ends-a-transaction.md). It has one shard per partition of
-// __transaction_state that this broker leads. It is protocol-neutral: native-transactions.ts and kafka/transactions translate.
+// The transaction coordinator (docs/adr/0056-the-stored-decision-ends-a-transaction.md). For each partition of __transaction_state that
+// this broker leads, it has a shard with that partition's transactional ids in memory, and routes requests to it. It is protocol-neutral:
+// native-transactions.ts and kafka/transactions translate.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import { skippedMs } from '../../base/time-skips.ts'
@@ -155,7 +156,10 @@ export class TransactionCoordinator {
     return currentProducer(ended)
   }
 
-  /** As `MarkerGate.hold`. The shards must be loaded, because a predecessor may have sent only some markers of a decision. */
+  /**
+   * Delays the markers of new commits and aborts during a cut, and resolves once the earlier ones have all their markers (see
+   * `MarkerGate`). The shards must be loaded, because an earlier coordinator may have sent only some markers of a decision.
+   */
   async holdMarkers(
     holdId: string,
     leaseMs: number,
@@ -169,7 +173,7 @@ export class TransactionCoordinator {
     }
     requireShards()
     await this.#gate.hold(holdId, leaseMs, omitted)
-    // A shard that ended meanwhile has given up its markers.
+    // Check again: a shard that has ended meanwhile may not have sent all of its markers.
     requireShards()
   }
 

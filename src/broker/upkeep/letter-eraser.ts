@@ -1,6 +1,6 @@
 // When a key is erased, the copies of its records in other topics must go too: dead letters and their replays, both called letters here
 // (ADR 117). Each replica finds out whether it has letters, asks the leaders of their source partitions which ones are erased, and rewrites
-// its segments without those.
+// its segments without those. A log with objects in the store is not rewritten.
 //
 // Unlike the LogEraser, it does not wait to collect several erasures, because the erasure marker in the source may expire long before the
 // letter. The LogCleaner calls it between compactions.

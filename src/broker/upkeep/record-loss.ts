@@ -85,7 +85,7 @@ async function acceptLoss(options: RecordLossOptions, request: Request): Promise
       throw new VltavaError('NOT_LEADER_OR_FOLLOWER', 'The leader changed before all ranges were erased.', {
         definite: false,
       })
-    // Each erasure moves the later ranges within their file.
+    // Look the range up again, because removing an earlier range moves the later ones within their file.
     const range = log.health.corruptRanges.find((one) => one.offset === offset && one.endOffset === endOffset)
     if (range === undefined) continue
     await eraseRange(log, range)
@@ -114,7 +114,7 @@ async function compareCopies(
   )
 }
 
-/** One of the ranges of which that broker has records, or the error with which it failed to respond. */
+/** Asks another broker for its copy. Returns a range of which it has records, undefined if it has none, or the error of the request. */
 async function findKeptRange(
   { peers }: RecordLossOptions,
   brokerId: NodeId,

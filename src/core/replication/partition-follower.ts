@@ -356,7 +356,7 @@ export class PartitionFollower {
     if (this.#isProtected(offset)) return { kind: 'conflict', offset }
     this.#noteGivenUp(offset, response.logStartOffset)
     this.#mayHaveForeignStart ||= this.mayLoseCommitted(offset)
-    // Only a truncation saves the records first. So the log is truncated to its start now, and restarts after a later response.
+    // A restart would not save these committed records. So the log is truncated to its start now, and restarts after a later response.
     if (offset < this.#logStartOffset && this.#savesCommittedFrom(this.#logStartOffset)) {
       this.#beginLogOperation('truncating', this.#logStartOffset)
       return { kind: 'truncate', offset: this.#logStartOffset, belowHighWatermark: true }

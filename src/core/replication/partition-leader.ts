@@ -350,8 +350,8 @@ export class PartitionLeader {
   /**
    * Whether a follower's empty log starts too late. An empty log shows no divergence. But it may have been emptied in a history that
    * an unclean election or a recovery has given up, and the leader may have used the offsets below its start for other records. The
-   * follower must then start again at the leader's start. A standby always must: it never joins the ISR, which would show that it has
-   * carried out the loss.
+   * follower must then start again at the leader's start. A standby must do so in any case. Only joining the ISR shows that a follower has
+   * carried out the loss, and a standby never joins it.
    */
   #skipsReusedOffsets(
     { replicaId, fetchOffset, lastFetchedEpoch }: FollowerFetch,

@@ -145,7 +145,7 @@ export class CheckPass {
   #rangeCheckOf({ topicId, partition }: TopicPartition): RangeCheck {
     const { store, image, onChecked } = this.#options
     const directory = partitionDirectory(image.clusterId!, topicId, partition)
-    // Objects in ranges with recorded damage are always read in full, because only that shows whether they are intact again.
+    // Objects in the ranges of a backup's recorded damage are always read in full, because only that shows whether they are intact again.
     const suspect = this.#backups
       .flatMap(({ damage }) => damage?.partitions ?? [])
       .filter((each) => each.topicId === topicId && each.partition === partition)

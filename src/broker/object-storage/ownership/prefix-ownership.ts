@@ -80,8 +80,8 @@ export class PrefixOwnership implements StoreGate {
   #verifying: Promise<ClaimListing> | null = null
   #claimedAtMs = Number.NEGATIVE_INFINITY
   /**
-   * The highest generation at this broker's last write or deletion. The change needs a later claim, because only that shows a cluster that
-   * starts from an earlier disk snapshot that it is outdated.
+   * The highest generation at this broker's last write or deletion. A newer claim must follow such a change. Otherwise a cluster that
+   * starts from an earlier disk snapshot could not tell that it is outdated.
    */
   #changedAtGeneration = -1
   #wait: { readonly since: number; readonly startedAtMs: number } | null = null

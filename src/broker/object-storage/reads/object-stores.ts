@@ -48,7 +48,7 @@ interface OpenStore {
 export class ObjectStores {
   /** The store of `remote.storage.url`; null without that setting. */
   readonly own: ObjectStore | null
-  /** The same store without the gate, for the test objects and the claims on which the gate's verdict rests. */
+  /** The same store without the gate. The gate's decision rests on test objects and ownership claims, so their writes must bypass it. */
   readonly ungated: ObjectStore | null
   readonly counters: StoreCounters = {
     requests: zeroPerOperation(),
@@ -162,7 +162,10 @@ export class ObjectStores {
   }
 }
 
-/** A bucket that forbids overwrites refuses the retry of a write whose response was lost. */
+/**
+ * Treats a refused write as done if the object already has these bytes. A bucket that forbids overwrites refuses the retry of a write whose
+ * response was lost.
+ */
 async function putOnce(store: ObjectStore, key: string, body: Uint8Array | StreamedBody): Promise<void> {
   try {
     await store.put(key, body)

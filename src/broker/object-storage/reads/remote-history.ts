@@ -22,11 +22,14 @@ export interface RemoteHistoryOptions {
   readonly onDamage: (target: TopicPartition, offset: Offset) => void
 }
 
-/** Gives the replicas of one broker what they need from the store. */
+/**
+ * Loads from the object store what a broker's replicas need to start or rebuild their logs: leader epochs, the state of producers, and the
+ * batches of a restore.
+ */
 export class RemoteHistory {
   readonly #options: RemoteHistoryOptions
   readonly #downloads = new DownloadSlots()
-  /** Separate, so that groups and timers do not wait for a large topic. */
+  /** Internal topics have download slots of their own, so that groups and timers do not wait for a large topic. */
   readonly #internalDownloads = new DownloadSlots()
 
   constructor(options: RemoteHistoryOptions) {

@@ -6,7 +6,7 @@ import type { NodeId } from '../../../model/ids.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import type { LocalDownload } from './history-downloader.ts'
 
-/** The partitions have leaders and full ISRs meanwhile, so nothing else shows that the cluster still depends on the backup. */
+/** During a restore the partitions have leaders and full ISRs, so nothing else shows that the cluster still depends on the backup. */
 export function restoreRunning(restoreId: string): NodeFinding {
   return {
     code: 'restore-running',

@@ -37,7 +37,10 @@ const REQUEST_TIMEOUT_MS = 10_000
 /** A request can exceed it by one record, which has at most one snapshot of a share partition. */
 const REQUEST_MAX_BYTES = 1024 * 1024
 const CONCURRENT_GROUPS = 8
-/** Lasting refusals: a consumer group has become a queue or the reverse, is at a limit, or would read its own dead letters. */
+/**
+ * Refusals that a retry would not overcome: the name now belongs to a group of the other kind (queue or consumer group), a limit is
+ * reached, or the queue would read its own dead letters.
+ */
 const GROUP_REFUSALS: readonly ErrorName[] = [
   'INCONSISTENT_GROUP_PROTOCOL',
   'GROUP_MAX_SIZE_REACHED',

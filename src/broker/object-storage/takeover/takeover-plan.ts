@@ -1,5 +1,6 @@
-// In a takeover, this cluster becomes the owner of a prefix in the object store that a copy of it has used (ADR 70). This file shows what
-// that means: which objects and backups the metadata does not know, and which it needs but the store lacks. It only reads.
+// In a takeover, this cluster becomes the owner of a prefix in the object store that another cluster with the same id has used (ADR 70).
+// This file shows what that means: which objects and backups the metadata does not know, and which it needs but the store lacks. It only
+// reads.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'

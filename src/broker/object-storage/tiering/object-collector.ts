@@ -4,9 +4,9 @@
 //
 // 1. List the keys.
 // 2. Get metadata that is newer than the listing, with no backup running. Every listed object then belongs to a topic that this metadata
-// has seen, and every backup that wrote or reused one has ended.
+//    has seen, and every backup that wrote or reused one has ended.
 // 3. Find the garbage (core/object-storage/garbage.ts). Spare the objects that were unknown when this cluster took over the store or was
-// recovered, because they may be another cluster's only copy (kept-objects.ts).
+//    recovered, because they may be the only copy of what the former cluster uploaded (kept-objects.ts).
 // 4. Wait for readers that began with older metadata (OBJ-12), and delete.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
@@ -166,7 +166,7 @@ export class ObjectCollector {
     const stored = await KeptObjects.load(list)
     if (stored !== null) return stored
     const kept = new KeptObjects()
-    // List a damaged manifest too. That tells a repair that its objects are this cluster's own, although they are in the list.
+    // List a damaged manifest too. A repair then knows that the manifest's objects are this cluster's own, although they are in the list.
     const onLostManifest = (name: string): void => kept.add(name)
     for await (const objects of listInBatches(store, logsDirectory(clusterId), batchKeys)) {
       const image = await this.#imageWithoutRunningBackup()
