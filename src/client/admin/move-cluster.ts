@@ -28,7 +28,7 @@ const LONG_WAIT_MS = 5_000
 const LONG_PAUSE_MS = 250
 /** How long an obstacle may last before the first step. A new active controller needs a moment to hear from every node. */
 const OBSTACLE_AT_START_MAX_MS = 5_000
-/** How long an obstacle may last after the first step. The restart of a node takes less than that. */
+/** How long an obstacle may last once a step has succeeded. The restart of a node takes less than that. */
 const OBSTACLE_MAX_MS = 60_000
 
 /** The refusals of a step that may end by themselves. */

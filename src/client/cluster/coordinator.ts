@@ -73,7 +73,9 @@ export class Coordinator implements Route {
     ).catch(toVltavaError)
   }
 
-  /** One attempt, for the loops of a member, which have no deadline. */
+  /**
+   * Makes one attempt, and first looks the coordinator up if needed. A member's heartbeats and commits call it from their own retry loops.
+   */
   async sendOnce<T>(
     request: BrokerRequest<T>,
     timeoutMs: number = COORDINATOR_TIMEOUT_MS,

@@ -1,5 +1,6 @@
-// Encodes consistency tokens (docs/reference/protocol.md), which need no escaping in cookies, headers or URLs. The checksum detects
-// accidental changes, not forgery: a token only makes a read wait and grants no access.
+// Encodes and parses consistency tokens (docs/reference/protocol.md). A token is a list of log positions, such as those after a client's
+// writes. A read that gets it waits until its replica has reached them. Tokens need no escaping in cookies, headers or URLs. The checksum
+// detects accidental changes, not forgery: a token only makes a read wait and grants no access.
 import { crc32c } from '../../base/crc32c.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, PartitionIndex, TopicId } from '../../model/ids.ts'

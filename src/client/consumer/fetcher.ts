@@ -1,9 +1,9 @@
 // Fetches the records of one consumer into its buffer, with one fetch session per broker for all of its topics. Each run of the loop plans
 // every topic (topic-fetch.ts), merges the plans by broker, and sends the fetches that the buffer has space for.
 //
-// The buffer holds `maxBufferedBytes`. A fetch in flight *reserves* its byte limit there, so that its response is sure to fit. A fetch can
-// also grant the broker a *window*: bytes that the broker may *push* as further responses before the next fetch arrives. That brings a
-// distant consumer new records without a round trip.
+// The buffer's limit is `maxBufferedBytes`. A fetch in flight *reserves* its byte limit there. Its response can still be larger, because a
+// broker returns the first batch whatever its size. A fetch can also grant the broker a *window*: bytes that the broker may *push* as
+// further responses before the next fetch arrives. That brings a distant consumer new records without a round trip.
 
 import type { Timer } from '../../base/clock.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
@@ -41,8 +41,8 @@ const FOLLOWER_FETCH_TIMEOUT_MS = 5_000
 const FETCHES_PER_SESSION_MAX = 2
 
 /**
- * Fetches with the option `keys` wait long and have no session. So a partition that becomes fetchable gets a fetch of its own, up to this
- * many for each broker.
+ * Fetches with the option `keys` wait long and have no session, so a partition that becomes fetchable gets a fetch of its own. The buffer
+ * is divided so that each broker has room for this many such fetches.
  */
 const FILTERED_FETCHES_PER_BROKER = 8
 

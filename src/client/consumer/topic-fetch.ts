@@ -41,7 +41,9 @@ export interface TopicResolver {
 export interface TopicFetchOptions {
   readonly context: ClientContext
   readonly options: FetchOptions
-  /** The consistency token's log positions, which a replica must have before it is read. */
+  /**
+   * The log positions of the consumer's consistency token (`after`). A replica must have reached them before the consumer reads from it.
+   */
   readonly tokenPositions: TokenPositions
   readonly onProgress: () => void
   readonly onFatal: (error: VltavaError) => void

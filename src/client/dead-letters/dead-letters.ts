@@ -185,7 +185,7 @@ export class DeadLetters {
   }
 }
 
-/** The `dead` figures of a queue. A dead-letter topic that does not exist has no letters. */
+/** Counts a queue's pending dead letters by source topic, for `queues.describe`. A dead-letter topic that does not exist has none. */
 export async function countPendingLetters(
   host: DeadLetterHost,
   { deadLetterTopic, group, topics, signal }: PendingLettersQuery,

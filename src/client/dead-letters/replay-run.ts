@@ -1,5 +1,6 @@
 // One call of `deadLetters.replay()` or `skip()`. A replay copies pending dead letters to a retry topic or to their source topic; a skip
-// only marks them as done. The *progress* is the committed offsets that record which letters are done (partition-progress.ts).
+// moves the progress past them without a copy. The *progress* is the committed offsets that record which letters are done
+// (partition-progress.ts).
 //
 // The run takes the topic's lock, and scans each partition in pages from the progress to the end. The copies of a page and the progress
 // past it commit in one transaction, so no failure copies a letter twice or out of order.

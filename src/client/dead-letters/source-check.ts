@@ -1,6 +1,7 @@
 // Guards a replay against forged dead letters. A letter's headers name its *source*: the topic and group that it failed in. The replay
-// writes the letter there, with the permissions of whoever runs it. But anyone who may write to the dead-letter topic chooses those
-// headers. So the caller must name the source, unless the dead-letter topic's name or its ACLs vouch for it.
+// writes the letter to that group's retry topic or to that topic, with the permissions of whoever runs it. But anyone who may write to the
+// dead-letter topic chooses those headers. So the caller must name the source, unless the dead-letter topic's name or its ACLs vouch for
+// it.
 
 import { checkReplay } from '../../formats/protocol/security/check-replay.ts'
 import { describePermissions } from '../../formats/protocol/security/permissions.ts'

@@ -253,7 +253,10 @@ export class OffsetWatch {
   }
 }
 
-/** A committed offset from an earlier leader epoch than the record's refers to records that the log has lost, so it does not count. */
+/**
+ * Whether the group has committed past the target. An offset that is high enough, but from an earlier leader epoch than the target's, lies
+ * among records that the log has lost. It says nothing about the awaited record, and does not count.
+ */
 function hasPassed(committed: PartitionPosition | undefined, target: PartitionPosition): boolean {
   if (committed === undefined || committed.offset < target.offset) return false
   return committed.leaderEpoch < 0 || committed.leaderEpoch >= target.leaderEpoch

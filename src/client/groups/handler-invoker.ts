@@ -129,7 +129,7 @@ export class HandlerInvoker {
   }
 
   /**
-   * With `exactlyOnce`: makes a dead letter of a record whose handler succeeded, but whose output a broker refused at the commit. The
+   * With `exactlyOnce`: makes a dead letter of a record whose handler succeeded, but whose output was refused when the worker wrote it. The
    * record is not retried, because later records of the same key may have been handled since.
    */
   readonly #deadLetterRefused: OutputFallback['deadLetter'] = async ({ input, attempt }, error, write) => {

@@ -1,6 +1,6 @@
 // Implements one call of `consumer.run()`: keeps up to `concurrency` handlers running. Each works on a task, which is one record or batch.
-// The HandlerTaskQueue decides which task may start next. Once a record has failed for good, the scheduler lets the running handlers
-// finish, and then rejects.
+// The HandlerTaskQueue decides which task may start next. If a record has failed for good and cannot become a dead letter, the scheduler
+// waits for the running handlers, up to `revokeTimeoutMs`, and then rejects.
 
 import type { Assignment } from './assignment.ts'
 import { codecPauseMs } from './codec-outage.ts'

@@ -1,4 +1,5 @@
-// A consumer's group membership: what its heartbeats say, and what follows from their responses.
+// A consumer's membership in its group. Each heartbeat reports the subscribed topics and the owned partitions to the coordinator, and its
+// response has the member's assignment. This class passes that on, and tells its listener when the group has removed the member.
 
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'

@@ -1,5 +1,5 @@
-// Writes what the handlers of an exactlyOnce worker have sent, their "output", into one transaction. If a broker refuses a record, this
-// class finds the consumed record whose handler sent it, so that the worker can make a dead letter of that one.
+// Writes what the handlers of an exactlyOnce worker have sent, their "output", into one transaction. If the producer or a broker refuses a
+// record, this class finds the consumed record whose handler sent it, so that the worker can make a dead letter of that one.
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { OnSettled, ProducerRecord } from '../common/records.ts'

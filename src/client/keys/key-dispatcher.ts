@@ -38,14 +38,14 @@ const REQUESTS_IN_FLIGHT_MAX = 64
 const REQUESTS_PER_ROUND_TRIP_MAX = 16
 
 /**
- * A replicated write costs the brokers as much as dozens of items in it. So while a request with at least this many calls is in flight,
- * small requests wait for all responses, and then leave together and share their fsyncs. They wait at most a millisecond for each call in
- * that request, so that a slow link still gets several requests in flight.
+ * A replicated write costs the brokers as much as dozens of appends in it. So while a request with at least this many appends is in flight,
+ * small requests wait for all responses, and then leave together and share their fsyncs. They wait at most a millisecond for each append in
+ * that request, so that a slow link still gets several requests in flight. Gets never wait for this.
  */
 const LINGER_CALLS_MIN = 8
 const LINGER_MAX_MS = 20
 
-/** Up to this many calls go into one request, because a second request would cost more than it gains. */
+/** The pending calls are split over two requests only beyond this many. For fewer, a second request costs more than it gains. */
 const UNSPLIT_CALLS_MAX = 64
 
 /** A larger call is sent alone. */

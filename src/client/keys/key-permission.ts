@@ -33,7 +33,10 @@ export interface KeyWrite {
   readonly kind: 'append' | 'update' | 'send'
 }
 
-/** Resolves to the error with which the leader would refuse the write; null if it would allow the write, or did not respond in time. */
+/**
+ * Resolves to the error with which the leader would refuse the write. Resolves to null if the leader would allow it, but also if there is
+ * no leader, or the requests fail or time out.
+ */
 export async function findWriteDenial(
   context: ClientContext,
   topic: TopicView,

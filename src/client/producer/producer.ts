@@ -68,7 +68,9 @@ export class Producer {
   readonly #onClosed: (producer: Producer) => void
   readonly #accepted = new AcceptedWrites()
   #closing: Promise<void> | null = null
-  /** Whether the producer refuses records. `close` sets it only after the sends that typed topics had accepted have reached the buffer. */
+  /**
+   * Whether the producer refuses records. Before `close` sets it, it waits up to its timeout for the sends that typed topics have accepted.
+   */
   #isClosed = false
 
   /** Internal; use `client.producer()`. */

@@ -93,7 +93,7 @@ export interface Schedule {
   readonly dueHeaders: readonly ProducerHeader[]
 }
 
-/** March 1973. An earlier `at` is taken to be in seconds by mistake: as seconds, this limit would be the year 5138. */
+/** March 1973. An earlier `at` is refused, because it is probably in seconds. Read as seconds, this limit would be the year 5138. */
 const PLAUSIBLE_TIME_MIN_MS = 1e11
 
 export const SCHEDULING_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS))
@@ -140,7 +140,9 @@ export function resolveDelay(
   return { delayMs: 0, dueMs: resolveDueMs(at, environment.clock.wallMs(), call) }
 }
 
-/** Warns if a test cluster's `advanceTime` has skipped over `at`. The time was probably computed from `Date`, which it does not move. */
+/**
+ * Warns if a test cluster's `advanceTime` has skipped over `at`. That time probably comes from `Date`, which `advanceTime` does not move.
+ */
 function warnIfSkipped(at: Date | number, { clock, log }: TimerEnvironment): void {
   if (skippedMs(clock) === 0) return
   const dueMs = Number(at)

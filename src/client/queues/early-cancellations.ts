@@ -9,7 +9,7 @@ import type { RecordLock } from './delivery.ts'
 
 /**
  * Beyond this many cancellations, the oldest are dropped. A cancellation that arrives after its job has ended looks like an early one, and
- * leaves only in that way. If a dropped cancellation was still needed, the leader repeats it at the next renewal of the lock.
+ * so stays until it is the oldest. If a dropped cancellation was still needed, the leader repeats it at the next renewal of the lock.
  */
 const CANCELLATIONS_MAX = SHARE_LOCKS_MAX
 

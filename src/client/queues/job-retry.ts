@@ -1,5 +1,5 @@
-// The retry options of a single job, which override those of its queue. The sender stores them as JSON in a header of the record, and the
-// worker reads them from there and applies them (ADR 107).
+// The retry options of a single job. They replace those of its queue, but cannot exceed the queue's number of attempts or its longest
+// backoff. The sender stores them as JSON in a header of the record, and the worker reads them from there and applies them (ADR 107).
 import { SHARE_BACKOFF_MAX_MS, SHARE_DELIVERY_COUNT_MAX } from '../../model/limits.ts'
 import { type BackoffOverrides, RETRY_HEADER } from '../../model/queues/jobs.ts'
 import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'

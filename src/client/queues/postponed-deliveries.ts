@@ -17,7 +17,10 @@ export class PostponedDeliveries {
   readonly #context: QueueContext
   readonly #deliveries: Delivery[] = []
   #outage: RetryState | null = null
-  /** The record that failed last. Only its success ends the outage: another record may succeed just because its schema is cached. */
+  /**
+   * The record that failed last. Its success ends the outage. That of another record does not, because its schema may just be cached. The
+   * outage also ends if no record fails for a while after the pause.
+   */
   #lastFailed: string | null = null
   #returnAtMs = Number.NEGATIVE_INFINITY
 

@@ -72,7 +72,7 @@ export class QueueConsumer {
       log,
       cpu,
       wake: () => {
-        // A run between two starts would split the acknowledgement and the fetch of quick handlers.
+        // While the pool starts handlers, a run of the loop would split their acknowledgements and the next fetch into several requests.
         if (!this.#pool.isStarting) this.#loop.wake()
       },
       wakeAt: (dueMs) => this.#loop.wakeAt(dueMs),

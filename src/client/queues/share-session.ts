@@ -1,4 +1,6 @@
-// A consumer's share session at one broker. Its locks belong to one connection, so the session ends with that connection.
+// A queue consumer's share session at one broker. It turns the records that a fetch has acquired into deliveries, renews their locks
+// (`LockKeeper`), and sends their acknowledgements (`Acknowledger`). The locks belong to one connection, so the session ends with that
+// connection.
 
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
@@ -67,7 +69,7 @@ export class ShareSession {
     { batches, sentAtMs, nowMs, supportsDelays, isOvertaken }: Fetched,
   ): readonly Delivery[] {
     const { lockId, lockDurationMs: durationMs, deliveryCountLimit, hasDeadLetterTopic, acquired } = response
-    // The lock began after the fetch was sent, but a parked fetch or a blocked event loop hides how much later.
+    // The lock began at some time between the fetch and now. After a long poll or a blocked event loop, it may have expired already.
     const isLate = nowMs - sentAtMs > durationMs / 2
     const lock: RecordLock = {
       partition,
@@ -124,7 +126,7 @@ export class ShareSession {
     )
   }
 
-  /** Gives back, uncounted, whatever the broker still holds for the member. Never rejects. */
+  /** Returns the records that the broker still has locked for this member, without counting an attempt. Never rejects. */
   async close(): Promise<void> {
     this.#stopWatching()
     const detail = `The worker closed before broker ${this.brokerId} responded.`

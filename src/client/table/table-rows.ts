@@ -42,8 +42,8 @@ export class TableRows {
   }
 
   /**
-   * Adds a record during the first load. Partitions arrive in any order, so if a key is in several, the later timestamp wins. A record that
-   * cannot be decoded stays until `finishLoad`, because a later record may replace it.
+   * Adds a record while the table loads or reloads. Partitions arrive in any order, so if a key is in several, the later timestamp wins. A
+   * record that cannot be decoded stays until `finishLoad`, because a later record may replace it.
    */
   load(row: Row, keepsTombstones: boolean): void {
     const known = find(this.map, row.id)

@@ -167,8 +167,8 @@ export class ProducerLender {
   }
 
   /**
-   * Waits for a producer, and fails only if none is given back for `maxWaitMs`. A long queue is fine while it moves. If it stands still, a
-   * nested transaction may be waiting for the transaction around it.
+   * Waits for a producer. The wait times out only if no producer at all is given back for `maxWaitMs`, because a long queue is fine while
+   * it moves. If it stands still, a nested transaction may be waiting for the transaction around it.
    */
   #wait({ maxWaitMs, signal }: ResolvedTransactionOptions): Promise<TransactionalProducer> {
     const { environment, abortListeners } = this.#context

@@ -1,6 +1,6 @@
 // The public API of a typed topic, which is a topic together with the codecs of its keys and values. The class is a facade: sends are in
-// topic-sender.ts, and the rest is in the folders keys/, jobs/ and workers/. The types before the class let the compiler infer a call's
-// result, or its handler's argument, from its options.
+// topic-sender.ts, `records()` in common/record-stream.ts, and most other methods in the folders keys/, jobs/ and workers/. The types
+// before the class let the compiler infer a call's result, or its handler's argument, from its options.
 import type { Duration } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Admin } from '../admin/admin.ts'

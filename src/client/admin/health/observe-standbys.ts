@@ -9,8 +9,8 @@ import { queryBroker } from '../admin-call.ts'
 import type { ObservedBroker, ObservedStandby } from './observation.ts'
 
 /**
- * Asks a broker for the statuses; the list is empty if that fails. It repeats the request while a running standby has no report, because a
- * newly elected controller has not had that standby's heartbeat yet.
+ * Asks a broker for the statuses. It repeats the request while a running standby has no report, because a newly elected controller has not
+ * had that standby's heartbeat yet. If a request fails, it returns the previous response, or an empty list.
  */
 export async function fetchStandbyStatuses(
   call: Call,

@@ -39,7 +39,9 @@ export class RecordDecoder {
     this.#format = format
   }
 
-  /** An erasure marker must not stop the readers of a topic that has no tombstones otherwise. */
+  /**
+   * Whether to skip the record. The marker of an erased key is a tombstone, and must not fail the readers of a topic without tombstones.
+   */
   skips(raw: ConsumerRecord): boolean {
     return isErasure(raw) && !this.#format.tombstones
   }

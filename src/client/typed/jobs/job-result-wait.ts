@@ -2,7 +2,7 @@
 // A worker stores each result in a results topic, under a key that identifies the job. A wait "follows" that key, which means that it keeps
 // a fetch open for it. A job can also end without a result, so the wait polls the job's queue at the same time.
 // A worker stores the result before it acknowledges the job. If the job has an id, the wait therefore also waits for the job's end, so that
-// the caller can send that id again. An id is "plain" if it was sent without `unique`.
+// the caller can send that id again. An id is "plain" if it was sent without `unique` and without a delay.
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import { JOB_HEADER } from '../../../model/keys.ts'

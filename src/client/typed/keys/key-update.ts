@@ -100,8 +100,8 @@ export class KeyUpdate {
   }
 
   /**
-   * Waits in the topic's WriteLine for the earlier writes of the key. Later writes cannot wait for the update in turn, because its function
-   * may make such writes and await them.
+   * Waits in the topic's WriteLine for the earlier writes of the key. Later writes must not wait for the update, because its function may
+   * make such writes and await them.
    */
   #passLine(
     givenKey: unknown,

@@ -57,7 +57,7 @@ class BatchCall {
   constructor(parts: BatchHandlerParts, first: ConsumerRecord, context: WorkerHandlerContext) {
     this.#parts = parts
     this.#context = context
-    // There is no batch if the call only reports to `onError` that a broker has refused what an exactlyOnce handler sent.
+    // There is no batch if the call only reports to `onError` that the output of an exactlyOnce handler was refused.
     this.#stored = context.batch?.beginCall() ?? [first]
     this.#isReplay = first.topic !== parts.options.topic
   }

@@ -1,5 +1,5 @@
 // Stores the progress that a job's handler reports, and the result that it returns, in the worker's results topic. The result is stored
-// before the job is accepted, so that a finished job always has its result (ADR 91).
+// before the job is accepted, so that a job that has succeeded has its result (ADR 91).
 
 import { mayBeUnawaited } from '../../../base/async/maybe-async.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
@@ -172,7 +172,7 @@ export class ResultWriter {
   }
 }
 
-/** The header that says whether and how the job was sent with an id. Without it, `result()` need not wait for the id to become free. */
+/** The header that tells `result()` how the job was sent with an id. A job without an id gets none, as it has no id to become free. */
 function idKindOf({ headers }: ConsumerRecord): Destination['headers'] {
   const has = (name: string): boolean => headers.some(({ key }) => key === name)
   return has(ID_HEADER) ? { [ID_KIND_HEADER]: has(SEND_ID_HEADER) ? 'until-finished' : 'plain' } : {}
