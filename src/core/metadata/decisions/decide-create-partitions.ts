@@ -2,9 +2,8 @@ import { VltavaError } from '../../../model/errors.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../../model/limits.ts'
 import { checkTopicName } from '../../../model/topic-name.ts'
 import { type TopicImage, topicNamed } from '../cluster-image.ts'
-import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
-import { placeNewPartitions } from '../placement/place-new-partitions.ts'
-import { checkReplicasPerBrokerLimit } from '../placement/replica-limit.ts'
+import type { Assignments } from '../placement/manual-placement.ts'
+import { chooseReplicas } from '../placement/place-new-partitions.ts'
 import { addedPartitionsRefusal } from '../settings/key-index-rules.ts'
 import { effectiveMinInsyncReplicas, topicConfigOf } from '../settings/topic-configs.ts'
 import {
@@ -49,22 +48,14 @@ export function decideCreatePartitions(
   ).length
   const wanted = { replicationFactor: firstPartitionReplicas.length - observersCount, observersCount }
   const replicationFactor = checkedReplicationFactor(context, wanted)
-  const replicasIncludingObservers = firstPartitionReplicas.length
   const config = topicConfigOf(topic.configs)
-  const placed = assignments
-    ? checkedAssignments(image, assignments, {
-        partitions: totalPartitionsCount - existing,
-        replicasIncludingObservers,
-        replicationFactor,
-      })
-    : placeNewPartitions(context, {
-        totalPartitionsCount,
-        replicasCount: replicasIncludingObservers,
-        replicationFactor,
-        minIsr: effectiveMinInsyncReplicas(config, replicationFactor),
-        existing: { count: existing, firstPartitionReplicas },
-      })
-  checkReplicasPerBrokerLimit(context, placed)
+  const placed = chooseReplicas(context, assignments, {
+    totalPartitionsCount,
+    replicasCount: firstPartitionReplicas.length,
+    replicationFactor,
+    minIsr: effectiveMinInsyncReplicas(config, replicationFactor),
+    existing: { count: existing, firstPartitionReplicas },
+  })
   const cause = causeOf(
     context,
     'operator',

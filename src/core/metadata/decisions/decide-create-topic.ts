@@ -10,9 +10,8 @@ import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts
 import { type BrokerImage, type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
 import type { MetadataRecord, MetadataRecordOf } from '../metadata-records.ts'
 import { type BrokersExpectedToRegister, NO_BROKERS_EXPECTED } from '../placement/awaited-brokers.ts'
-import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
-import { placeNewPartitions } from '../placement/place-new-partitions.ts'
-import { checkReplicasPerBrokerLimit } from '../placement/replica-limit.ts'
+import type { Assignments } from '../placement/manual-placement.ts'
+import { chooseReplicas } from '../placement/place-new-partitions.ts'
 import { factorFromSetting } from '../replication-factor.ts'
 import {
   type ConfigEntry,
@@ -99,22 +98,14 @@ export function createWithoutNameCheck(
     observersCount,
   }
   const replicationFactor = assignments?.[0]?.length ?? checkedReplicationFactor(context, wanted)
-  const replicasIncludingObservers = replicationFactor + observersCount
   const config = topicConfigOf(configResolver(defaults)({ name, overrides: configs }))
-  const placed = assignments
-    ? checkedAssignments(image, assignments, {
-        partitions: totalPartitionsCount,
-        replicasIncludingObservers,
-        replicationFactor,
-      })
-    : placeNewPartitions(context, {
-        totalPartitionsCount,
-        replicasCount: replicasIncludingObservers,
-        replicationFactor,
-        minIsr: effectiveMinInsyncReplicas(config, replicationFactor),
-        existing: null,
-      })
-  checkReplicasPerBrokerLimit(context, placed)
+  const placed = chooseReplicas(context, assignments, {
+    totalPartitionsCount,
+    replicasCount: replicationFactor + observersCount,
+    replicationFactor,
+    minIsr: effectiveMinInsyncReplicas(config, replicationFactor),
+    existing: null,
+  })
   const topicId = newTopicId(image, random)
   const cause = causeOf(context, 'topic-created', `topic ${name} was created`)
   const synced = config.flushMessages === 1

@@ -5,9 +5,14 @@ import type { Random } from '../../../base/random.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { bestSpreadGain, leastCrowded, type Topology, topologyOf } from '../../../model/replica-spread.ts'
 import { isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
-import type { Assignments } from './manual-placement.ts'
+import { type Assignments, checkedAssignments } from './manual-placement.ts'
 import { buildRing, inferRoundRobinStart, placeReplicas, rotated } from './placement.ts'
-import { type LimitedCluster, replicaCountsByBroker, replicaLimit } from './replica-limit.ts'
+import {
+  checkReplicasPerBrokerLimit,
+  type LimitedCluster,
+  replicaCountsByBroker,
+  replicaLimit,
+} from './replica-limit.ts'
 
 export interface NewPartitions {
   /** The topic's total number of partitions, including existing ones. */
@@ -30,6 +35,25 @@ interface Brokers {
   readonly active: ReadonlySet<NodeId>
   /** How many more replicas each may host. */
   readonly free: ReadonlyMap<NodeId, number>
+}
+
+/** Returns the replicas that a request assigns to its new partitions, or else places them. Throws if they are invalid or exceed a limit. */
+export function chooseReplicas(
+  context: LimitedCluster & { readonly random: Random },
+  assignments: Assignments | null | undefined,
+  wanted: NewPartitions,
+): Assignments {
+  const { replicationFactor, replicasCount: replicasIncludingObservers } = wanted
+  const partitions = wanted.totalPartitionsCount - (wanted.existing?.count ?? 0)
+  const placed = assignments
+    ? checkedAssignments(context.image, assignments, {
+        partitions,
+        replicasIncludingObservers,
+        replicationFactor,
+      })
+    : placeNewPartitions(context, wanted)
+  checkReplicasPerBrokerLimit(context, placed)
+  return placed
 }
 
 /**
