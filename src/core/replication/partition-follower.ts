@@ -283,14 +283,6 @@ export class PartitionFollower {
     this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
   }
 
-  logStartMoved(logStartOffset: Offset): void {
-    assert(
-      logStartOffset <= this.#highWatermark.offset,
-      'only committed records may be deleted from the start',
-    )
-    this.#logStartOffset = Math.max(this.#logStartOffset, logStartOffset)
-  }
-
   /** The local log has got earlier records from the object store. The next response raises the start again if the leader's is later. */
   logStartLowered(logStartOffset: Offset): void {
     this.#logStartOffset = Math.min(this.#logStartOffset, logStartOffset)

@@ -271,9 +271,6 @@ describe('contract with the shell', () => {
   it('steps that contradict the log -> assertion', () => {
     const follower = followerOf(logOf(5), { highWatermark: 2 })
     expect(() => follower.flushed(6)).toThrow(AssertionError)
-    expect(() => follower.logStartMoved(3)).toThrow(AssertionError)
-    follower.logStartMoved(2)
-    expect(follower.logStartOffset).toBe(2)
     deliver(follower, records(0, 1))
     expect(() => follower.appended(5)).toThrow(AssertionError)
   })
