@@ -1,7 +1,6 @@
 // The third step in building a broker (see wiring.ts): the list of its features. A feature is any part of the broker beyond
 // hosting replicas and serving produce and fetch. Each gets the same context (feature/broker-feature.ts), and then the
 // components of earlier features that it needs.
-
 import type { MetadataOffset } from '../model/ids.ts'
 import { TransactionVerifier } from './coordinator-runtime/transaction-verifier.ts'
 import { cutFeature } from './cut/cut-feature.ts'

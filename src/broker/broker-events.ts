@@ -1,7 +1,6 @@
 // Passes each event of a running broker to the components that react to it, in a fixed order. New metadata causes two events. An
 // image is *fetched* when it arrives from the controller, and *published* when clients may see it. In between, the partitions
 // get a short time to take the roles that the image gives them.
-
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'
 import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import type { WholeBroker } from './add-features.ts'

@@ -1,6 +1,5 @@
 // The broker's request handlers and state, in a form that does not depend on the wire protocol. The native listener and the Kafka
 // listener both call them, so that a request has the same effect through either.
-
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../formats/protocol/api.ts'
 import type { describeConfigs } from '../formats/protocol/configs.ts'

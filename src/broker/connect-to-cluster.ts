@@ -1,7 +1,6 @@
 // The first step in building a broker (see wiring.ts): the components that talk to the controller and to other brokers.
 // They register the broker, fetch the metadata, and keep the lease, which is the time for which a replica may serve clients
 // after its leader was last confirmed. Nothing is sent until the broker starts.
-
 import { type ClusterImage, isBrokerUnfenced } from '../core/metadata/cluster-image.ts'
 import { BrokerLifecycle, type PreviousRun } from './cluster/broker-lifecycle.ts'
 import { type ControllerAddress, ControllerChannel, knownControllers } from './cluster/controller-channel.ts'
@@ -75,18 +74,13 @@ export function connectToCluster(options: BrokerNodeOptions, late: LateBinding):
     appliedMetadata: () => options.metadataCheckpoint.position ?? undefined,
     standbyReport: () => late.get().standby.keeper.report,
   })
-  const links = {
+  const parts = { nodeId, peers, controllerChannel, prober, lease, metadataFollower, lifecycle, previousRun }
+  return {
     ...options,
-    nodeId,
-    peers,
-    controllerChannel,
-    prober,
-    lease,
-    metadataFollower,
-    lifecycle,
-    previousRun,
+    ...parts,
+    brokerEpoch: () => lifecycle.brokerEpoch,
+    newestImage: () => metadataFollower.image,
   }
-  return { ...links, brokerEpoch: () => lifecycle.brokerEpoch, newestImage: () => metadataFollower.image }
 }
 
 /** This must run before the broker registers, because the registration replaces the directory's broker epoch. */

@@ -1,7 +1,6 @@
 // The second step in building a broker (see wiring.ts): the components that host its replicas. The registry holds the partitions
 // and gives each the role that the metadata assigns. The fetchers copy records from leaders, `followerFetch` serves the followers
 // of this broker, and the lag check finds followers that have fallen behind. No log is opened until metadata arrives.
-
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import { describeQuorum } from '../formats/protocol/quorum-admin.ts'

@@ -3,7 +3,6 @@
 //
 // A few components also call one that is built after them. They reach it through `LateBinding`, so `LateParts` lists every
 // reference that runs against the order of construction.
-
 import { assert } from '../base/assert.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'

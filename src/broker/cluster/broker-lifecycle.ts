@@ -3,7 +3,6 @@
 //
 // A broker starts fenced, which means that it may lead no partition. Its heartbeats ask to be unfenced once its logs are open.
 // Before a stop, they ask the controller to move its leaderships away.
-
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'

@@ -1,6 +1,5 @@
 // Connects a broker to the active controller through another voter while it cannot connect directly. Otherwise one broken link
 // would cost a healthy broker its session. The relay keeps probing the direct link, and switches back once that works.
-
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError } from '../../model/errors.ts'

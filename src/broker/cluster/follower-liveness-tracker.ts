@@ -1,7 +1,6 @@
 // Tells the leaders on this broker how long each follower has been silent, and whether its disk is full. Any fetch or
 // notification from a follower shows that it is alive for all partitions. A long stall of this process does not count in full as
 // silence, because the followers are not to blame for it.
-
 import type { Clock } from '../../base/clock.ts'
 import type { FollowerHealth } from '../../core/replication/follower-progress.ts'
 import type { NodeId } from '../../model/ids.ts'

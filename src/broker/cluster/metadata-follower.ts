@@ -3,7 +3,6 @@
 //
 // Each fetch names the latest metadata that this broker has seen, in this run or an earlier one. A controller whose log lacks that metadata
 // refuses the fetch, which is called a *conflict* here.
-
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'

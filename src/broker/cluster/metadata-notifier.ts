@@ -1,6 +1,5 @@
 // Notifies clients of changed leaders and topic configs, so that they need not wait for an error or their next refresh. A client
 // is subscribed once it has requested metadata.
-
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { imageDeltaForBroker } from '../../core/metadata/image-delta.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'

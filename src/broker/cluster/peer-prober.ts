@@ -1,6 +1,5 @@
 // Finds out which other brokers this one cannot reach. Probing begins at the first sign of a lost connection, and ends when all
 // brokers respond. Heartbeats report the result to the controller, which can move a leadership to a better-connected broker.
-
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import type { Log } from '../../base/log.ts'
 import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'

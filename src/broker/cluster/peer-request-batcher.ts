@@ -1,6 +1,5 @@
 // Combines small requests to the same broker into one, and limits how many requests are in flight. They share a connection with
 // replication, which a flood of them would delay.
-
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { VltavaError } from '../../model/errors.ts'

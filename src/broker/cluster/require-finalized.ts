@@ -1,6 +1,5 @@
 // Refuses a request for a new feature until the cluster's upgrade is finalized, which means that its metadata version has been
 // raised to the one that the feature needs.
-
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { notFinalizedError } from '../../core/metadata/readable-records.ts'
 

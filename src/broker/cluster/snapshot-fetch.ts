@@ -1,6 +1,5 @@
 // Downloads a snapshot of the metadata from the active controller in chunks, and builds an image from it. A broker needs one when
 // the controller's log no longer has the entries that the broker lacks.
-
 import { concatBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'

@@ -1,6 +1,5 @@
 // Asks all voters of the controller quorum for their wall-clock time, so that a broker can check its own clock before it acts on
 // it, as when it deletes records by age. Asking only the active controller would not do, because its clock may be the wrong one.
-
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { VoterWallClockReply } from '../../core/log/wall-clock-validator.ts'

@@ -1,6 +1,5 @@
 // A request can depend on metadata that its sender has seen and this broker has not. This check waits until the broker has
 // applied that metadata offset, and fails the request if that takes too long.
-
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerContext } from './broker-feature.ts'
 

@@ -9,7 +9,6 @@
 //
 // These are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be
 // taken within its callback.
-
 import { totalBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import { pendingUpdates, type SessionPartition } from '../../core/replication/fetch-session.ts'

@@ -4,7 +4,6 @@
 //
 // FetchHandler runs the sessions and the waiting, as it does for consumers, and calls the FollowerStrategy below for each partition.
 // A distant follower grants a *window*: a number of bytes that the leader may push in further responses before the next fetch.
-
 import { untilNextTickMs } from '../../base/ticks.ts'
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'

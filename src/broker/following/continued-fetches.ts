@@ -2,7 +2,6 @@
 // a new fetch offset (ADR 105). A log applies one response at a time, so those that arrive meanwhile wait here, and then share an
 // append. If a partition's log no longer ends where the next response begins, the partition is *abandoned*: its responses are dropped
 // until a request has listed it again.
-
 import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'

@@ -1,6 +1,5 @@
 // Translates between a FollowerRole and the wire: it builds the role's entry in a fetch request, and turns the entry of a response into
 // the event that the role's state machine takes.
-
 import type { FetchRequest, FetchResponse } from '../../core/replication/partition-follower.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { replicaFetch } from '../../formats/protocol/replica-fetch.ts'

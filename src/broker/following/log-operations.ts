@@ -1,6 +1,5 @@
 // Collects the writes and truncations that one fetch response starts in the logs of its partitions, so that ReplicaFetcher knows when
 // each partition can fetch again.
-
 import type { FetchResponse } from '../../core/replication/partition-follower.ts'
 import type { PartitionKey } from '../../model/ids.ts'
 import type { FollowerRole, LeaderBatches } from '../partition/follower-role.ts'

@@ -5,7 +5,6 @@
 // Usually one fetch is in flight, and it waits at the leader until there are records. If a partition must be listed meanwhile, a second
 // fetch makes the leader respond to the first. An fsync is reported in a notification instead. A distant leader also *pushes* further
 // responses between two fetches, which ContinuedFetches applies in order.
-
 import { AssertionError } from '../../base/assert.ts'
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'

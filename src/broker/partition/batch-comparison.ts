@@ -1,7 +1,6 @@
 // Compares a follower's last batch with the leader's batch at that offset. Equal leader epochs usually prove that two logs are equal. But
 // a node whose disk was rolled back can use an epoch twice, for different records. A conflict of their metadata keeps two such
 // histories apart, until a forced recovery ends it. So a log from before a recovery is compared before it may join the ISR.
-
 import { AssertionError } from '../../base/assert.ts'
 import type { BatchComparison } from '../../core/replication/partition-follower.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'

@@ -8,7 +8,6 @@
 // still need, and it retries after disk errors. Two kinds of records are saved. A *tail* that may have been committed is copied to a
 // file for the operator. On a standby, PointGuard copies a log before it loses records of the *point*, which is the consistent state
 // to which a recovery would take the standby's logs back. docs/internals/deletions.md lists what permits each change.
-
 import { AssertionError } from '../../base/assert.ts'
 import type { LogFields } from '../../base/log.ts'
 import { hasMissedRemovals } from '../../core/log/compaction-mixing.ts'

@@ -1,7 +1,6 @@
 // If the leader has a follower's fetch offset only in the object store, the follower empties its log and starts again at an *object
 // border*, the offset at which an object ends. This class loads from the store the state that the log needs there. The follower keeps
 // fetching meanwhile, so each response tells whether the leader can still serve the loaded border.
-
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { Offset } from '../../model/ids.ts'

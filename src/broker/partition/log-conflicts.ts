@@ -1,7 +1,6 @@
 // Tracks the *conflicts* of this broker's partitions: cases in which a leader lacks records of another replica that are, or may be,
 // committed. A follower finds one when it refuses to truncate. A leader finds one when its disk may be an old copy, and a follower has
 // a longer log. Heartbeats report the conflicts, and the controller then compares the logs and elects a leader again (ADR 92).
-
 import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
 import type { PartitionLeader } from '../../core/replication/partition-leader.ts'

@@ -1,6 +1,5 @@
 // A forced recovery may give up the end of a log, and later records then reuse those offsets. This file finds the offset from which
 // that can have happened.
-
 import { endOffsetAtRecovery } from '../../core/log/epoch-history.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { LeaderRole } from './leader-role.ts'

@@ -1,7 +1,6 @@
 // Brings a replica's local log in line with the partition's objects in the object store: it loads what a new leader lacks, loads missing
 // leader epochs, and deletes records below the start of the objects. Work that needs the store runs in the background, and a role
 // change waits only for its local disk operation. So a slow store delays neither the metadata nor other partitions.
-
 import { AssertionError } from '../../base/assert.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'

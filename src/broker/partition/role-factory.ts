@@ -1,6 +1,5 @@
 // Builds the role that the metadata gives a replica. Each role is a pure state machine from core/replication/, which starts from the
 // partition's metadata and the offsets of its log, inside a shell that does the I/O. Partition decides when a role begins and ends.
-
 import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
 import { isBeingAdded } from '../../core/metadata/reassignment.ts'

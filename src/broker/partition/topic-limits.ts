@@ -1,6 +1,5 @@
 // The configs of a topic that a partition's leader applies to each produced batch. The registry derives them from the metadata once
 // for each change, so that an append parses nothing.
-
 import type { TopicConfig } from '../../core/metadata/settings/topic-configs.ts'
 import type { KeyPartition, TimestampBounds } from '../../formats/record/record-rules.ts'
 import type { MetadataOffset } from '../../model/ids.ts'

@@ -4,7 +4,6 @@
 // verification of its transaction, and for a turn to decompress. The methods from `#appendOnceHosted` to `#append` are those steps.
 // Usually none of them waits, and the whole request is appended synchronously. An AppendedPartition then waits for the write, or with
 // acks=all for the commit. The response is sent when every partition has a result.
-
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

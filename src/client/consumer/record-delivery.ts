@@ -1,5 +1,4 @@
 // Delivers the batches that the Fetcher has buffered, record by record or whole, round-robin over the topics.
-
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { recordsCountOf } from '../../formats/record/batch-format.ts'
 import { isEmptyBatch } from '../../formats/record/empty-batch.ts'

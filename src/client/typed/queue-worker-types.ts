@@ -1,7 +1,6 @@
 // The type of the handler of `client.work()`, which takes jobs from several typed topics at once.
 // The topics can have different types of values and keys. So the handler's record is a union with one member for each topic, and a check
 // such as `record.topic === 'emails'` narrows `record.value` and `record.key` to the types of that topic. This file has only types.
-
 import type { Topic, TopicKey, TopicValue } from './topic.ts'
 import type { QueueRecord, ResultHandler, ResultRecord } from './workers/queue-worker-handler.ts'
 

@@ -3,7 +3,6 @@
 //
 // Two features limit deletions. A tiered log keeps its older records as *objects* in an object store. A *standby* is a node that copies
 // every partition, and must keep the records of its *point*: the offsets to which a recovery would take its logs back.
-
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'
 

@@ -1,6 +1,5 @@
 // What a leader knows about one follower: how much of the log it has stored, and when it was last caught up. The high watermark and
 // the changes of the ISR are computed from these values.
-
 import type { BrokerEpoch, NodeId, Offset } from '../../model/ids.ts'
 
 /** An unknown offset or broker epoch. Compares lower than any real value. */

@@ -1,5 +1,4 @@
 // The high watermark is the offset below which all records are committed. PartitionLeader and PartitionFollower share this class.
-
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
 

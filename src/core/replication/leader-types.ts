@@ -1,5 +1,4 @@
 // The options, events and results of PartitionLeader, through which its shell (broker/partition/leader-role.ts) talks to it.
-
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { DivergingEpoch } from './fetch-check.ts'

@@ -1,6 +1,5 @@
 // Decides whether a standby's log has a partition exactly as it was at a *cut*: a set of offsets, taken from the leaders, at which all
 // partitions are consistent with each other. Once every log has the cut, it becomes the standby's point for a recovery (ADR 111).
-
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'

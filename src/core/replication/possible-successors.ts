@@ -1,6 +1,5 @@
 // A read that must see every committed record cannot trust a leader that may have been replaced. These functions say which replicas
 // the leader must hear from to rule that out without clocks, and whether its high watermark is complete (ADR 96).
-
 import type { NodeId } from '../../model/ids.ts'
 import type { PartitionLeader } from './partition-leader.ts'
 

@@ -1,7 +1,6 @@
 // A broker can *push* further responses to a distant fetcher, without waiting for its next request (ADR 105). This class decides
 // whether that helps the fetcher of one session, and how far apart the pushes are. Its only input is the *fetch cycle*: the time
 // from a response to the request that follows it.
-
 import { ResponseTimes } from '../../base/response-times.ts'
 
 /** Timers are no finer than this, so with a shorter cycle the next fetch arrives before a push could be sent. */

@@ -1,7 +1,6 @@
 // After an unclean start, a leader's log may be an old copy, because a restored snapshot of a running broker looks like a crash.
 // Followers that crashed too cannot prove that their longer logs are committed, because high watermarks are checkpointed late. So such
 // a leader *holds back* a follower with a longer log: it lets the controller compare the logs before the follower may truncate (ADR 92).
-
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { DivergingEpoch } from './fetch-check.ts'
 

@@ -1,6 +1,5 @@
 // Evaluates ACLs. An operation is denied unless an ACL allows it, and a DENY ACL overrides any ALLOW. The exception is
 // allow.everyone.if.no.acl.found, which opens the resources that no ACL of any principal applies to.
-
 import { countWhile } from '../../base/count-while.ts'
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../../model/acls.ts'
 import { CACHED_CERT_SUBJECTS_MAX } from '../../model/limits.ts'

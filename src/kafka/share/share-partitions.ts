@@ -1,5 +1,4 @@
 // What ShareFetch and ShareAcknowledge both do for a partition: check it, apply its acknowledgements, and report its errors.
-
 import { groupBy } from '../../base/group-by.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { toPartitionError } from '../../broker/common/partition-error.ts'

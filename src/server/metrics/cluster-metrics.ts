@@ -2,6 +2,7 @@
 // lowest id reports them, and never a standby. The active controller does not, because some setups scrape only brokers.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { type ClusterImage, isBrokerUnfenced, ordinaryBrokers } from '../../core/metadata/cluster-image.ts'
+import { brokerGauge } from './broker-metrics.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, Sample } from './metric-row.ts'
 
@@ -26,20 +27,16 @@ function clusterMetric(
 }
 
 export const CLUSTER_METRICS: readonly MetricDefinition[] = [
-  {
-    name: 'vltava_metadata_stale',
-    help: '1 when this broker has not heard from an active controller for 3 s: writes that need a missing broker have stopped.',
-    type: 'gauge',
-    labels: [],
-    samples: ({ broker }) => (broker === null ? [] : [{ value: Number(broker.isMetadataStale) }]),
-  },
-  {
-    name: 'vltava_replicas_cut_off',
-    help: 'Replicas on this broker that refuse clients, because their partition may have a leader that the broker has not heard of.',
-    type: 'gauge',
-    labels: [],
-    samples: ({ broker }) => (broker === null ? [] : [{ value: broker.cutOffCheck.cutOffCount }]),
-  },
+  brokerGauge(
+    'vltava_metadata_stale',
+    '1 when this broker has not heard from an active controller for 3 s: writes that need a missing broker have stopped.',
+    (broker) => Number(broker.isMetadataStale),
+  ),
+  brokerGauge(
+    'vltava_replicas_cut_off',
+    'Replicas on this broker that refuse clients, because their partition may have a leader that the broker has not heard of.',
+    (broker) => broker.cutOffCheck.cutOffCount,
+  ),
   clusterMetric(
     {
       name: 'kafka_brokers',

@@ -1,6 +1,7 @@
 // Each standby is reported twice: by itself, which goes on after the loss of the cluster, and by the active controller, which goes
 // on after the loss of the standby.
 import type { StandbyStatus } from '../../model/standby/standby-status.ts'
+import { brokerGauge } from './broker-metrics.ts'
 import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 
 type Status = Pick<StandbyStatus, 'nodeId' | 'state' | 'pointAgeMs'>
@@ -51,12 +52,7 @@ export const STANDBY_METRICS: readonly MetricDefinition[] = [
     '1 while the standby is in contact with the active controller; 0 if it is down, cut off or has never started.',
     ({ state }) => Number(state === 'running'),
   ),
-  {
-    name: 'vltava_node_is_standby',
-    help: '1 on a standby, 0 on the other brokers.',
-    type: 'gauge',
-    labels: [],
-    samples: ({ broker }) =>
-      broker === null ? [] : [{ value: Number(broker.standby.keeper.report !== undefined) }],
-  },
+  brokerGauge('vltava_node_is_standby', '1 on a standby, 0 on the other brokers.', (broker) =>
+    Number(broker.standby.keeper.report !== undefined),
+  ),
 ]

@@ -1,7 +1,6 @@
 // Finds out from which format and schema a built-in codec (`json`, `text` or `msgpack`) was made.
 // A record stores what was passed to the schema, and readers get the schema's output, which can differ. Code that must deal with that
 // difference needs the two parts separately. The warning about keys that a schema changes is here too.
-
 import { andThen } from '../../../base/async/maybe-async.ts'
 import type { TopicWarnings } from '../../common/topic-warnings.ts'
 import type { AnyCodec } from './contextual-codec.ts'

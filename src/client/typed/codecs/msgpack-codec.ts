@@ -1,5 +1,4 @@
 // The `msgpack` codec. It has a file of its own, so that a bundle which does not use it can leave out the library msgpackr.
-
 import { Packr } from 'msgpackr/pack'
 import type { Codec } from './codec.ts'
 import { rejectExtensions } from './msgpack-extensions.ts'

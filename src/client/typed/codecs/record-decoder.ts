@@ -1,5 +1,4 @@
 // Turns consumed records into typed ones.
-
 import { isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
 import { isCodecUnavailable, VltavaError } from '../../../model/errors.ts'

@@ -1,5 +1,4 @@
 // Turns typed keys and values into the records that a producer sends.
-
 import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../../base/async/maybe-async.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
 import { isDate, isUint8Array } from '../../../base/type-checks.ts'

@@ -1,7 +1,6 @@
 // Validates values with any library that implements Standard Schema (https://standardschema.dev), such as Zod or Valibot.
 // A built-in codec is a format, such as JSON, and an optional schema. A format may be unable to store a part of a value, which is called a
 // "loss". The codec refuses a value if a consumer would notice such a loss.
-
 import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { brandErrorClass } from '../../../base/error-brand.ts'
 import { VltavaError } from '../../../model/errors.ts'

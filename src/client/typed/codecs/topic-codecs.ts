@@ -1,5 +1,4 @@
 // The options that define what a typed topic holds.
-
 import { booleanOption, type Option, type ResolvedOptions } from '../../common/options.ts'
 import type { Codec } from './codec.ts'
 import type { AnyCodec } from './contextual-codec.ts'

@@ -1,5 +1,4 @@
 // Reads a typed topic without a group. It imports no producer, group or admin code, so that pages that only read stay small.
-
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
 import { isPromiseLike } from '../../../base/async/maybe-async.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'

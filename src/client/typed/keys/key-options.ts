@@ -1,5 +1,4 @@
 // The options of `append`, `get`, `update` and of a send with an id.
-
 import { isWellFormed } from '../../../base/unicode.ts'
 import type { Duration } from '../../../base/units.ts'
 import { VltavaError } from '../../../model/errors.ts'

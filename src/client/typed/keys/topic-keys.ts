@@ -1,6 +1,5 @@
 // The calls by key of a typed topic: `append`, `get`, and sends with an id. This class checks their arguments and runs the codecs. It
 // passes writes to the key client through the topic's WriteLine, which keeps them in the order of the calls.
-
 import {
   allMaybeAsync,
   isPromiseLike,

@@ -3,7 +3,6 @@
 // schema does not know, store its defaults, and apply its transforms a second time. So this class remembers the stored value as the "base",
 // and has merge-choice.ts put the untouched parts back. Where the outcome may not be what the function meant, it logs a "doubt"
 // (update-warnings.ts), or refuses the update.
-
 import { andThen, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { equalBytes } from '../../../base/bytes.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'

@@ -1,5 +1,4 @@
 // Prepares the topics of a queue worker, and warns about those whose retention can delete unfinished jobs.
-
 import { hasKeyIndex } from '../../../model/keys.ts'
 import { waitForQueuesCommand, waitsForQueues } from '../../../model/queues/queue-retention.ts'
 import { startCall } from '../../admin/admin-call.ts'

@@ -1,5 +1,4 @@
 // Adapts a typed handler and its callbacks to a queue consumer, which knows only raw records.
-
 import { isPromiseLike } from '../../../base/async/maybe-async.ts'
 import type { Log } from '../../../base/log.ts'
 import { describeThrown } from '../../groups/failure-reason.ts'

@@ -2,7 +2,6 @@
 // its failure.
 // A worker also reads replayed dead letters from its retry topic. In this file, `raw` is the record as it was read, and `source` is the
 // record as it was first consumed. The two are the same object unless the record is such a replay.
-
 import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import type { Log } from '../../../base/log.ts'
 import { VltavaError } from '../../../model/errors.ts'

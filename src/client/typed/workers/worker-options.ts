@@ -1,5 +1,4 @@
 // The options of `topic.consume()`, and their translation into those of a group consumer and its `run`.
-
 import { COMPRESSION_TYPES } from '../../../formats/record/batch-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'

@@ -1,5 +1,4 @@
 // Paginates users, ACLs and quotas by key, so that changes between requests do not cause other entries to be skipped.
-
 import { countWhile } from '../../../base/count-while.ts'
 import { SECURITY_ENTRIES_PER_PAGE_MAX } from '../../../model/limits.ts'
 

@@ -1,5 +1,4 @@
 // FileSystem helpers: loops over short reads and writes, and the directory fsyncs that make new entries durable.
-
 import { totalBytes } from '../../../base/bytes.ts'
 import {
   directoryOf,
