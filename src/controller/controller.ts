@@ -1,8 +1,8 @@
 // Keeps the cluster's metadata, and commits every change to it through Raft. It is the counterpart of Kafka's QuorumController.
 //
 // Every controller applies the committed entries of the Raft log to its metadata image. Only the Raft leader, the active controller, makes
-// changes. Each change is a command: a pure function from src/core/metadata/ that reads the image, and returns metadata records and a
-// response. `run` proposes the records as one Raft entry, and returns the response once that entry is committed.
+// changes. Each change is a command: a synchronous function that reads the image, and returns metadata records and a response. Its logic
+// is in src/core/metadata/. `run` proposes the records as one Raft entry, and returns the response once that entry is committed.
 //
 // A command does not wait for earlier commands to commit. It reads the speculative image, which is the committed image plus all records
 // that this controller has proposed. If the controller loses its leadership, it discards that image and fails the waiting commands.
@@ -71,7 +71,7 @@ interface ActiveControllerState {
   readonly uncleanElections: UncleanElections
 }
 
-/** A command. It must not change anything itself, and it refuses a request by throwing a VltavaError. */
+/** A command. It changes the metadata only through the records that it returns, and it refuses a request by throwing a VltavaError. */
 export type DecideCommand<Response> = (context: DecisionContext) => Decision<Response>
 
 export class Controller implements StateMachine {
@@ -300,8 +300,8 @@ export class Controller implements StateMachine {
     const { voterSet, followers } = this.#driver()
     const ids = new Set([...voterSet.ids, ...followers.map(({ id }) => id)])
     ids.delete(own)
-    // A new cluster has no earlier release to roll back to, so it starts with the newest metadata version. Only a voter that is known to be
-    // older prevents that; a voter that has not connected yet is assumed to be current.
+    // A new cluster has no earlier release to roll back to, so by default it starts with the newest metadata version. A voter that is known
+    // to be older prevents that, but a voter that has not connected yet is assumed to be current.
     const assumed = this.#imageWithUncommitted.clusterId === null ? METADATA_VERSION : null
     return [...ids].map((nodeId) => ({ nodeId, metadataVersion: peers.metadataVersionOf(nodeId) ?? assumed }))
   }

@@ -26,7 +26,10 @@ export interface QuorumMembership {
    * (RAFT-23). The node's broker keeps the directory's own id, so the controller still trusts its logs.
    */
   readonly voterDirectoryId?: DirectoryId
-  /** Whether the directory joined under a release with auto-join, and so cannot have lost a vote unrecorded. Absent means false. */
+  /**
+   * Whether the directory joined as a learner under a release with auto-join, and has had no vote that the metadata does not record. An
+   * operator cannot have removed such a directory's vote without a record, so auto-join may give it one. Absent means false.
+   */
   readonly isNewcomer?: boolean
 }
 

@@ -2,8 +2,8 @@
 // time. If one does, it can help to elect a leader that lacks committed entries, and the log then has two histories.
 //
 // So candidates and new leaders send a summary of their log with their Raft messages. It has the last committed entry and the lineage,
-// which is the last entry of each term with a checksum. This guard reads the summaries before Raft sees the messages. It drops the messages
-// of a leader of another history, and withholds the vote from a candidate that lacks committed entries.
+// which names the last entry of each recent term, with a checksum. This guard reads the summaries before Raft sees the messages. It drops
+// the messages of a leader of another history, and withholds the vote from a candidate that lacks committed entries.
 
 import type { Task, TaskScope } from '../base/async/task-scope.ts'
 import { isStandbyNode } from '../core/metadata/cluster-image.ts'

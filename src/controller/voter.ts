@@ -1,4 +1,6 @@
-// Wires up one running member (voter or learner) of the controller quorum.
+// Wires up one running member of the controller quorum: its Raft node and driver, its connections to the other controllers, the
+// `Controller` that keeps the metadata, and the request handlers. Despite its name, a `Voter` may also be a learner, which follows the log
+// without a vote.
 
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { brokersExpectedToRegister } from '../core/metadata/placement/awaited-brokers.ts'

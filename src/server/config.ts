@@ -1,3 +1,5 @@
+// Builds and validates the configuration of one node. config-sources.ts finds the value of each setting, and the table in
+// core/metadata/settings/node-settings.ts says which values are allowed.
 import { existsSync } from 'node:fs'
 import { homedir, hostname } from 'node:os'
 import { isQuantityUnit, plainConfigRate, readQuantity } from '../base/units.ts'

@@ -2,7 +2,7 @@
 // node, often a standby, and begins a new history. Every node that still has the old history is then superseded: whatever it acknowledged
 // would be lost. A node of the new history refuses it in the handshake, and the old node stores that refusal in a marker file.
 //
-// While a node starts, it asks the cluster's standbys whether one of them was recovered. If so, the start fails, unless the recovered
+// While a controller starts, it asks the cluster's standbys whether one of them was recovered. If so, the start fails, unless the recovered
 // cluster lists the node as a standby, in which case it rejoins. While a node runs, it exits when it is refused.
 
 import { settledWithin } from '../base/async/settled-within.ts'

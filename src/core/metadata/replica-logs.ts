@@ -108,7 +108,10 @@ export function compareLogs(a: LogReport, b: LogReport): number {
   )
 }
 
-/** Among logs with the same end it prefers the right start, then the least damaged, then a synchronous replica, then the first. */
+/**
+ * The replica with the most recent log, by `compareLogs`. Among logs with the same end, it takes those with the valid log start
+ * (`validStartOffset`). Of those it prefers the least damaged log, then a synchronous replica, then the first in the list.
+ */
 export function mostRecentLog(
   replicas: readonly ReportedLog[],
   partition: PartitionImage,

@@ -2,7 +2,7 @@
 // Normally a follower can safely truncate the records that a new leader lacks, because a leader has every committed record. A leader on a
 // rolled-back disk breaks that rule, and a follower cannot always tell, because its high watermark may lag behind the commits. So the image
 // remembers the leader epoch of the last suspect election, and a follower saves records from before that epoch to a file before it
-// truncates them (ADR 92).
+// truncates them, unless an unclean election or a forced recovery has given them up (ADR 92).
 import type { PartitionImage } from './cluster-image.ts'
 import type { MetadataRecordOf } from './metadata-records.ts'
 

@@ -27,8 +27,8 @@ export function hasVote(
 
 /**
  * Whether an operator has taken or withheld this node's vote, so that only `quorum add-voter` may give it one. Earlier releases left no
- * record of a removal, so without a record this is inferred. Only an operator could take the vote of an initial voter. And a directory that
- * is no newcomer has followed the log under such a release, where it was a learner by the operator's choice.
+ * record of a removal, so without a record this is inferred. Only an operator could take the vote of an initial voter. Any other directory
+ * that is no newcomer was in the cluster together with such a release, so it is a learner by the operator's choice.
  */
 export function isRemovedByOperator(
   { voters, voteChanges }: Pick<ClusterImage, 'voters' | 'voteChanges'>,

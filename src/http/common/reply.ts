@@ -1,5 +1,5 @@
-// The handler's responses, and how errors become statuses. A 4xx promises that nothing was stored. So a write whose error is not
-// `definite`, which means that it may have had an effect, gets a 504 whatever its error code is.
+// The handler's responses, and how errors become statuses. A 4xx promises that nothing was stored. So if a write fails with a VltavaError
+// that is not `definite`, which means that the write may have had an effect, it gets a 504 whatever its error code is.
 import { stackWithCauses } from '../../base/error-causes.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { ERRORS, type ErrorName } from '../../model/error-codes.ts'

@@ -1,7 +1,7 @@
 // Serves the three ways to read in Durable Streams, the HTTP protocol that `/streams` implements and whose reads `/records` shares. A
 // reader gives an offset, and gets a page of data with the offset for its next request.
 // - A catch-up read returns at once with the data that is there.
-// - A long poll (`live=long-poll`) waits until there is data.
+// - A long poll (`live=long-poll`) waits until there is data, or its time is up.
 // - An event stream (`live=sse`) keeps sending pages as server-sent events.
 //
 // The last two are live reads. Their number is limited, so each needs a place (common/live-places.ts).

@@ -54,7 +54,7 @@ export async function openStream(
     start === null ? 'beginning' : { offset: start.offset, leaderEpoch: start.leaderEpoch },
   )
   const { ttl, expiresAt = Number.POSITIVE_INFINITY } = head.state
-  // A read renews the stream's TTL. A live read ends after half of the TTL, so that its reader keeps the stream alive by coming back.
+  // A read renews the stream's TTL. A live read lasts at most half of the TTL, so that its reader keeps the stream alive by coming back.
   return new StreamSource(cursor, head, start, ttl === undefined ? expiresAt - clock.wallMs() : ttl * 500)
 }
 

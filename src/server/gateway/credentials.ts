@@ -14,8 +14,9 @@ const STRICT_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 export type Credentials = { readonly token: string } | { readonly user: string; readonly password: string }
 
 /**
- * The user, and the keys to which a token is limited. An application can mint such a token for each of its end users, so the keys tell
- * those end users apart. They are empty for a password, and for a cluster token without such a limit.
+ * The user, and the keys to which a cluster token is limited. An application can mint such a token for each of its end users, so the keys
+ * tell those end users apart. They are empty for a password and for other tokens. But if an identity provider's token names no user, the
+ * token itself stands in for the keys.
  */
 export type Identity = readonly [user: string, keys: string]
 

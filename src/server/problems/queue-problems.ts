@@ -184,7 +184,7 @@ function waitingCount({ status, undeliveredCount }: SharePartitionProgress): num
 
 /**
  * Whether retention has deleted unfinished records that no leader has noticed. A leader notices that only while it has the share partition
- * loaded, which it has not without workers.
+ * loaded, and it does not keep a share partition loaded that has no workers.
  */
 function hasLostRecords({ status, backlog, idleMs }: SharePartitionProgress): boolean {
   if (status === null || backlog === undefined || idleMs !== undefined) return false

@@ -43,8 +43,8 @@ export async function surveyOtherNodes(
   )
   const running = (await findRunningNodes?.(image.clusterId!, addresses)) ?? []
   const later = findLaterRecovery(image, refusal, running)
-  // Running nodes are an objection only to a recovery on a standby, which cannot tell whether they still have a majority. In a recovery on
-  // a voter, other survivors are expected to run without one.
+  // A recovery on a standby objects to the ordinary nodes that still run, because a standby cannot tell whether they have a majority. A
+  // recovery on a voter does not, because other survivors are expected to run without a majority.
   const oldNodes = running
     .map((node) => node.nodeId)
     .filter(

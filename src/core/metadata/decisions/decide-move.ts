@@ -177,8 +177,8 @@ function moveVotes(context: DecisionContext, { targets, formers, facts: { quorum
 }
 
 /**
- * Step 4. The move is done once the former nodes that run have their consistent points. Among the standbys, only former nodes are cordoned,
- * so the move does not wait for a new standby that is making its first copy.
+ * Step 4. The move is done once the former nodes that run have their consistent points. A standby is cordoned only if it was an ordinary
+ * node before, so the move does not wait for a new standby that is making its first copy.
  */
 function makeStandbys(context: DecisionContext, { formers, facts }: Move): Step {
   if (formers.length > 0) return { stage: 'votes', records: addStandbyRecords(context, formers) }

@@ -114,8 +114,8 @@ function requireNoDuties(
 }
 
 /**
- * Removes a stopped standby, and remembers its directory so that it cannot register again. A standby that was only cut off would otherwise
- * return as an ordinary node, and get a vote and replicas although it is in another region.
+ * Removes a stopped standby, and remembers its directory, which can then register again only if the node is added as a standby once more. A
+ * standby that was only cut off would otherwise return as an ordinary node, and get a vote and replicas across the link to its site.
  */
 function removeRecords(
   context: DecisionContext,

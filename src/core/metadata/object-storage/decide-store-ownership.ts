@@ -1,6 +1,7 @@
 // A copy of a cluster's disks has the same prefix in the object store, and would delete the original's objects as garbage. So only the
 // cluster with the latest claim, an object with a rising generation number, may change the store (ADR 70). A claim is firm if the cluster
-// is sure that it is the original. Otherwise it is tentative, and deletions wait until a firm claim follows.
+// is sure that it is the original. Otherwise it is tentative, and deletions wait until a firm claim follows. They also wait after a
+// takeover, the claim that an operator forces.
 //
 // A broker commits each claim twice. It proposes the claim with a random token before it writes the object, so that the cluster recognizes
 // that object after any crash. It confirms the claim if it sees no rival after the write. Both requests may be repeated.

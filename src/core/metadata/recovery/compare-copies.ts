@@ -13,7 +13,7 @@ export interface RunningNode {
   readonly nodeId: NodeId
   /** The number of recoveries in its history; null if it did not get as far as saying that. */
   readonly recoveryCount: number | null
-  /** Set if the node refused the handshake, so that it could not be asked. It may belong to a later recovery. */
+  /** Set if the node seems to run, but the handshake with it failed, so that it could not be asked. It may belong to a later recovery. */
   readonly isUnasked?: true
   /** What a recovery on that node would keep, or the reason why that is unknown. */
   readonly copy: Copy | string

@@ -1,5 +1,5 @@
-// The defaults of a topic with `key.index`. Such a topic usually holds state that must not expire, so it does not take the cluster's
-// defaults for retention and compaction as they are. No change of those defaults can then delete its records (ADR 101).
+// The defaults of a topic with `key.index`. Such a topic usually holds state that must not expire (see `holdsState`). It then does not take
+// the cluster's defaults for retention and compaction as they are, so that no change of those defaults can delete its records (ADR 101).
 import { hasKeyIndex, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../../model/keys.ts'
 import { waitsForQueues } from '../../../model/queues/queue-retention.ts'
 import { COMPACTION_LAG } from './key-index-rules.ts'
