@@ -1,7 +1,7 @@
 import { toByteString } from '../../base/byte-string.ts'
 import { VltavaError } from '../../model/errors.ts'
 
-/** The keys of one request. */
+/** The distinct keys that a fetch or a read names. The broker then returns only the records with one of those keys. */
 export class KeyFilter {
   readonly keys: readonly Uint8Array[]
   readonly keyStrings: ReadonlySet<string>
