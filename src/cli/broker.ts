@@ -180,7 +180,10 @@ async function drainAll(
   }
 }
 
-/** The final result of draining a broker; null while reassignments are in progress. */
+/**
+ * The final result of draining a broker; null while reassignments are in progress. `stuck` means that the remaining replicas have no broker
+ * to move to, and `refused` that every move of this round failed to start.
+ */
 export function drainOutcome({
   moves,
   underWay,

@@ -45,7 +45,7 @@ export interface Refusal {
 export const RECOVERY_LAST_RESORT =
   'If the majority is lost for good, the last resort is `vltava cluster recover --data-dir DIR` on a stopped survivor.'
 
-/** The number of recoveries up to and including this one; 0 for a cluster that was never recovered. */
+/** The number of recoveries up to and including this one, with which its id begins; 0 for a cluster that was never recovered. */
 export function generationOf(recoveryId: string | null): number {
   return recoveryId === null ? 0 : Number.parseInt(recoveryId, 10)
 }

@@ -1,3 +1,4 @@
+// The HTTP endpoints with which orchestrators and load balancers check a node, and the rule for when a node is ready.
 import type { HttpHandler, HttpRequest, HttpResponse } from '../io/net/transport.ts'
 import type { ClusterId, NodeId } from '../model/ids.ts'
 import { STALE_METADATA_WARNING } from '../model/stale-metadata.ts'
@@ -19,16 +20,23 @@ export interface HealthOptions {
   /** Why the node rejects writes; null if it accepts them. */
   readonly readOnlyReason: () => string | null
   readonly isMetadataStale?: () => boolean
-  /** Whether the broker is cut off, and serves as the leader of no partition. */
+  /**
+   * Whether the broker is cut off: it has lost its lease, so it cannot tell whether it was replaced, and serves as the leader of no
+   * partition.
+   */
   readonly isCutOff?: () => boolean
   readonly warnings?: (() => readonly string[]) | undefined
 }
 
 /**
- * Serves /healthz (liveness), /readyz (readiness of each role as JSON; 503 until ready), /readyz/in-sync (the same, but also 503
- * until the node has its vote and its ISRs) and /metrics (Prometheus). Read-only mode and stale metadata are reported but do not
- * change the status: the node still serves reads, and a lost quorum would otherwise take all brokers out of service at once.
- * Only a broker that has had to step aside as a leader everywhere is unready.
+ * Serves these paths:
+ * - /healthz: liveness.
+ * - /readyz: the readiness of each role as JSON; 503 until the node is ready, and while the broker is cut off.
+ * - /readyz/in-sync: the same, but also 503 until the node has its vote and is in its ISRs.
+ * - /metrics: Prometheus.
+ *
+ * Read-only mode and stale metadata are reported but do not change the status. The node still serves reads, and a lost quorum would
+ * otherwise take all brokers out of service at once.
  */
 export function healthHandler(options: HealthOptions): HttpHandler {
   return (request) => {

@@ -31,6 +31,7 @@ const SETTING_BY_MISTAKEN_NAME: ReadonlyMap<string, NodeSettingName> = new Map([
 /** A suggestion may differ from the given name in at most this many of every ten characters. */
 const MAX_EDITS_PER_TEN_CHARACTERS = 3
 
+/** Tries the name with other separators, the known mistakes and topic configs, a setting with all of its words, and then edit distance. */
 export function nearestSetting(name: string): NodeSettingName | null {
   const given = name.toLowerCase().replaceAll(/[-_]/g, '.')
   if (isNodeSetting(given)) return given

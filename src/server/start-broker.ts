@@ -1,3 +1,5 @@
+// `startBroker()` embeds a cluster of one node in an application's process. The node has both roles. Its controller starts first, and its
+// broker only once the data directory is known not to belong to a larger cluster.
 import { resolve } from 'node:path'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
@@ -92,6 +94,7 @@ async function startServer(
     const isInUse = cause instanceof VltavaError && cause.message.includes(`${path} is in use`)
     const owner = isInUse ? await readLockOwner(environment, path) : null
     const { pid, startTime } = environment.process.identity
+    // If this very process holds the directory's lock, replace the error by one that says so.
     if (owner?.pid !== pid || owner.startTime !== startTime || isInOtherPidNamespace(environment, owner))
       throw cause
     throw new VltavaError(

@@ -49,10 +49,11 @@ export interface PreviousRun {
   readonly brokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
   /**
-   * Whether the logs may be older than the controller believes. That is so if the last run did not stop cleanly, or if it stopped
-   * while `hasUnconfirmedLogs` was true.
+   * Whether any log may be an old copy, as on a disk that was restored from a snapshot. That is so if the last run did not stop cleanly, or
+   * if it stopped while `hasUnconfirmedLogs` was true.
    */
   readonly mayBeRolledBack: boolean
+  /** The latest committed metadata that the broker has seen. A controller that lacks it refuses the registration. */
   readonly appliedMetadata?: MetadataPosition | undefined
 }
 
@@ -65,6 +66,10 @@ interface LogStatusSource {
   readonly damagedLogs: readonly TopicPartition[]
   /** Logs whose tail was truncated by recovery; complete once `offlineLogs` is not null. */
   readonly logsTruncatedByRecovery: readonly TruncationReport[]
+  /**
+   * A conflict is a case in which a leader lacks records of another replica that may be committed. Heartbeats report the conflicts, and the
+   * controller then compares the logs.
+   */
   readonly conflicts: {
     readonly reports: readonly LogConflict[]
     readonly hasUnconfirmedLogs: boolean
@@ -112,7 +117,10 @@ export class BrokerLifecycle {
     return this.#isFenced
   }
 
-  /** Whether the controller may elect a replica of this broker as complete, although its log may be an old copy. */
+  /**
+   * Whether a log may be an old copy, and no other replica has vouched for it since the start. The controller could otherwise elect it as
+   * complete, so heartbeats report this as `uncleanStart`.
+   */
   get hasUnconfirmedLogs(): boolean {
     const { areStartupLogsOpen, conflicts } = this.#options.registry()
     return areStartupLogsOpen ? conflicts.hasUnconfirmedLogs : this.#options.previousRun.mayBeRolledBack

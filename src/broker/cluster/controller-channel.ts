@@ -26,6 +26,7 @@ const DELAY_BEFORE_RELAYING_MS = 100
 const RELAYED_CONNECTION_ADVICE =
   'check the network between this broker and the controller; it returns to the direct link by itself'
 
+/** A route through another voter, or one of the two outcomes that `#relayIfControllerSilent` describes. */
 type RouteChoice = ControllerRoute | 'direct' | 'undecided'
 type DiscoveryResponse = ResponseOf<typeof findController>
 
@@ -48,6 +49,7 @@ export interface ControllerChannelOptions {
 
 interface ControllerRequestOptions {
   readonly timeoutMs: number
+  /** A hard timeout. Unlike `timeoutMs`, it applies even while bytes are being transferred. */
   readonly limitMs?: number
   /** Set this for a change that the broker repeats until it gets a response. The timeout then grows while commits are slow. */
   readonly isAdaptive?: boolean

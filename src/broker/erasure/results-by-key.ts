@@ -1,5 +1,9 @@
-// Finds the results and progress that workers with `resultsByKey` have stored under an erased key. They are in a topic of the
-// application, so Vltava only reports them. The broker does not know which topics those are, but their records say so.
+// Finds what is left of an erased key in the results topics on this broker. A queue worker with the option `resultsByKey` stores the result
+// and the progress of each job under the job's own key, in a topic of the application. Erasing the key in the jobs' topic does not remove
+// those records, so the status of the erasure reports them as *copies*.
+//
+// The broker does not know which topics hold results. So it looks the key up in the topics with a key index, and recognizes results by
+// their headers.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { checkErasedCopies } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -21,6 +25,10 @@ type Erasure = RequestOf<typeof checkErasedCopies> & { readonly topic: string }
 type Copy = ResponseOf<typeof checkErasedCopies>['copies'][number]
 
 export interface ResultsByKey {
+  /**
+   * At most one for each topic. The reason `scheduled` means that the key was erased there too and the removal is pending, `other-file`
+   * that the broker will not remove the copy, and `unreachable` that the search failed.
+   */
   readonly copies: Copy[]
   /** The partitions in which the key was erased too. Their removed segments may still be on the disk. */
   readonly holders: (TopicPartition & { readonly topic: string })[]
@@ -42,6 +50,7 @@ export async function findResultsByKey(
     try {
       const whole = { startOffset: log.logStartOffset, endOffset: log.logEndOffset }
       const marker = await keyIndex.latestErasure(erasure.key, whole)
+      // A marker is applied once the key's earlier records are gone from the segments. Only later records can then be copies.
       const isApplied = marker !== null && marker < log.compaction.erasedBelow
       if (isApplied) found.holders.push({ topicId, partition, topic })
       const startOffset = isApplied ? marker + 1 : whole.startOffset
@@ -57,6 +66,7 @@ export async function findResultsByKey(
   return found
 }
 
+/** Resolves to the offset of the last result or progress record of an erased job; null if there is none. */
 async function findLastCopy(
   index: KeyIndex,
   erasure: Erasure & { readonly startOffset: Offset },
@@ -80,7 +90,10 @@ async function findLastCopy(
   return page.endOffset < endOffset ? (last ?? page.endOffset) : last
 }
 
-/** The id of a result is its `resultKey()`, which names the job. Progress names it only if the job has no id. */
+/**
+ * Whether the record belongs to a job before the erasure marker. The id of a result names the job's topic, partition and offset. A progress
+ * record names them only if the job has no id of its own; otherwise its timestamp decides.
+ */
 function isOfErasedJob(record: RecordView, erasure: Erasure, cpu: ChecksumsAndCodecs): boolean {
   const job =
     headerOf(record, JOB_HEADER, cpu) === 'result'

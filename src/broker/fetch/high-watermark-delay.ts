@@ -25,7 +25,10 @@ export class HighWatermarkDelay {
     this.#timer = new WakeTimer(clock, () => this.#checkDue())
   }
 
-  /** Starts afresh for a new request. The previous response has carried the delayed high watermarks, or this request finds them again. */
+  /**
+   * Starts afresh for a new request. The previous response has carried the delayed high watermarks, or this request finds them again.
+   * @param isAllowed whether the follower's request accepts late high watermarks
+   */
   onRequest(isAllowed: boolean, nowMs: number): void {
     const isBusy = nowMs - this.#lastRequestAtMs < 2 * HIGH_WATERMARK_DELAY_MAX_MS
     const delayMs = isBusy ? HIGH_WATERMARK_DELAY_MAX_MS : HIGH_WATERMARK_DELAY_MIN_MS

@@ -1,5 +1,10 @@
-// Samples the lag of active groups periodically, so that a single describe request can report a trend. Less often, it samples all
-// groups and queues for the console's charts (docs/adr/0046-brokers-keep-an-hour-of-traffic.md).
+// Measures the lag of the groups that this broker coordinates, for two purposes:
+// - A *trend* is how fast a group's lag grows in one partition. Groups with members are sampled periodically, so that a single describe
+//   request can report it.
+// - The console's charts show the last hour of groups and queues (ADR 46). `groups.histories` keeps those series, within a budget. They
+//   grow by one *step* every few samples.
+//
+// `probeGroup` lists the offsets of a group that a step must measure, and turns their lags into one reading of the group.
 import type { GroupHistoryResponse } from '../../formats/protocol/surveys/group-history.ts'
 import {
   type GroupOffset,
@@ -32,6 +37,7 @@ export interface LagTrendsOptions extends Omit<BrokerContext, 'settings'> {
   readonly groups: Pick<GroupCoordinator, 'groupViews' | 'allGroups' | 'viewOf' | 'histories'>
 }
 
+/** The recent samples behind the trend of one partition. They are no part of the charts. */
 interface LagHistory {
   readonly groupOffset: GroupOffset
   readonly samples: readonly LagSample[]
@@ -80,7 +86,10 @@ export class LagTrends {
     )
   }
 
-  /** A history has totals over all topics, which cannot be filtered. So a caller who may not describe one of them gets no history. */
+  /**
+   * Returns a group's series for the charts. It has totals over all of the group's topics, which cannot be filtered, so a caller who may
+   * not describe one of them gets none.
+   */
   async history(groupId: string, isVisible: (topic: string) => boolean): Promise<GroupHistoryResponse> {
     const { groups } = this.#options
     const probe = probeGroup(await groups.viewOf(groupId), this.#partitionsCount)
@@ -115,7 +124,10 @@ export class LagTrends {
     step?.end(stepLags)
   }
 
-  /** The budget of the histories keeps all their partitions within one lag request. */
+  /**
+   * Begins a step of the charts. Returns the offsets to measure, and a function that stores their lags. The budget of the charts keeps all
+   * those offsets within one lag request.
+   */
   #beginHistoryStep(): { readonly positions: Positions; end(lags: Lags): void } {
     const { groups } = this.#options
     const { histories } = groups

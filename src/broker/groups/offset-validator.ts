@@ -150,6 +150,7 @@ export class OffsetValidator {
     if (left().length > 0) throw noLeaderError(groupId)
   }
 
+  /** One sweep over all groups. Resolves to the delay before the next sweep, or NEVER. */
   async #validateAll(): Promise<number> {
     const { shards, tasks } = this.#options
     let delayMs = shards.size > 0 && shards.hasUnavailablePartition ? RETRY_MS : NEVER
@@ -171,7 +172,10 @@ export class OffsetValidator {
     return delayMs
   }
 
-  /** Gives an epoch to a queue's resets that release 0.4.0 stored without one. The partition's leader validates those itself. */
+  /**
+   * Gives a leader epoch to the offsets to which a queue was reset, if release 0.4.0 stored them without one. The partition's leader
+   * validates those itself. Resolves to the delay before another attempt, or NEVER.
+   */
   async #stampQueue({ groupId, share }: Group): Promise<number> {
     const { epochs, shards } = this.#options
     const resets = share?.resetsWithoutEpoch() ?? []
@@ -212,8 +216,9 @@ export class OffsetValidator {
   }
 
   /**
-   * A member of the classic protocol may have read records that were lost, although its committed offset is still valid. Members of the
-   * newer protocols always validate epochs themselves.
+   * Whether the partition has accepted a loss of committed records, as in an unclean election, since the offset was last valid, and the
+   * group has classic members. Those may have read lost records, although the committed offset is still valid. Members of the newer
+   * protocols always validate epochs themselves.
    */
   #mayHaveReadLostRecords(groupId: string, stored: StoredOffset): boolean {
     const { shards, registry } = this.#options
@@ -261,6 +266,10 @@ export class OffsetValidator {
     )
   }
 
+  /**
+   * Acts on the leader's report about one offset: accepts the offset, stamps it with an epoch, or rewinds it. Resolves to the delay before
+   * another attempt, or NEVER if the offset is settled.
+   */
   async #apply(
     groupId: string,
     stored: StoredOffset,
@@ -346,7 +355,7 @@ function noLeaderError(groupId: string): VltavaError {
   )
 }
 
-/** A transaction that names no member cannot be fenced by removing one. */
+/** Refuses a transaction's commit that would overwrite a rewind. The commit names no member, so removing members has not stopped it. */
 function rewoundError(groupId: string, { topic, partition, committed }: StoredOffset): VltavaError {
   return new VltavaError(
     'STALE_MEMBER_EPOCH',

@@ -1,5 +1,8 @@
 // Cancels jobs of a queue. A job that is in the log is cancelled by its offset, in the share partition at its leader. A delayed job is
 // still a timer, so the timer is cancelled instead.
+//
+// A share partition's *host* runs it at the leader: `core` has the states of the jobs, and `stateWriter` stores them at the coordinator.
+// The job that a worker holds is `acquired`, and one that waits for a retry is in `backoff`.
 import { equalBytes } from '../../base/bytes.ts'
 import type { RecordState } from '../../core/queues/record-ranges.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -35,6 +38,7 @@ export async function cancelOffsets(
     const fromOffset = Math.max(firstOffset, core.state.endOffset)
     const count = core.cancel(firstOffset, lastOffset, states)
     host.onChange()
+    // Wait until the cancellation is stored, and then until the lease of the previous leader has run out.
     const error = await stateWriter.confirm()
     if (error === null) host.notifyOfCancellations(request)
     if (error === null && (await predecessorStopped)) {
@@ -50,6 +54,10 @@ export async function cancelOffsets(
   })
 }
 
+/**
+ * Resolves to whether the delayed job is cancelled. `sendId` is the random id of the send that created it, so a later job with the same id
+ * is left alone.
+ */
 export async function cancelTimer(
   context: JobsContext,
   { topicId, key, id, sendId }: RequestOf<typeof cancelDelayedJob>,

@@ -5,6 +5,10 @@
 // The id is checked before the condition, so that a retry finds its original. No result is reported before the record that caused it is
 // committed, because a failover could still lose it (KEY-04). A failed condition also waits until the leadership is confirmed, because the
 // condition may be true at a successor (KEY-23).
+//
+// A condition asks that the key is absent, that it has a given *version* (the offset after its latest record, with the leader epoch), or
+// that the log ends at a given offset. An item can also be a queue's job that is delayed, or whose id becomes free once the job is
+// finished. `JobIds` says whether such an id is taken.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { concatBytes, equalBytes } from '../../base/bytes.ts'
 import { isJobBatch, itemIdOf } from '../../core/keys/index-batches.ts'
@@ -170,6 +174,7 @@ export class PartitionAppend {
     this.#undecided.splice(0, count)
   }
 
+  /** Decides a plain item. It is refused while the key's latest record is unstable, which means that its transaction may yet abort. */
   #decide(item: Item): void {
     const { request, search } = item
     const original = search?.original ?? null
@@ -182,6 +187,10 @@ export class PartitionAppend {
     else this.#onFailedCondition(item, latest)
   }
 
+  /**
+   * Decides a job. `own` is the record that an earlier attempt of the same send has stored, and counts as success. Another job that still
+   * holds the id, in the log or as a timer, makes this one a duplicate. Otherwise the job is appended, or becomes a timer if it is delayed.
+   */
   #decideJob(item: Item, jobIds: JobIds): void {
     const { own, original } = item.search!
     const error = jobIds.errorOf(item)
@@ -228,6 +237,10 @@ export class PartitionAppend {
     )
   }
 
+  /**
+   * Reports a conflict if the expected version is, or was, in this log. Otherwise it reports what is wrong with that version, for example
+   * that a failover has lost it.
+   */
   #onVersionConflict(item: Item, latest: LatestEntry | null): void {
     const { condition, expectedOffset, expectedEpoch } = item.request
     const { log, bounds, leaderEpoch, stateMachine } = this.#role
@@ -273,6 +286,7 @@ export class PartitionAppend {
     return batchResult('duplicate', read.batch, 0)
   }
 
+  /** @param isFinal whether the conflict also proves that no earlier attempt of the item was stored, or can be */
   #conflict(nextOffset: Offset, isFinal: boolean): ItemResult {
     return { ...blankResult('conflict'), nextOffset, leaderEpoch: this.#epochBefore(nextOffset), isFinal }
   }
@@ -377,6 +391,7 @@ function versionOffsetOf(latest: KeyEntry | null): Offset {
   return latest === null || isTombstone(latest) ? 0 : latest.offset + 1
 }
 
+/** Whether the record is the item's original. `read` is a number if the log has no such record any more. */
 function isOriginal(read: FoundRecord | Offset, { id, request, batch }: Item): read is FoundRecord {
   if (typeof read === 'number' || isErasureMarker(read.batch, 0) !== isErasureMarker(batch, 0)) return false
   const storedId = itemIdOf(read.batch, read.cursor)

@@ -31,7 +31,9 @@ import { TieringManager, type TieringManagerOptions } from './tiering/tiering-ma
 export interface RemoteReaders {
   readonly stores: ObjectStores
   readonly reader: RemoteLogReader
+  /** Serves reads of the records that are only in the store. */
   readonly remoteReads: RemoteReads
+  /** Loads what a replica needs to start or rebuild its log: leader epochs, the state of producers, and the batches of a restore. */
   readonly history: RemoteHistory
 }
 
@@ -82,17 +84,24 @@ export interface RemoteStorageOptions
 
 export class RemoteStorage implements BrokerFeature {
   readonly readers: RemoteReaders
+  /** Decides whether this broker may rely on its store. */
   readonly probe: StoreProbe
+  /** Deletes the objects to which no remote log and no backup refers. */
   readonly collector: ObjectCollector
   readonly tiering: TieringManager
   readonly restores: RestoreManager
+  /** Records missing or corrupt objects in the metadata, which starts their repair. */
   readonly damage: DamageReporter
+  /** Confirms that the store has records before a replica deletes its own copy of them. */
   readonly guard: LocalCopyGuard
+  /** Looks for missing or corrupt objects in the background. */
   readonly checker: StoreChecker
   readonly #backups: Backups
+  /** Tells the controller whether a replica that is to be removed has the last intact copy of a record. */
   readonly #removalChecks: RemovalChecks
   readonly #cacheLimitBytes: number
   readonly #context: TakeoverContext
+  /** The store's URL if the system may erase the store but keep the data directory, which deserves a warning; otherwise null. */
   readonly #temporaryUrl: string | null
 
   constructor(options: RemoteStorageOptions) {
@@ -114,7 +123,8 @@ export class RemoteStorage implements BrokerFeature {
     this.#removalChecks = new RemovalChecks(options, this.guard)
     this.#backups = new Backups(context)
     this.restores = new RestoreManager(context)
-    // A scope of its own, so that no other component can end its wait for readers early.
+    // The collector waits for reads in flight before it deletes. It gets its own task scope, so that no other component can end that wait
+    // early.
     this.collector = new ObjectCollector({ ...context, tasks: options.tasks.child() })
   }
 

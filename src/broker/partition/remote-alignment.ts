@@ -22,6 +22,7 @@ export interface RemoteAlignmentOptions {
   readonly log: PartitionLog
   /** The applied metadata, which can change during a task. */
   readonly remoteLog: () => RemoteLog
+  /** Reads leader epochs, producer state and batches from the partition's objects. */
   readonly history: () => PartitionHistory
   /** Called when the log is ready after `prepareToLead` returned false. */
   readonly onPrepared: () => void
@@ -105,6 +106,10 @@ export class RemoteAlignment {
     await Promise.allSettled(this.#logOperations)
   }
 
+  /**
+   * Makes the log fit to lead. If it does not continue the objects, it is discarded and starts again at their end. If the partition is
+   * being restored, the rest of its records are downloaded.
+   */
   async #loadLog(): Promise<void> {
     const { environment, log, remoteLog, history } = this.#options
     const { range } = remoteLog()
@@ -138,7 +143,10 @@ export class RemoteAlignment {
       )
   }
 
-  /** Every download yields the same records, so this one can continue the log that an earlier leader has downloaded and replicated. */
+  /**
+   * Appends downloaded batches. Every download yields the same records, so it can continue a log that an earlier leader has downloaded and
+   * replicated in part.
+   */
   async #appendDownloaded(batches: Uint8Array, fromOffset: Offset, endOffset: Offset): Promise<void> {
     const { environment, log, remoteLog } = this.#options
     const parts = clipLeadingEmptyBatch(batches, fromOffset, environment.cpu)
@@ -147,7 +155,7 @@ export class RemoteAlignment {
     // The log can start inside its first batch.
     const restarts = isEmpty && baseOffset !== log.logEndOffset
     if (restarts) await log.truncateFullyAndStartAt(baseOffset)
-    // Aborted records are left out, as after a compaction.
+    // A download leaves out aborted records, so the log records the downloaded range as compacted.
     const compaction = { compactedBelow: Math.max(endOffset, log.compaction.compactedBelow) }
     if (log.compaction.mustRecordLeaderCompaction(compaction))
       await log.compaction.recordLeaderCompaction(compaction)

@@ -29,7 +29,7 @@ export async function findTimestamp(
         'CORRUPT_MESSAGE',
         `This replica lacks records before offset ${firstReadableOffset} that are not in the object store either. Try again after its repair.`,
       )
-    // Records that left the disk meanwhile were searched in neither tier.
+    // Search again if the start of the local log moves meanwhile, because the records that left the disk were searched in neither place.
     const hasMoved = (): boolean =>
       log.remoteRange !== null && log.firstReadableOffset !== firstReadableOffset
     try {
@@ -46,7 +46,10 @@ export function searchOvertakenError(): VltavaError {
   return new VltavaError('OFFSET_NOT_AVAILABLE', 'Records were deleted during the search; try again.')
 }
 
-/** Binary search over time, because the largest timestamp of a segment may belong to a deleted or uncommitted record. */
+/**
+ * Finds the record with the largest timestamp. It is a binary search over time, because the largest timestamp of a segment may belong to a
+ * deleted or uncommitted record.
+ */
 export async function findMaxTimestamp(
   replica: Replica,
   search: RemoteSearch,

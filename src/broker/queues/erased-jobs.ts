@@ -1,5 +1,8 @@
 // When a key is erased, this file cancels those of its jobs that a queue has delivered already: they run, wait for a retry or wait for
 // their dead letter (ADR 117). Undelivered jobs need nothing, because queues read the log through `UnerasedLog`, which hides them.
+//
+// Each queue that reads the partition has a *host* at its leader, whose `core` has the states of the jobs. `jobErrors` removes the stored
+// error texts of erased jobs, which may quote their records.
 import type { RecordState } from '../../core/queues/record-ranges.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -39,8 +42,9 @@ export class ErasedJobs {
   }
 
   /**
-   * Returns the response to send. An erasure whose jobs could not be ended is not confirmed, so its client repeats it. The states
-   * need not be stored first, since a later leader skips these jobs anyway.
+   * Cancels the jobs of the erasures that `response` reports as committed, and returns the response to send. If that fails, their outcome
+   * becomes `unknown`, so the client repeats them. The cancellations need not be stored first, since a later leader skips these jobs
+   * anyway.
    */
   async afterErase(request: RequestOf<typeof eraseKeys>, response: Response): Promise<Response> {
     const partitions = response.partitions.map(async (result, p) => {

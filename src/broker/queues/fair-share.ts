@@ -6,6 +6,7 @@ const BURST_MS = 50
 
 /** Whether a member is waiting for records at this broker, and how many it has just got. */
 export class MemberDemand {
+  /** How many of the member's fetches are parked, which means that they wait at this broker for records. */
   #parkedCount = 0
   #expectedUntilMs = Number.NEGATIVE_INFINITY
   #burstEndMs = Number.NEGATIVE_INFINITY

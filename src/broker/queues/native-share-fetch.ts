@@ -1,5 +1,8 @@
 // Serves a share fetch of the native protocol. A distant worker's fetch can grant a window, which is a number of records that the broker
 // may deliver in further responses (pushes) until the next fetch arrives. That saves round trips (ADR 105).
+//
+// A *session* is the state of one member at this broker, with the locks on the records that it holds. To close it with `release` gives
+// those records back to the queue.
 import { totalBytes } from '../../base/bytes.ts'
 import { lengthOf } from '../../core/queues/record-ranges.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -50,6 +53,7 @@ export async function handleShareFetch(
   session.onCancelled ??= (jobs) => void connection.notify(jobsCancelled, jobs)
   const requestNumber = session.window.onRequest(body.fetchesInFlight ?? null)
   const first = toResponse(session, await session.fetch(request, response))
+  // Push only if this fetch has granted a window, and no later fetch has replaced it.
   if (!session.window.onResponse(requestNumber)) return first
   let left = limitsAfter(first, { maxRecords: windowRecords, maxBytes })
   if (left === null) return first
@@ -91,7 +95,10 @@ function toResponse(
   }
 }
 
-/** What the response leaves of a window; null if that is nothing, or if the member must first react to the response. */
+/**
+ * What the response leaves of a window; null if that is nothing, or if the member must first react to the response. It must react to an
+ * error, and to the news that a record whose worker was lost waits for its last attempt.
+ */
 function limitsAfter({ body }: Response, { maxRecords, maxBytes }: Limits): Limits | null {
   const left = { maxRecords, maxBytes }
   for (const { error, acquired, batchesBytes } of body.partitions) {

@@ -1,4 +1,8 @@
-// The native protocol's handlers for the share partitions that this broker leads.
+// The native protocol's handlers for the queues of the partitions that this broker leads. Workers fetch and acknowledge jobs, and operators
+// list, inspect and retry them.
+//
+// A *session* is the state of one member at this broker, with the locks on the jobs that it holds. It belongs to one connection, so an
+// acknowledgement from another connection finds no locks.
 
 import { toWireError } from '../../formats/protocol/error-schema.ts'
 import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../../formats/protocol/queues/queue-jobs.ts'
@@ -24,6 +28,7 @@ export function addShareHandlers(
   router.handle(shareFetch, (call, permissions) => handleShareFetch({ shares, counters }, call, permissions))
   router.handle(shareAcknowledge, async ({ body, connection }) => {
     const session = shares.find(body)
+    // With `mayWait`, the write of an accepted job is delayed so that it can be shared. An empty request asks to start those writes now.
     if (body.acknowledgements.length === 0) shares.startDelayedWrites(body.groupId)
     const errors = await Promise.all(
       body.acknowledgements.map((acknowledgement) => {
@@ -37,10 +42,12 @@ export function addShareHandlers(
   })
   router.handle(closeShareSession, ({ body, connection }) => {
     const session = shares.find(body)
+    // `return` gives the member's jobs back without counting their deliveries as attempts.
     if (session?.connection === connection) session.close('return')
     return { body: {} }
   })
   router.handle(resumeDeadLetters, ({ body }) => {
+    // The stored state has dead letters that are not written yet. Loading the share partition resumes that work.
     shares.load(body)
     return null
   })

@@ -23,7 +23,11 @@ const REQUEST_OPTIONS = { timeoutMs: 5_000, isAdaptive: true } as const
 type Request = RequestOf<typeof findSlowestQueues>
 type RequestedLog = Request['logs'][number]
 
-/** Resolves to the slowest queue of each log, or null where the topic has none. @throws VltavaError */
+/**
+ * Resolves to the slowest queue of each log, which is the one that has finished the least of it, or null where the topic has none.
+ * @param offsets single jobs to check: the result lists those that any queue may still deliver
+ * @throws VltavaError
+ */
 export async function pollSlowestQueues(
   { peers, freshImage }: Pick<BrokerContext, 'peers' | 'freshImage'>,
   roles: readonly LeaderRole[],
@@ -58,6 +62,7 @@ export async function pollQueues(
   return responses.flatMap(({ body }) => body.groupIds)
 }
 
+/** The partitions of the offsets topic, called shards, by the broker that leads them. Throws if some queues could be missed. */
 function coordinatorsOf(image: ClusterImage): ReadonlyMap<NodeId, Request['shards']> {
   // A restore creates the partitions of the coordinators in several steps.
   if ([...image.restores.values()].some(({ topic, status }) => topic === null && status === 'creating'))

@@ -1,5 +1,5 @@
-// Reads a log for one share partition, and keeps the last reads. Members take a few records each, so without them a large batch
-// would be read and decompressed again for every fetch. Acquiring is synchronous; a read from a file only fills this cache.
+// Reads a log for one share partition, and caches the last reads. Members take a few records each, so without the cache a large batch would
+// be read and decompressed again for every fetch. A member acquires records synchronously; a read from a file only fills the cache.
 
 import { countWhile } from '../../base/count-while.ts'
 import { type ReadBatch, toReadBatches } from '../../core/queues/read-batch.ts'
@@ -44,7 +44,10 @@ export class ShareReadBudget {
     this.limitBytes = limitBytes
   }
 
-  /** Evicts other reads to make room. This one stays even if it is too large, so that its reader makes progress. */
+  /**
+   * Adds bytes to the size of `read`, and evicts other reads to make room. `read` itself stays even if it is too large, so that its reader
+   * makes progress.
+   */
   grow(read: CachedRead, sizeBytes: number): void {
     if (!read.owner.has(read)) return
     this.#reads.add(read)
@@ -89,6 +92,7 @@ export interface ShareLogReaderOptions extends Pick<BrokerContext, 'environment'
 
 export class ShareLogReader {
   readonly #options: ShareLogReaderOptions
+  /** The log without its erased records. It calls a cached read outdated if an erasure may have been acknowledged since. */
   readonly #log: UnerasedLog
   /** The least recently used first. */
   readonly #reads = new Set<CachedRead>()

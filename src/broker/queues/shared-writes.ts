@@ -10,7 +10,7 @@ import { timeSkipsOf } from '../../base/time-skips.ts'
 
 /** How long a confirmed write allows a partition to deliver records, counted from the start of the write. */
 export const LEASE_MS = 1_000
-/** The longest delay of an accept that nobody waits for. */
+/** The longest delay of a write that only stores accepted jobs, and that nobody waits for. */
 const WRITE_DELAY_MAX_MS = 100
 /** Leases of this age are renewed, at most once in this interval. Two intervals, the delay above and a write must fit into a lease. */
 const RENEWAL_INTERVAL_MS = 400
@@ -75,7 +75,7 @@ export class SharedWrites {
     this.#delayed.add(writer)
   }
 
-  /** Starts and returns the delayed writes. */
+  /** For a shutdown: starts the delayed writes, returns their promises, and delays no later write. */
   endDelays(): Promise<unknown>[] {
     this.#mayDelay = false
     return [...this.#delayed].map((writer) => writer.whenStored())

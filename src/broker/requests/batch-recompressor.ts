@@ -146,7 +146,7 @@ export class BatchRecompressor {
   }
 }
 
-/** One batch after the other, because the scheduler has granted one thread. */
+/** Compresses one batch after the other, because the produce path allows each append only one background thread. */
 async function compressInTurn(
   batches: readonly ValidatedBatch[],
   compress: (records: Uint8Array) => Promise<Uint8Array>,

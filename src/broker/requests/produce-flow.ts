@@ -80,7 +80,10 @@ export interface ProduceHandlerOptions {
   readonly registry: PartitionRegistry
   readonly counters: BrokerCounters
   readonly verifier: TransactionVerification
-  /** A topic whose limits name a converter takes no records unless that converter is here. */
+  /**
+   * A converter lets a feature check, rewrite and append the batches of one of its topics. A topic whose limits name a converter takes no
+   * records unless that converter is here.
+   */
   readonly converters?: Readonly<Record<ConverterName, BatchConverter>>
   /** Delays responses while a topic's key index is behind its log. If it is absent, producers never wait for an index. */
   readonly backpressure?: IndexBackpressure

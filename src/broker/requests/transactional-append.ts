@@ -34,11 +34,15 @@ export interface TransactionalAppend {
   readonly version: TransactionVersion
 }
 
-/** The first header is enough: the log refuses a batch with a producer id unless it is the only one. */
+/** Checks only the first batch, because the log refuses a batch with a producer id unless it is the only one. */
 export function isTransactionalAppend(batches: Uint8Array): boolean {
   return batches.length >= HEADER_BYTES && isTransactional(batches, 0) && magicOf(batches, 0) === MAGIC
 }
 
+/**
+ * Returns the guard of the batch's transaction, and starts its verification if necessary. The caller awaits `guard.verification`, and calls
+ * `requireStillGuarded` right before the append.
+ */
 export function guardAppend(
   role: LeaderRole,
   batch: Uint8Array,

@@ -74,6 +74,7 @@ export class PointKeeper {
     }
   }
 
+  /** Whether this broker is a standby that has had no point yet, and so is still making its first copy. */
   get isFirstCopy(): boolean {
     return !this.#hasHadPoint && this.#isStandby
   }
@@ -88,6 +89,7 @@ export class PointKeeper {
     return isStandbyNode(this.#options.image(), this.#options.nodeId)
   }
 
+  /** Makes one attempt to advance the point. Resolves to the delay before the next one. */
   async #run(run: TaskRun): Promise<number> {
     const { pointGuard, settings, environment } = this.#options
     const intervalMs = settings.standbyPointIntervalMs
@@ -127,6 +129,7 @@ export class PointKeeper {
       atMs: Math.max(0, Math.floor(requested.wallMs + delayMs)),
       metadataOffset: cut.metadataOffset,
     }
+    // `store` resolves to false if a log has lost records of the cut meanwhile, or was repaired.
     do await this.#waitFor(next, cut)
     while (!(await pointGuard.store(next, point)))
     const isFirst = !this.#hasHadPoint
@@ -136,6 +139,7 @@ export class PointKeeper {
     onChange()
   }
 
+  /** Polls the active ordinary broker with the lowest id for a cut. The cut began at least `delayMs` after the first request. */
   async #requestCut(): Promise<{ readonly cut: StandbyCut; readonly delayMs: number }> {
     const { peers, image, environment } = this.#options
     const brokerId = choreBrokerOf(image())
@@ -200,6 +204,7 @@ export class PointKeeper {
     return reason
   }
 
+  /** Whether one log has reached the cut. A deleted partition counts as reached. */
   #check(key: PartitionKey, point: PartitionPoint): PointCheck {
     const { image, registry } = this.#options
     const assigned = partitionOf(image(), point)

@@ -1,5 +1,9 @@
 // Serves `update-job-timers` for one partition of the timer topic: looks up, adds and cancels the timers of delayed jobs that have an id
 // (ADR 107). It responds only with committed state, and only once a write or a check has confirmed that this broker still leads.
+//
+// Each job carries the random *send id* of the call that sent it, which tells a retry from another job with the same id. A cancellation
+// applies only to the job with its send id. An addition replaces an existing timer only if that job was cancelled or has ended
+// (`replaces`).
 import { idHeaderOf } from '../../core/keys/index-batches.ts'
 import { readDueTime } from '../../core/timers/due-time.ts'
 import { cancelled, replaces, sendIdOf } from '../../core/timers/job-timer.ts'
@@ -38,7 +42,8 @@ export async function applyJobTimerUpdates(
   if (operations.some(({ add }) => add !== null)) await options.timerClock.refresh()
   const read = new Map<Offset, Timer>()
   const findEntries = () => ids.map((id) => log.index.find(topicId, id))
-  // There is no await between the last lookup and the append.
+  // The index has only the offsets of timers, so read their records. It can change during a read, so repeat until all are read. There is no
+  // await between the last lookup and the append.
   let entries = findEntries()
   for (; ; entries = findEntries()) {
     const unread = entries.flatMap((entry) => (entry === null || read.has(entry.offset) ? [] : entry))
@@ -74,6 +79,7 @@ export async function applyJobTimerUpdates(
     if (timer !== existing) changes.push({ timer: timer!, timestampMs })
     return { error: null, timer: timer && { ...timer.job!, dueMs: timer.dueMs, sendId: sendIdOf(timer) } }
   })
+  // A committed write proves the leadership. Without one, confirm it separately, and wait until the timers that were read are committed.
   if (changes.length > 0) await log.commit(packTimers(changes, cpu).map((builder) => builder.build()))
   else {
     await confirmLeadership(log.role)

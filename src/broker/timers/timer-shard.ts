@@ -1,5 +1,8 @@
 // The timers of one partition of the timer topic, during one leadership. The shard builds the index from the log, and connects its parts:
 // the writer appends what clients produce, the dispatcher publishes due timers, and the upkeep does background writes.
+//
+// A timer's *target* is the topic to which it will be published. The index is in memory, and has one table of timers for each target. A
+// timer is *blocked* if it is due but its target did not take it.
 
 import { decodeSchedule, idOf } from '../../core/timers/stored-timer.ts'
 import { TimerIndex } from '../../core/timers/timer-index.ts'
@@ -78,7 +81,7 @@ export class TimerShard implements Shard {
     this.#loaded?.upkeep.wake()
   }
 
-  /** Empty while the shard is loading. Leaves out deleted targets. */
+  /** Counts the pending timers of each target. It leaves out deleted targets, and returns nothing while the shard is loading. */
   count(): TargetCount[] {
     if (this.#loaded === null) return []
     const { log, dispatcher } = this.#loaded
@@ -200,6 +203,7 @@ export class TimerShard implements Shard {
     this.#wakeUpkeepIfNeeded()
   }
 
+  /** The upkeep splits scattered batches: large ones whose timers are due at very different times. */
   #wakeUpkeepIfNeeded(): void {
     if (this.#loaded!.log.index.scatteredBatches.length > 0) this.#loaded!.upkeep.wake()
   }

@@ -167,7 +167,8 @@ export class TimerWriter {
         'INVALID_RECORD',
         `A request may hold only one batch for each partition of ${TIMERS_TOPIC}.`,
       )
-    // The log does not store a retry, which must not fail because the target or an ACL has changed since.
+    // Skip the conversion of a producer's retry, which the log recognizes and does not store. It must not fail because the target or an ACL
+    // has changed since.
     if (log.role.log.producers.state.isDuplicate(batches))
       return log.append(batches, acks, isPipelined, transactionVersion)
     const needs: Needs = { missingTargets: [], upserts: [] }
@@ -250,7 +251,7 @@ export class TimerWriter {
     }
   }
 
-  /** All producers retry NOT_ENOUGH_REPLICAS, and expect no coordinator errors. */
+  /** Throws NOT_ENOUGH_REPLICAS until the timers are loaded. All producers retry that error, and they expect no coordinator errors. */
   #requireLog(): TimerLog {
     try {
       if (this.#log === null) this.#loader.requireLoaded()

@@ -9,7 +9,7 @@ import { type PartitionKey, partitionKey, type TopicPartition } from '../../mode
 interface Hold {
   readonly holdId: string
   readonly lease: Timer
-  /** Resolves to false if the hold ends first. */
+  /** Resolves to true once the earlier decisions have all their markers; to false if the hold ends first. */
   readonly drained: Deferred<boolean>
   readonly released: Deferred<void>
   readonly waiting: object[]
@@ -41,12 +41,13 @@ export class MarkerGate {
     return this.whenReleased
   }
 
-  /** Reports the partitions that still lack the marker of a committed decision. */
+  /** Reports the partitions that still lack the marker of a decision that is safely stored. */
   awaits(decision: object, unmarked: ReadonlySet<TopicPartition>): void {
     this.#unmarked.set(decision, unmarked)
     this.#checkDrained()
   }
 
+  /** Call when no more markers of the decision will be written. */
   leave(decision: object): void {
     this.#inFlight.delete(decision)
     this.#stuck.delete(decision)

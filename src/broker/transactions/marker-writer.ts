@@ -98,6 +98,7 @@ export class MarkerWriter {
   }
 }
 
+/** @param outcome undefined if the write has not ended, null if it succeeded, and otherwise what it threw */
 function toMarkerError(outcome: unknown): WireError | null {
   if (outcome === undefined)
     return wireError('REQUEST_TIMED_OUT', 'The in-sync replicas did not store the marker in time.')

@@ -1,4 +1,7 @@
-// Matches transactions that are open in partitions with those that coordinators have.
+// Finds the transactional id of a transaction that is open in a partition. The partition knows only the producer id, so every coordinator
+// is asked whether it has such a transaction. One that no coordinator has is hanging: nothing will end it.
+//
+// The *state partitions* are those of the coordinators' internal topic. The leader of each is a coordinator.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { ClusterImage, PartitionImage } from '../../core/metadata/cluster-image.ts'

@@ -1,5 +1,6 @@
-// Provides the time by which retention and compaction delete records, and whether the wall clock can be trusted (decided by
-// core/log/wall-clock-validator.ts). Logs each change of that trust.
+// Provides the time by which retention and compaction delete records, and says whether the wall clock can be trusted. A machine that boots
+// in the year 2100 must not delete everything. So `WallClockValidator` compares the wall clock with those of the controllers (the voters),
+// with the monotonic clock and with the newest records. This file gathers those inputs, and logs each change of the trust.
 import { AssertionError } from '../../base/assert.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
 import { utcText } from '../../base/utc-text.ts'
@@ -39,7 +40,7 @@ export class ClockCheck {
 
   async now(): Promise<RetentionClockReading> {
     if (timeSkipsOf(this.#options.environment.clock)?.isControlled) {
-      // This loads the timestamps by which a test cluster plans its skips.
+      // A test cluster can skip time, and its clock is always trusted. It plans the skips by the records' timestamps, so load those.
       await this.#updateNewestTimestamp()
       return { ...this.#readClocks(), isTrusted: true }
     }

@@ -31,9 +31,13 @@ export interface LogMaintenanceOptions
 
 export class LogMaintenance {
   readonly clockCheck: ClockCheck
+  /** Reads the controllers' clocks, with which `clockCheck` decides whether this broker's clock may be trusted for deletions. */
   readonly voterClockReader: VoterClockReader
+  /** Finds out how far the other replicas have compacted, which limits the removal of tombstones. */
   readonly compactionPeers: CompactionPeers
+  /** Rewrites segments without the records of erased keys. */
   readonly eraser: LogEraser
+  /** Removes the copies of erased records in other topics: dead letters and their replays. */
   readonly letters: LetterEraser
   readonly #options: LogMaintenanceOptions
   readonly #repairer: ReplicaRepairer
@@ -48,6 +52,7 @@ export class LogMaintenance {
     const { environment, settings, registry, voters } = options
     this.#options = options
     const { recovery } = options.directory
+    // The stage `unsorted` means that this is that first run: the logs from before the recovery have yet to be sorted out.
     this.#firstRunAtMs =
       recovery?.stage === 'unsorted' ? environment.clock.wallMs() : (recovery?.sortedAtMs ?? 0)
     this.#startupTopics = new Set(options.directory.partitions().map(({ topicId }) => topicId))
@@ -134,7 +139,10 @@ export class LogMaintenance {
     await checkpointLogs(this.#options)
   }
 
-  /** Recovered metadata may have missed a longer retention, so an operator gets time to check the configs. */
+  /**
+   * Whether retention and compaction are suspended, as they are for a while after a forced recovery. The recovered metadata may have missed
+   * a longer retention, so an operator gets time to check the configs.
+   */
   get #isCleanupHeld(): boolean {
     const { environment, settings, registry } = this.#options
     const { recovery } = registry.appliedImage

@@ -74,6 +74,7 @@ export class ReplicaRepairer {
     return BACKOFF.maxMs
   }
 
+  /** Tries one source after the other, and resolves to whether one has repaired the range. */
   async #repair(partition: Partition, range: CorruptRange): Promise<boolean> {
     const { environment, remoteReads } = this.#options
     const { topicId, partition: index } = partition
@@ -82,7 +83,8 @@ export class ReplicaRepairer {
     const sources = new Map<NodeId | 'object-store', FetchRepairBatches>()
     for (const brokerId of this.#repairSources(partition))
       sources.set(brokerId, (offset) => this.#readFromReplica(brokerId, { ...request, offset }))
-    // Restored records lost their aborted batches and producer ids when they were downloaded. The objects would bring those back.
+    // Do not use the store for records that a restore has downloaded. The download removed their aborted batches and producer ids, and the
+    // objects would bring those back.
     const isDownloaded =
       partition.remote?.remoteLog.inPlace !== undefined && offset < partition.log.compaction.compactedBelow
     if (

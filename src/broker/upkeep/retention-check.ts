@@ -104,6 +104,7 @@ export class RetentionCheck {
     const { deletableBelow } = leader
     const { logStartOffset } = log
     const limits = { retentionMs, retentionBytes, time }
+    // The plan is a new log start offset. It stays at or below `deletableBelow`, which normally keeps open transactions in the log.
     const plan =
       planRetention({ segments, logStartOffset, deletableBelow }, limits) ??
       (await planForFullFollower(leader))
@@ -111,6 +112,7 @@ export class RetentionCheck {
     const offset = settings.retentionWaitsForQueues
       ? await queueRetention().deletableBelow(leader, plan.logStartOffset)
       : plan.logStartOffset
+    // Drop the plan if the leadership, the tiering or the configs have changed during the awaits.
     if (partition.leader !== leader || requestTieredRetention?.(partition)) return
     if (log.settings !== settings || offset <= log.logStartOffset) return
     const deleted = offset === plan.logStartOffset ? plan : { logStartOffset: offset, cause: plan.cause }

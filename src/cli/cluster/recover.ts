@@ -1,4 +1,6 @@
-// vltava cluster recover: restarts a cluster that has lost its controller majority from one stopped survivor or standby.
+// `vltava cluster recover` does a forced recovery: it prepares the data directory of one stopped controller or standby, so that a cluster
+// that has lost its controller majority can start again from it. The command prints what would be kept and lost, and changes nothing
+// without --yes. It asks the nodes that still run for their state, which may raise objections that only --force overrides.
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
@@ -26,6 +28,7 @@ interface RecoverCommandOptions extends AuthOptions, TlsOptions {
   readonly json?: boolean
 }
 
+/** The recovery itself, or with `--join` the preparation of another old node for the recovered cluster. `run(false)` only plans. */
 interface Procedure<Report> {
   readonly run: (apply: boolean) => Promise<Report>
   readonly planText: (report: Report) => string

@@ -104,6 +104,7 @@ function firstKafkaPort({ kafkaPort }: UpOptions, config: NodeConfig): number {
   return parseInteger(kafkaPort ?? String(setting), { option, min: -1, max: PORT_MAX - 8 })
 }
 
+/** The value of `auto.finalize`, which says whether the cluster raises its metadata version by itself after an upgrade. */
 function autoFinalize({ finalize }: UpOptions, config: NodeConfig): string {
   if (!finalize) return 'never'
   return config.named.has('auto.finalize') ? config.texts['auto.finalize']! : 'always'

@@ -78,7 +78,7 @@ export class LocalCluster {
     }
   }
 
-  /** Like `load`, but also forgets each process that the broker's port shows to be gone. */
+  /** Like `load`, but also checks each recorded process, by its port if necessary, and forgets those that have ended. */
   static async open(dataDir: string, otherRemedy = ''): Promise<LocalCluster> {
     const cluster = LocalCluster.load(dataDir, otherRemedy)
     for (const node of cluster.nodesAndGateway)

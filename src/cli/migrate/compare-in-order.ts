@@ -60,6 +60,8 @@ export async function compareInOrder(
   // A duplicate of a record before the checkpoint looks like a foreign record, so only a full read can find a difference.
   if (resumed !== null && resumed.status !== 'different') return resumed
   const fromStart = (): Promise<OrderedComparison> => new Matcher(pair, options).run()
+  // If the target has deleted records too, either log may reach back further. Try the likelier case first. If that finds no clear match,
+  // try the other one, and keep the better result.
   if (pair.target.startOffset === 0) return await fromStart()
 
   const fromTargetStart = (): Promise<OrderedComparison> => new Matcher(pair, options).runFromTargetStart()
@@ -75,6 +77,7 @@ export async function compareInOrder(
     : first
 }
 
+/** Continues the previous comparison from a checkpoint before all untranslated offsets. Resolves to null if there is no such checkpoint. */
 async function resume(pair: PartitionPair, options: OrderOptions): Promise<OrderedComparison | null> {
   const { previous } = options
   if (previous === undefined || previous.status === 'different') return null
@@ -110,6 +113,7 @@ class Matcher {
   #lastTargetDigest: string | null
   readonly #deletionBudget: DeletionBudget
   #firstDigest: string | null = null
+  /** The timestamp that all matches so far share; null before the first match, and once they differ. */
   #firstTimestampMs: number | null = null
   #matchedBytes = 0
 
@@ -239,7 +243,10 @@ class Matcher {
       this.#settled.set(this.#upcoming.pop()!, targetOffset)
   }
 
-  /** Returns false if the target's record is neither older than the source's first one nor a duplicate. */
+  /**
+   * Counts a record that only the target has as a duplicate or an old record. Returns false if it is neither. If the source's retention
+   * cannot explain an old record, `doubt` gets a sentence that says why.
+   */
   #skipExtra(record: RecordDigest, nextOnSource: RecordDigest | null): boolean {
     const state = this.#state
     // Records of one millisecond can be identical, so the first matches may have come too early.

@@ -112,6 +112,7 @@ function followChange(
         .send(describeReplicationFactor, change, CONTROLLER)
       onProgress?.(progress)
       pauseMinMs = progress.partitions / PARTITIONS_PER_PAUSE_MS
+      // `target` is the factor that the controller is still working toward; null once it has finished or given up.
       if (target === change.replicationFactor) return { left: progress.partitionsLeft }
       if (progress.partitionsLeft === 0) return { outcome: metadataOffset }
       throw new VltavaError(

@@ -1,3 +1,5 @@
+// `client.admin.transactions`. Lists are gathered from all brokers, because each coordinates only the ids in the *state partitions* that it
+// leads, the partitions of the coordinators' internal topic. A list is complete once the responses cover all of those.
 import type { Api, RequestOf } from '../../formats/protocol/api.ts'
 import {
   abortTransaction,

@@ -142,6 +142,7 @@ export class CausalOrder {
     else this.#timedOutDependencyOffsets.set(target, offset)
   }
 
+  /** Whether an earlier record has already waited in vain for the same thing, so that this one need not wait again. */
   #hasDependencyTimedOut(target: PartitionState | null, dependency: TokenPosition): boolean {
     if (target === null)
       return (
@@ -155,7 +156,12 @@ export class CausalOrder {
     return overdue <= dependency.offset && overdue > (target.fetch.highWatermark ?? Number.POSITIVE_INFINITY)
   }
 
-  /** A dependency before the consumer's start offset, or in a partition that it does not consume, counts as met. */
+  /**
+   * Whether the dependency was delivered (`met`), may still come (`open`), or was truncated away (`lost`). It is lost if the log has
+   * another leader epoch at its offset. A dependency before the consumer's start offset, or in a partition that it does not consume, counts
+   * as met.
+   * @param mark the position after the awaited record
+   */
   #dependencyStatus(
     mark: TokenPosition,
     state: PartitionState,

@@ -1,10 +1,11 @@
-// Takes the place of the OffsetCommitter in an exactlyOnce worker, so that no plain commit can pass uncommitted output. Each commit
-// is one transaction with the queued output and its offsets. It never waits for a handler. What follows a failure (ADR 59):
+// Commits for an exactlyOnce worker. What its handler sends is the *output* of a record, and waits in a queue in memory. Each commit is one
+// transaction with the queued output and the consumed offsets. It never waits for a handler. This class takes the place of the
+// OffsetCommitter, so that no plain commit can pass uncommitted output. What follows a failure (ADR 59):
 //
 // - Aborted: the output is still queued, and is written again.
 // - Unknown outcome, or refused offsets: the worker drops its output, and reads on from the offsets that the group has.
-// - Output that is refused for a fault of its own: its record's dead letter takes its place. A batch is first read again,
-//   and handled record by record.
+// - Output that is refused for a fault of its own: its record's dead letter takes its place. A batch is first read again, and handled
+//   record by record.
 // - Any other refusal: smaller transactions commit what they can, and then the worker stops.
 import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
@@ -158,8 +159,8 @@ export class ExactlyOnceCommitter {
   async #handleFailure(error: VltavaError, { refused, outputCount }: OutputWriter): Promise<void> {
     const { options, clock, log } = this.#context
     const { code, message: detail } = error
-    // One refusal may come from stale metadata, which the producer has refreshed by the next try. Timestamps are checked only
-    // by the leader.
+    // Act on a refusal only when it repeats: the first may come from stale metadata, which the producer has refreshed by the next try. A
+    // refused timestamp counts at once, because only the leader checks timestamps.
     const isRefusedAgain = isRefusal(error) && this.#retryState !== null && isRefusal(this.#retryState.error)
     this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
     this.#isCommitDue = true
@@ -171,6 +172,10 @@ export class ExactlyOnceCommitter {
     await this.#options.membership.coordinator.backOff(this.#retryState.failures)
   }
 
+  /**
+   * Replaces refused output by dead letters. If some of it came from a batch of several records, `isolate` arranges for those to be handled
+   * one by one instead, and the partitions are read again.
+   */
   async #deadLetter(refused: OutputWriter['refused']): Promise<void> {
     const isolators = [...refused.keys()].flatMap(({ fallback }) => fallback?.isolate ?? [])
     for (const isolate of isolators) isolate()

@@ -2,6 +2,9 @@
 // of each batch for a batch worker.
 // A task waits for earlier records with its key, for its retry backoff and, with `causal`, for the records that it depends on. None of
 // these waits occupies a concurrency slot.
+//
+// In a task, `owned` is its partition, and `pending` is its entry among that partition's unfinished offsets, which keeps commits from
+// passing it. `value` is the record, or null if `readAhead` has dropped it to save memory and it must be fetched again.
 import type { Timer } from '../../base/clock.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
 import { murmur2 } from '../../formats/record/key-partition.ts'
@@ -111,7 +114,7 @@ export class HandlerTaskQueue {
       this.end(task, false)
       return
     }
-    // The service behind an unavailable codec recovers in real time.
+    // A test cluster may skip over a backoff, but not while a codec is unavailable: the service behind that codec recovers in real time.
     const skips = task.codecOutage === undefined ? timeSkipsOf(clock) : undefined
     const requeue = (): void => {
       this.#retryTimers.delete(task)
@@ -137,7 +140,7 @@ export class HandlerTaskQueue {
   end(task: HandlerTask, isProcessed: boolean): void {
     const { batch, owned, pending } = task
     const hasRest = isProcessed && batch !== null && pending.status === 'open' && batch.finishCall()
-    // The rest must be pending before the task ends, or a commit could skip it.
+    // The call may have covered only a part of the batch. The rest must be pending before the task ends, or a commit could skip it.
     const rest = hasRest ? owned.beginDelivery(batch.first, batch.first, pending.readOrder) : null
     this.#remove(task, isProcessed)
     if (rest === null) return
@@ -173,6 +176,7 @@ export class HandlerTaskQueue {
       if (owned.isThrottled) this.#readAhead.updateThrottle(owned)
   }
 
+  /** For a shutdown: takes no more records, and ends the tasks that wait for a retry, a dependency or output space as unprocessed. */
   drain(): void {
     this.#isDraining = true
     for (const task of [...this.#retryTimers.keys(), ...this.#tasksAwaitingDependencies]) this.#cancel(task)
@@ -213,6 +217,7 @@ export class HandlerTaskQueue {
     this.end(task, false)
   }
 
+  /** Whether the task must not run any more, because of a seek, a rebalance or a shutdown. */
   #isObsolete(task: HandlerTask): boolean {
     const { value, owned, pending } = task
     // The task's record was dropped to save memory. The task stays valid as long as that record is the next to be read.

@@ -1,5 +1,6 @@
-// Reconciles the owned partitions with the target assignment, one step at a time so that `onAssigned` and `onRevoked` never
-// overlap. Partitions that stay assigned are consumed throughout.
+// Brings a group member's partitions in line with the *target assignment*, which is what the coordinator wants it to own. `assignment` has
+// the partitions that it owns now. Each step reports lost partitions, releases revoked ones or acquires new ones. Steps run one at a time,
+// so that `onAssigned` and `onRevoked` never overlap. Partitions that stay assigned are consumed throughout.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { PartitionKey } from '../../model/ids.ts'
@@ -33,6 +34,7 @@ export class Rebalancer {
   readonly #options: RebalancerOptions
   /** The target assignment, replaced on each change; null before the first and after the membership is lost. */
   #targetAssignment: ReadonlyMap<PartitionKey, AssignedPartition> | null = null
+  /** Partitions that were dropped without a commit, and whose `onRevoked` call is still due. */
   readonly #lostPartitions = new Set<OwnedPartition>()
   #runningRebalance: Promise<void> | null = null
   #retryState: RetryState | null = null
@@ -143,6 +145,7 @@ export class Rebalancer {
     return added.length === 0 || this.#isClosing ? null : this.#acquirePartitions(added)
   }
 
+  /** Waits for the records in flight, calls `onRevoked`, commits, and gives the partitions up. */
   async #releasePartitions(partitions: readonly OwnedPartition[]): Promise<void> {
     const { options, log, changeNotifier } = this.#context
     const { assignment, membership, committer } = this.#options

@@ -1,10 +1,12 @@
-// Finds where newly assigned partitions start: fetches the committed offsets, and commits initial ones for a topic that has none.
-// That commit precedes the first read, because a successor that looked up "the end" again would skip the records in between.
+// Finds where a group member's newly assigned partitions start. It fetches the committed offsets. For a topic that has none, it applies the
+// option `from`, and stores the result in an *initial commit*. That commit precedes the first read, because a successor that looked up "the
+// end" again would skip the records in between.
 //
-// For topics that match a pattern, `from` applies only while the group has no committed offsets at all. A match that lacks them
-// afterwards is newer than the group, even if this member has just started, so it is read from its beginning.
+// For topics that match a pattern, `from` applies only while the group has no committed offsets at all. A match that lacks them afterwards
+// is newer than the group, even if this member has just started, so it is read from its beginning.
 //
-// If a recovery has undone the initial commit, `from` must not be applied to the present log, which has grown since.
+// A forced recovery can undo the initial commit. The log has grown since, so `from` must not be applied to it again. The member then starts
+// at the offsets that it remembers, but no later than where `from` pointed right after the recovery.
 
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
@@ -49,6 +51,7 @@ interface PartitionStart extends AssignedPartition {
 }
 
 export class StartOffsetResolver {
+  /** Remembers where the group started, and tells whether a recovery has undone that. */
   readonly memory = new StartMemory()
   readonly #context: GroupContext
   readonly #membership: Membership
@@ -63,7 +66,10 @@ export class StartOffsetResolver {
    * commit past those, so the commit is needed even with `from: 'beginning'`.
    */
   #hasRetryProgress = false
-  /** From the latest fetch of committed offsets; undefined if the coordinator's release does not report it. */
+  /**
+   * Where the coordinator stood at the latest fetch of committed offsets, by which `memory` detects a recovery. Undefined if the
+   * coordinator's release does not report it.
+   */
   #coordinatorPosition: CoordinatorPosition | undefined
 
   constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {

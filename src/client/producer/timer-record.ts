@@ -1,4 +1,5 @@
-// Delayed delivery: turns a record and its delay into an ordinary record of the timer topic.
+// Delayed delivery: turns a record and its delay into an ordinary record of the timer topic. That record's key is the timer id, and its
+// headers carry the target topic, the due time and the original key. A tombstone with the same id cancels the timer.
 
 import { duration } from '../../base/number-text.ts'
 import type { Random } from '../../base/random.ts'
@@ -88,6 +89,7 @@ export interface TimerAddress {
 
 export type TimerEnvironment = Pick<ClientEnvironment, 'clock' | 'random' | 'cpu' | 'log'>
 
+/** The id and the due time of one delayed send. */
 export interface Schedule {
   readonly timerId: string
   readonly dueHeaders: readonly ProducerHeader[]

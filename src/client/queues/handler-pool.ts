@@ -3,6 +3,9 @@
 //
 // Locks are renewed on the same event loop, so the pool must not call handlers for long without a break. It starts them in *slices* of
 // limited time, and lets I/O run in between. "The loop" is the queue consumer's work loop, which calls `run`.
+//
+// A *delivery* is one record that the worker holds under a lock from the broker. Its status is `open` until it has a verdict or the lock is
+// lost.
 
 import type { Timer } from '../../base/clock.ts'
 import { LinkedQueue } from '../../base/linked-queue.ts'
@@ -33,6 +36,7 @@ export class HandlerPool {
   readonly #waiting = new LinkedQueue<Delivery>()
   /** In the order of their start. A delivery whose lock is lost keeps its slot until its handler ends. */
   readonly #running = new LinkedQueue<Delivery>()
+  /** The deliveries whose codec was unavailable. They are held for a pause, and then returned without counting an attempt. */
   readonly #postponed: PostponedDeliveries
   #concurrency: number
   #waitingCount = 0
@@ -212,6 +216,7 @@ export class HandlerPool {
         return
       }
       const delivery = this.#waiting.first!.value
+      // The lock may have expired, so start nothing until a renewal has settled that.
       if (delivery.lock.isInDoubt && delivery.status === 'open') return
       this.#waiting.delete(delivery.node)
       this.#waitingCount--
@@ -285,6 +290,7 @@ export class HandlerPool {
     const { clock, log, options, fail } = this.#context
     const { topic, partition, offset } = delivery.record
     const delayMs = releaseDelayMs(request, clock.wallMs())
+    // The handler asked for an invalid delay, and `delayMs` is the error.
     if (typeof delayMs !== 'number') {
       this.#fail(delivery, delayMs)
       return

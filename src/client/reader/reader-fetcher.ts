@@ -113,6 +113,8 @@ export class ReaderFetcher {
     // A filtered long poll is too long for another partition to wait for its end.
     if (this.#keys !== undefined) busy.clear()
     const byLeader = new Map<BrokerView, PartitionRequest[]>()
+    // Partitions with a start such as 'end' need an offset lookup first. If there are any, this pass sends only those lookups, and a second
+    // pass sends the fetches.
     const isLocating = states.some(
       (state) => state.request === null && state.position.pendingStartPosition !== null,
     )
@@ -318,6 +320,7 @@ export class ReaderFetcher {
     this.#succeed(request)
   }
 
+  /** Whether OFFSET_OUT_OF_RANGE is to be retried for now, because it may come from a deposed leader with a shorter log. */
   #mayBeDeposedLeader(state: ReaderPartition, logStartOffset: Offset): boolean {
     const nowMs = this.#context.environment.clock.monotonicMs()
     const sinceMs = this.#outOfRangeSinceMs.get(state) ?? nowMs

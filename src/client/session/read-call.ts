@@ -1,4 +1,7 @@
 // One `client.read()` call: resolves the partition, waits for the chosen replica, and falls back to the leader if it lags.
+//
+// `tokenPositions` are the log positions from the caller's tokens. A replica that has not reached them within `maxWaitMs` responds with
+// REPLICA_BEHIND.
 
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -74,6 +77,10 @@ export class ReadCall {
     }
   }
 
+  /**
+   * Reads from one replica until `waitEndMs`. If the caller has named it, every retriable error is retried. Otherwise only REPLICA_BEHIND
+   * is, and `run` turns to the leader after other errors.
+   */
   async #readFromReplica(brokerId: NodeId, waitEndMs: number): Promise<ReadResponse> {
     const { context, options } = this.#call
     const isNamed = options.readFrom === brokerId

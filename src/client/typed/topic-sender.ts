@@ -1,5 +1,8 @@
 // The sends and timers of a typed topic. This class encodes their records, and passes them to a producer or a transaction through the
 // topic's WriteLine, which keeps them in the order of the calls even if a codec is async.
+//
+// A write's `engine` names the path that it takes after the line. The line is *clear* for an engine if a write may go straight to it. A
+// `Schedule` is the timer id and the due time of one delayed send; the method `schedule` creates a recurring timer.
 
 import {
   allMaybeAsync,
@@ -47,7 +50,7 @@ import { withSendTimeout } from './send-timeout.ts'
 export interface TopicSenderOptions {
   readonly format: TopicFormat
   readonly line: WriteLine
-  /** Takes the records that have an id. */
+  /** Sends the records that have an id, which the key index deduplicates. */
   readonly keys: () => TopicKeys
   readonly context: ClientContext
   readonly tracing: Tracing
@@ -71,8 +74,8 @@ export class TopicSender {
   }
 
   /**
-   * The producer reads the options of a delay, and then returns a timer id.
-   * Not async, because a second promise for each record would cost a tenth of the throughput.
+   * Resolves to a receipt, or to a timer id if the options have a delay, which the producer reads itself. It is not async, because a second
+   * promise for each record would cost a tenth of the throughput.
    */
   send(value: unknown, options: PlainSendOptions): Promise<Receipt | string> {
     const { format, tracing, line } = this.#options
@@ -177,7 +180,10 @@ export class TopicSender {
     })
   }
 
-  /** Encodes inside `track`, so that the commit waits for an async codec, and an invalid value fails the transaction. */
+  /**
+   * Encodes inside `trackIn`, which makes the call a part of the transaction. So the commit waits for an async codec, and an invalid value
+   * fails the transaction.
+   */
   sendInTransaction(
     tx: unknown,
     value: unknown,

@@ -1,3 +1,5 @@
+// A group coordinator rebuilds its groups by replaying its partition of the offsets topic. This class collects the records of one group id
+// during that replay. The id can belong to a consumer group (KIP-848), a classic group or a queue (`share`). A null value deletes an entry.
 import { type PartitionIndex, type PartitionKey, partitionKey, type TopicName } from '../../model/ids.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
 import type {
@@ -14,6 +16,7 @@ import { StoredShareGroup, setOrDelete } from './queues/stored-share-group.ts'
 
 /** A group as its records describe it, while the log is replayed. */
 export class StoredGroup {
+  /** The epoch of the consumer group; null if the log has no such group. */
   epoch: number | null = null
   /** When the group epoch last changed. */
   epochChangedAtMs = 0
@@ -21,8 +24,10 @@ export class StoredGroup {
   readonly members = new Map<string, MemberMetadata>()
   readonly assignments = new Map<string, CurrentAssignment>()
   readonly offsets = new Map<TopicName, Map<PartitionIndex, CommittedOffset>>()
+  /** The offsets of open transactions. They count once `replayMarker` sees the commit. */
   pendingOffsets: PendingOffsets | null = null
   share: StoredShareGroup | null = null
+  /** How far a deleted or expired group of this name had come in its retry topics, through which it got replayed dead letters. */
   retryProgress: Map<PartitionKey, ShareState> | null = null
 
   get isDeleted(): boolean {

@@ -1,4 +1,8 @@
-// Validates parsed JSON as history events. Unknown fields are rejected, because a misspelt one would silently weaken a check.
+// Validates parsed JSON as the events of a *history*: the list of what test clients did and observed, in the model of Jepsen's Kafka
+// workload. A client, or "process", logs `invoke` when it starts an operation, and then `ok`, `fail`, or `info` if the outcome is unknown.
+// A "key" names a partition.
+//
+// Unknown fields are rejected, because a misspelt one would silently weaken a check.
 import type {
   HistoryEvent,
   HistoryEventType,

@@ -24,6 +24,10 @@ export class RunSearch {
   #highestHash: number
   #stepCount = 0
 
+  /**
+   * Entries are sorted by the hash of their key, and then by offset. A fence is the high word of the first hash of every `fenceStride`th
+   * block.
+   */
   constructor({ count, fences, fenceStride }: RunHeader, hash: KeyHash, offset: Offset) {
     this.#count = count
     this.#hash = hash

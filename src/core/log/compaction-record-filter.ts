@@ -1,4 +1,5 @@
-// Decides which records a compaction keeps. If in doubt a record is kept: that only costs space.
+// Decides which records a compaction keeps: the latest record of each key, and a tombstone or transaction marker until it has expired. If
+// in doubt a record is kept, which only costs space.
 
 import type { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { Offset } from '../../model/ids.ts'

@@ -183,7 +183,10 @@ export function electUnclean(change: ChangeTarget, leader: NodeId): PartitionCha
   )
 }
 
-/** The new state of a partition. Optional fields that are absent keep their values. */
+/**
+ * The new state of a partition. Optional fields that are absent keep their values. `lastKnownElr` lists, for information, the replicas that
+ * have lost their eligibility. `synced` says whether every committed record was fsynced before its commit.
+ */
 export type PartitionState = Pick<PartitionImage, 'leader' | 'isr' | 'elr' | 'lastKnownElr'> &
   Partial<Pick<PartitionImage, 'synced' | 'observers' | 'replicas' | 'reassignment'>>
 

@@ -193,6 +193,7 @@ function describeReplicaRoleChange(
   ]
 }
 
+/** The flag says whether every committed record was fsynced before its commit. */
 function describeFsyncedFlagChange(before: boolean, after: boolean): readonly string[] {
   if (before === after) return []
   return after

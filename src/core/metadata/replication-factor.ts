@@ -1,4 +1,7 @@
 // How many replicas a topic should have, and how many it has (ADR 66). Observers are never counted.
+//
+// The *internal* topics are those of the coordinators: offsets, transactions and timers. Each has a factor of its own, which the brokers
+// report from their configurations, and where 0 stands for the default.
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { hasWorkerTopicPrefix, isCoordinatorTopic, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
@@ -38,8 +41,9 @@ export function configuredReplicationFactor(
 }
 
 /**
- * The replicas of a new topic whose factor comes from a setting. A recovered cluster has the settings of a larger one, and its
- * applications must go on, so it gives as many as it has brokers for. A broker that is down or that an operator cordoned still counts.
+ * The number of replicas for a new topic whose factor comes from a setting. After a forced recovery it is capped at the number of brokers,
+ * because the cluster has the settings of a larger one, and its applications must go on. A broker that is down or that an operator cordoned
+ * still counts.
  */
 export function factorFromSetting(image: ClusterImage, configured: number, observersCount = 0): number {
   if (image.recovery === undefined) return configured

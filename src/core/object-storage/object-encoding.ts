@@ -1,5 +1,6 @@
-// The envelope of manifests, indexes and producer states: a format version, the body, and a CRC-32C. The checksum starts with the
-// object's name, so an intact object under a wrong key does not pass.
+// Encodes the objects that describe a partition's records in the object store: manifests, indexes and producer states. Each is sealed in an
+// envelope: a format version, the body, and a CRC-32C. The checksum starts with the object's name, so an intact object under a wrong key
+// does not pass. A body may consist of tables of integers, which this file encodes too.
 import { concatBytes, viewOf } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'

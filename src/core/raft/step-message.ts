@@ -1,4 +1,5 @@
-// Dispatches a message by its term, then by its type.
+// The entry point of the Raft core for a message from another node. To "step" is to apply one message to the node's state. This file
+// applies Raft's rules for terms, and then passes the message to the handler for its type and for this node's role.
 import { assert, unreachable } from '../../base/assert.ts'
 import { onLearnerJoinRequest } from './followers.ts'
 import type { Message, ReceivedMessage, ReceivedMessageOf } from './messages.ts'
@@ -58,7 +59,7 @@ function stepCurrentTerm(raft: RaftState, message: TermCheckedMessage): void {
       else stepFollower(raft, message)
       break
     case 'timeout-now':
-      // Ignore a delayed timeout-now that reaches a candidate or leader.
+      // A leader sends timeout-now to hand its leadership over. Ignore a delayed one that reaches a candidate or leader.
       if (role === 'follower' && raft.mayCampaign) startElection(raft, true)
       break
     case 'pre-vote-response':

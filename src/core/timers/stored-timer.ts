@@ -4,6 +4,8 @@
 //          value (1), the key, the value. A null value ends the timer: it was cancelled, published or dropped.
 //          A schedule has version 1, and before the key: `doneUntilMs` (6), the length of its definition (4), the definition.
 //          A delayed job with an id has version 2, and before the key: `freeBelow` (6), its state (1).
+//
+// A timer's *target* is the topic to which it is published. A *schedule* is a timer that recurs, by a cron pattern or an interval.
 import { concatBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { BatchBuilder, type RecordHeader, type RecordInput } from '../../formats/record/batch-builder.ts'

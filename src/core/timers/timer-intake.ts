@@ -38,6 +38,7 @@ const CONTROL_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS
 const REPLACED_HEADERS: ReadonlySet<string> = new Set(Object.values(PUBLISHED_TIMER_HEADERS))
 const SCRATCH_BYTES = 1024
 
+/** A record that creates or replaces a schedule, which is a recurring timer. */
 export interface ScheduleUpsert {
   readonly recordIndex: number
   readonly topicId: TopicId
@@ -121,6 +122,10 @@ class RecordConverter {
     this.#context = context
   }
 
+  /**
+   * Returns the stored form of one record, or a `Refusal`. Each step yields its value or the refusal, which has the field `problem`. The
+   * helpers that parse headers return a problem as a string.
+   */
   convert(cursor: RecordCursor, index: number): RecordInput | Refusal {
     const { cpu, principal } = this.#context
     const headers = splitHeaders(cursor.headers(cpu))
@@ -258,6 +263,7 @@ class RecordConverter {
   }
 }
 
+/** Checks a schedule that skips its runs while the last one is unfinished. Returns what is wrong with it, or null. */
 function uniqueRunsProblem(
   text: (name: string) => string | null,
   {

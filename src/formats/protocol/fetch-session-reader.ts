@@ -48,7 +48,9 @@ export interface SessionRequest<S> {
 
 export interface SessionResponse {
   readonly sessionId: number | null
+  /** In a session: the partitions that the response covers, in its order. */
   readonly about: readonly TopicPartition[]
+  /** For each partition of the response: whether its result, such as records or an error, has invalidated its fetch offset. */
   readonly needsNewOffset: readonly boolean[]
 }
 

@@ -1,6 +1,8 @@
 // Encodes the pages of a live read as the server-sent events of the Durable Streams protocol. A page becomes a `data` event, if it has
 // data, and a `control` event with the next offset. Every line of data gets the prefix `data:`, so that stored data cannot forge an event
 // (HTTP-07).
+//
+// A *page* is one result of the read. `cursor` is the protocol's `streamCursor`, which this file only passes on.
 import { concatBytes, toBase64 } from '../../base/bytes.ts'
 import { SMALL_PAGE_BYTES } from '../common/budgets.ts'
 import type { BodyPart, Failure, Reply } from '../common/reply.ts'

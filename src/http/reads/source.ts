@@ -14,7 +14,9 @@ export interface Page {
   /** For text: the first bytes of a character that began before `data`. */
   readonly lead?: readonly number[] | undefined
   readonly nextOffset: string
+  /** Whether the reader has all the data that exists now. */
   readonly isUpToDate: boolean
+  /** Whether the stream has ended for good, and the reader has all of its data. */
   readonly isClosed: boolean
 }
 
@@ -22,7 +24,10 @@ export interface Source {
   readonly contentType: string
   /** After this time a live reader must come back, because the source would expire. */
   readonly maxLiveMs: number
-  /** Reads on from the last page. It never waits for new data. */
+  /**
+   * Reads on from the last page. It never waits for new data.
+   * @param memory what the request holds of the memory budget
+   */
   next(memory: Reservation): Promise<Page>
   /** Calls the listener whenever there may be new data. Returns how many milliseconds the reader may wait before it reads again anyway. */
   follow(listener: () => void): number

@@ -1,6 +1,9 @@
 // The source for reads of one HTTP stream, which is stored as the records of one key. Each record carries the stream's id and its count of
 // appends so far (stream-state.ts). The reader checks both in each record. It thus notices if retention has deleted data, if the stream was
 // replaced, or if a foreign record has its key, and reports that instead of skipping data.
+//
+// The *head* is the stream's latest record with its state. The *tail* is the position after its last append with data. A record without
+// data, such as one that closes the stream, repeats the tail in `state.tail`.
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { Reservation } from '../common/budgets.ts'
@@ -80,7 +83,7 @@ class StreamSource implements Source {
     this.#latest = head.state
     this.#position = start
     this.#isKnownAtEnd = start !== null && formatOffset(start) === formatOffset(tailOf(head))
-    // The get has shown that no record follows, so the reader needs no read of the log before it waits.
+    // The lookup of the head has shown that no record follows, so the reader needs no read of the log before it waits.
     if (this.#isKnownAtEnd) cursor.skipToEnd(head.committed)
   }
 
@@ -129,7 +132,8 @@ class StreamSource implements Source {
       if (hasCode(thrown, 'LOG_TRUNCATED', 'TOKEN_TRUNCATED', 'INVALID_TOKEN'))
         throw offsetGone('The stream has lost the data before the offset.')
       if (!hasCode(thrown, 'OFFSET_OUT_OF_RANGE') || this.#cursor.position === 'beginning') throw thrown
-      // The deleted records may all have had other keys. The count of the next append tells (HTTP-05).
+      // Retention has passed the reader's offset, so go on at the log start. The deleted records may all have had other keys; the count of
+      // the next append tells (HTTP-05).
       this.#cursor.position = 'beginning'
       return await this.#read(memory)
     }
@@ -143,7 +147,7 @@ class StreamSource implements Source {
       ? parseState(this.#cursor.address.topic.context.environment.cpu.decodeUtf8(header))
       : null
     const { id } = this.#latest
-    // A plain tombstone leaves the records of an earlier stream in the log.
+    // Skip the records of an earlier stream at this path, which a plain tombstone leaves in the log.
     if (this.#position === null && state?.id !== id) return null
     if (value === null || (state !== null && hasEnded({ state, timestampMs }))) return streamNotFound()
     if (state?.id !== id) return notAStream(record)

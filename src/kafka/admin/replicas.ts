@@ -38,6 +38,7 @@ export async function handleElectLeaders(
   const election = ELECTION_TYPES[electionType]
   if (election === undefined) return { errorCode: KAFKA_ERRORS.INVALID_REQUEST }
   const image = broker.newestImage
+  // An unclean election is not needed while the controller compares the logs of eligible replicas, to elect one of them.
   const isNeeded = (partition: PartitionImage): boolean =>
     election === 'unclean'
       ? partition.leader === null && !awaitsComparison(image, partition)

@@ -1,6 +1,9 @@
 // Serves Kafka's ShareFetch (KIP-932), which both acknowledges earlier records and acquires new ones. The handler applies the
 // acknowledgements first, which frees their locks, and acquires records while they are being stored. As in Kafka, the response waits for
 // both.
+//
+// A member's `session` has its partitions at this broker, as in Kafka. `session.locks` acquires records and holds their locks, as it does
+// for a native worker.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type {

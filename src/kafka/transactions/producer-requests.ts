@@ -50,6 +50,10 @@ const LOGGED_ERRORS = codesOf('UNKNOWN_SERVER_ERROR', 'INVALID_REQUEST', 'POLICY
 export class ProducerRequests {
   readonly #broker: BrokerServices
   readonly #warnings: RateLimitedLog
+  /**
+   * With transaction version 1 (before KIP-890), all transactions of a producer share one epoch, so a delayed EndTxn would end a later one.
+   * This detects such a request by its connection, which the producer has since replaced.
+   */
   readonly #lateEnds: LateEndDetector
 
   constructor(broker: BrokerServices, warnings: RateLimitedLog) {

@@ -1,4 +1,6 @@
-// Delays requests until their quota allows them, which also limits clients that ignore the throttle time.
+// Delays requests until their quota allows them, which also limits clients that ignore the throttle time. Each connection has a queue,
+// which keeps its requests in order, and a poll serves the queues in turn. A request *expires*, and leaves without being served, when it
+// has waited for `maxDelayMs` or its connection has closed.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { QuotaAccount, QuotaUsage } from './account.ts'
 
@@ -8,6 +10,7 @@ const POLL_INTERVAL_MS = 10
 const QUEUES_POLLED_PER_MS_MAX = 20
 
 export interface DelayedRequest {
+  /** The quotas of the request's user and client id. Several accounts can share one quota bucket. */
   readonly account: QuotaAccount
   readonly usage: QuotaUsage
   readonly bytes: number

@@ -1,3 +1,4 @@
+// The Prometheus metrics of a broker's disk: its space, and what keeps retention and compaction from freeing more.
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { brokerGauge } from './broker-metrics.ts'
 import type { MetricDefinition } from './metric-row.ts'

@@ -1,3 +1,4 @@
+// The Prometheus metrics of key indexes, and of what they serve: reads by key, conditional appends, deduplication by id, and erasures.
 import type { TopicCounters } from '../../broker/common/broker-counters.ts'
 import { blockCountOf, blockPosition } from '../../core/keys/run-format.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
@@ -13,7 +14,7 @@ function indexGauge(name: string, help: string, valueOfIndex: (index: KeyIndex) 
   })
 }
 
-/** Most topics never see these requests, so a series begins with its first count. */
+/** A counter for each topic. Most topics never get requests by key, so a series begins with its first count. */
 function keyCounter(name: string, help: string, counter: keyof TopicCounters): MetricDefinition {
   return {
     name,

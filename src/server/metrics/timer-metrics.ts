@@ -1,4 +1,5 @@
-// The leaders of the timer topic report their timers. Sum over the brokers for the cluster's figures.
+// The Prometheus metrics of timers, and of schedules, which are recurring timers. A timer's target is the topic to which it is published.
+// Each broker reports the partitions of the timer topic that it leads, so sum over the brokers for the cluster's figures.
 import type { TargetCount } from '../../broker/timers/timer-shard.ts'
 import { brokerCounter, brokerGauge, topicSumGauge } from './broker-metrics.ts'
 import type { MetricDefinition } from './metric-row.ts'

@@ -5,7 +5,7 @@ import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 
-/** A failover makes tasks fail for a few seconds. */
+/** A task is reported only after it has failed for this long, because a failover makes tasks fail for a few seconds. */
 const FAILING_MIN_MS = 60_000
 const FAILURES_MIN = 3
 
@@ -24,10 +24,17 @@ export interface TaskProblemOptions {
   readonly role: 'broker' | 'controller'
   readonly nodeId: NodeId
   readonly nowMs: number
-  /** A broker passes relayed problems on to any caller. An error's message may name a topic, so they give only its code. */
+  /**
+   * Whether a broker has asked this controller on behalf of its own caller, who could be anyone. An error's message may name a topic, so
+   * the problem then gives only the error's code.
+   */
   readonly isRelayed: boolean
 }
 
+/**
+ * `failing` has the tasks that are failing now. `streaks` has the recent failures by task name, which covers the tasks that are spawned
+ * anew for each attempt.
+ */
 export function taskProblems(
   { failing, streaks }: TaskMonitor,
   { role, nodeId, nowMs, isRelayed }: TaskProblemOptions,

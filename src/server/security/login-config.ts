@@ -1,3 +1,5 @@
+// Reads and checks a node's settings for logins, which is how clients authenticate: whether one is required, the SASL mechanisms, and the
+// identity provider whose JWTs count for OAUTHBEARER. That provider publishes its keys at a JWKS URL.
 import { decodeText } from '../../base/text-encoding.ts'
 import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -101,6 +101,10 @@ export class NodeTls {
     }
   }
 
+  /**
+   * Wraps the transport with which this node dials others. It uses the current TLS files, and forces TLS unless peers are to be dialed in
+   * plaintext.
+   */
   secure(transport: Transport): Transport {
     const trusting = withCredentials(transport, () => this.#loadedTls.outgoingCredentials)
     return this.#options.config.dialsPeersInPlaintext ? trusting : withForcedTls(trusting)

@@ -1,3 +1,5 @@
+// One end of a connection in the simulated network. To a node or a client it is a `Channel`, as a real WebSocket is. Two *pipes*, one for
+// each direction, simulate TCP underneath. They call `receive` and the other methods of `PipeEnd`.
 import { assert, unreachable } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'
 import type { GeneratedCodecs } from '../../formats/protocol/wire/generated-codecs.ts'
@@ -38,6 +40,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   readonly remoteAddress: string
   tap: ChannelTap | null = null
   subprotocol: string | undefined
+  /** On the accepting end: the protocol's first request, if it came with the upgrade request. */
   earlyHello: Uint8Array | undefined
   readonly #context: NetworkContext
   readonly #onOpened: ((channel: SimulatedChannel) => void) | undefined
@@ -49,6 +52,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   #state: 'opening' | 'open' | 'closing' | 'closed'
   /** The close reason, until `onClose` has been called with it. */
   #pendingCloseReason: CloseReason | null = null
+  /** Set by `delayMessages`. It delays responses and notifications independently, so that each kind can overtake the other. */
   #lanes: MessageLanes | null = null
   #keepalive: Keepalive | null = null
   #closeTimer: Timer | null = null

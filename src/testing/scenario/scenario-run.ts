@@ -1,6 +1,9 @@
 // Runs one seed of `simulate()`: starts the simulated cluster, then the faults and the scenario, which is the user's test function, and
 // reports the result. While simulated code runs, a guard makes real timers, clocks and random numbers throw, because they would make the
 // run unrepeatable.
+//
+// The environment's `kernel` runs the events in virtual time, and its `nemesis` injects the faults of brokers, disks and the network.
+// `ProcessCrasher` kills the processes that the scenario has started.
 
 import { NondeterministicApiGuard, PoisonError } from '../../io/platform/node/nondeterministic-api-guard.ts'
 import { VltavaError } from '../../model/errors.ts'

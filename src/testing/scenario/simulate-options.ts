@@ -1,3 +1,5 @@
+// The options of `simulate()` and `simulateMany()`, and their validation. Those run a user's test function, the *scenario*, against a
+// cluster in virtual time, with faults that a seed chooses.
 import type { CreateTopicOptions } from '../../client/admin/admin-options.ts'
 import {
   customOption,

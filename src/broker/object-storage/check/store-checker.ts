@@ -1,6 +1,8 @@
 // Schedules the background check that looks for missing or corrupt objects in the store, and limits its rate. A pass is one check of all
 // objects. One broker is on duty for it, the active broker with the lowest id. The metadata says when a pass is due, so another broker can
 // take over at any point.
+//
+// In the context, `probe` knows whether this broker can rely on the store, and `damage` records findings and requests in the metadata.
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
@@ -40,7 +42,9 @@ export class StoreChecker {
     )
   }
 
-  /** Call after the settings have followed the image. */
+  /**
+   * Reschedules the check if the duty, the interval or an operator's request has changed. Call it after the image's settings are applied.
+   */
   onImage(): void {
     const { settings, image } = this.#context
     const inputs = this.#isOnDuty
@@ -72,6 +76,7 @@ export class StoreChecker {
     return msUntilCheck(image().storeCheck, settings.remote.checkIntervalMs, now)
   }
 
+  /** Runs a pass if one is due. Resolves to the delay before the next call. */
   async #runIfDue(run: TaskRun): Promise<number> {
     const context = this.#context
     const waitMs = this.#isOnDuty ? this.#msUntilDue : NEVER
@@ -107,7 +112,9 @@ export class StoreChecker {
     if (waitMs > 0) await tasks.sleep(waitMs)
   }
 
-  /** An outage of the whole store does not use up the attempts, so that a long pass survives it. */
+  /**
+   * Retries a step up to STEP_ATTEMPTS times. Failures during an outage of the whole store do not count, so that a long pass survives it.
+   */
   async #retry<T>(step: () => Promise<T>): Promise<T> {
     const { tasks, probe } = this.#context
     for (let failures = 0; ; ) {

@@ -1,5 +1,5 @@
-// The batches with which a replica of a restored partition fills its log. Each replica downloads for itself, so every batch depends
-// only on the stored one, and not on where a download started.
+// Turns the batches in a backup's objects into those with which a replica of a restored partition fills its log. Each replica downloads for
+// itself, so every batch depends only on the stored one, and not on where a download started.
 import { concatBytes } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { AbortedBatches } from '../../../core/log/aborted-batches.ts'
@@ -63,7 +63,7 @@ function resolveBatch(
   { cpu, withoutMarkers }: Pick<RestoredBatchesOptions, 'cpu' | 'withoutMarkers'>,
 ): Uint8Array {
   const position = { baseOffset: baseOffsetOf(batch, 0), leaderEpoch: leaderEpochOf(batch, 0) }
-  // An empty batch in place of a marker would count as consumer lag.
+  // A transaction marker becomes a neutral one, which ends no transaction. An empty batch in its place would count as consumer lag.
   if (isControl(batch, 0) && !withoutMarkers) return neutralMarker(position, maxTimestampOf(batch, 0), cpu)
   if (aborted.isHidden(batch, 0)) return emptyBatch({ ...position, nextOffset: nextOffsetOf(batch, 0) }, cpu)
   return producerIdOf(batch, 0) < 0 ? batch : withProducer(batch, { ...NO_PRODUCER, cpu })

@@ -35,7 +35,7 @@ const CONCURRENT_COPIES = 2
  */
 const PIN_REFUSAL_MAX_MS = 10_000
 
-/** Work that is retried for as long as the metadata calls for it. */
+/** Work that is retried for as long as the metadata calls for it. Each check sets `isWanted` on those tasks, and drops the others. */
 interface Task {
   readonly restoreId: string
   isRunning: boolean
@@ -107,6 +107,7 @@ export class RestoreRunner {
       if (!isRestoreRunning(restore)) continue
       const { restoreId, status } = restore
       this.#checkPartitions(image, restoreId)
+      // The steps for the whole cluster run on the active broker with the lowest id.
       if (!isChoreBroker(image, this.#context.nodeId)) continue
       if (status === 'creating')
         this.#run(this.#want(restoreId, `create ${restoreId}`), 'Creating the topics', () =>
@@ -121,6 +122,7 @@ export class RestoreRunner {
     this.#startCopies()
   }
 
+  /** Queues the copies of the partitions that this broker leads, and reports the finished partitions to the controller. */
   #checkPartitions(image: ClusterImage, restoreId: string): void {
     const finished: RestoringPartition[] = []
     for (const restoring of this.#ledPartitions(image, restoreId)) {
@@ -187,6 +189,7 @@ export class RestoreRunner {
     task.isCopied = true
   }
 
+  /** Commits the backup's metadata in steps, from the first step that is not committed yet. */
   async #create(restore: RestoreState): Promise<void> {
     const catalog = catalogAt(this.#context, restore.url)
     const contents = await catalog.readContents(await catalog.readManifest(restore))
@@ -212,6 +215,10 @@ export class RestoreRunner {
     }
   }
 
+  /**
+   * Brings back how far the groups had read a topic that is restored by itself. Resolves to undefined for a restore of the whole cluster,
+   * or without groups.
+   */
   async #restoreProgress(
     { topic, groups, ...restore }: RestoreState,
     contents: BackupContents,

@@ -21,6 +21,7 @@ const PLANS_MAX = 2
 
 export interface TakeoverContext extends BrokerContext {
   readonly stores: Pick<ObjectStores, 'own'>
+  /** Checks that the store is usable. Its `ownership` reads and writes the claims, the objects that say which cluster owns the prefix. */
   readonly probe: StoreProbe
 }
 
@@ -31,7 +32,8 @@ export function addTakeoverHandlers(router: AuthorizingRouter, context: Takeover
   }))
   router.handle(takeOverStore, async ({ body }) => {
     const { ownership, refusal } = await inspect(context)
-    // Take over only if that changes something, so that a repeated request has no effect.
+    // Take over only if that changes something, so that a repeated request has no effect. For the owner, the one possible change is to give
+    // up the unknown objects, which the metadata does not name and which are spared while `keepId` is set.
     if (refusal !== null || (body.deletesUnknown && ownershipOf(context.image()).keepId !== null))
       await ownership.takeOver(body.deletesUnknown ? 'delete' : 'keep')
     return { body: {} }
@@ -44,6 +46,7 @@ async function plan(context: TakeoverContext): Promise<StoreTakeoverReport> {
   return { refusal, ...(await compareWithStore({ store, cpu, image: context.image() })) }
 }
 
+/** Finds out who owns the prefix. `refusal` says why this cluster does not; it is null if this cluster is the owner. */
 async function inspect({ stores, probe, freshImage }: TakeoverContext): Promise<{
   readonly store: ObjectStore
   readonly ownership: PrefixOwnership

@@ -40,7 +40,8 @@ export async function compareWithStore(
 ): Promise<Omit<StoreTakeoverReport, 'refusal'>> {
   const { store, image } = comparison
   const backups = await compareBackups(comparison)
-  // The list of partitions of a backup that is gone cannot be read, and protects nothing.
+  // Leave out the backups that the store has lost. Their lists of partitions cannot be read, so objects that only they named count as
+  // unknown.
   const present = [...image.backups].filter(([backupId]) => !backups.missingBackups.includes(backupId))
   return {
     prefix: `${store.url}/${image.clusterId}`,
@@ -120,7 +121,10 @@ async function findMissing(comparison: Comparison): Promise<Report<'missing' | '
   }
 }
 
-/** From the first offset that the store cannot serve to the last; null if it has all of them. */
+/**
+ * Walks a partition's tree of manifests, in which level 0 is a data object. Returns the range from the first offset that the store cannot
+ * serve to the last; null if it has all of them.
+ */
 async function missingOffsets(
   { store, cpu }: Comparison,
   directory: string,

@@ -53,9 +53,14 @@ const DELETION_ATTEMPTS = 3
 export class TieredLeader {
   readonly role: LeaderRole
   readonly #services: TieredLeaderServices
+  /**
+   * Uploads objects, and commits each change of the remote log to the metadata. It is stale until this broker has applied its last commit.
+   * A failed change may leave uncommitted objects, which `abandon` turns into garbage.
+   */
   readonly #writer: RemoteLogWriter
   readonly #repair: RemoteLogRepair
   readonly #backlog: UploadBacklog
+  /** Since when this leader has known the objects to exist, by the monotonic clock. Retention takes that into account. */
   #knownObjects: KnownObjects | null = null
   #isRetentionDue = false
   #checkedAtMs = Number.NEGATIVE_INFINITY
@@ -213,9 +218,10 @@ export class TieredLeader {
     const offset = retentionWaitsForQueues
       ? await queueRetention.deletableBelow(this.role, plan.logStartOffset)
       : plan.logStartOffset
+    // With `retention.wait.for.queues`, unfinished jobs hold back a part of the planned deletion, or all of it.
     const isHeld = offset < plan.logStartOffset
     if (isHeld && offset <= log.logStartOffset) return
-    // The store may have been slow enough for an operator to raise the limits.
+    // Drop the plan if an operator has changed the retention configs while the store was being read. The next check plans again.
     const now = log.settings
     if (
       now.retentionWaitsForQueues !== retentionWaitsForQueues ||
@@ -248,6 +254,7 @@ export class TieredLeader {
     this.#services.warnings.warn(event, fields, `${event} ${code}`)
   }
 
+  /** Whether a restore is still downloading the partition from a backup. */
   get #isDownloading(): boolean {
     return this.#writer.current.source?.download === true
   }
@@ -256,7 +263,10 @@ export class TieredLeader {
     return isUploadEnabled(this.#configs) && this.#backlog.isDue(this.#policy, this.#checkedAtMs)
   }
 
-  /** Kafka uploads closed segments, so its users lower the segment configs to upload sooner. */
+  /**
+   * The size and the interval of uploads, capped by `segment.bytes` and `segment.ms`. Kafka uploads closed segments, so its users lower
+   * those configs to upload sooner.
+   */
   get #policy(): UploadPolicy {
     const { objectBytes, uploadIntervalMs } = this.#services.settings.remote
     const { segmentBytes, segmentMs } = this.role.log.settings

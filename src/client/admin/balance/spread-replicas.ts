@@ -4,6 +4,9 @@
 //
 // So large partitions even out the bytes, and empty ones the counts. Every move lowers that measure, so the search ends. It ends
 // where no move is left, which depends on the layout alone: planning again finds nothing.
+//
+// A move takes one synchronous replica of a partition to another broker. It changes only the `Layout`, the model from which `admin` plans a
+// balance of the cluster.
 import { bestSpreadGain, crowding, offersChoice, type Topology } from '../../../model/replica-spread.ts'
 import type { StuckPartition } from '../drain-plan.ts'
 import { type BrokerState, type Layout, mayGiveUp, meanOf, type PartitionState } from './layout.ts'
@@ -31,7 +34,9 @@ const SEARCH_RULES: readonly Rule[] = [
 interface Search {
   readonly targets: readonly BrokerState[]
   readonly topology: Topology
+  /** False if all placements spread equally well over racks and hosts. */
   readonly hasSpreadChoice: boolean
+  /** Whether the topology puts all brokers into one rack, whatever racks they report. */
   readonly ignoresRacks: boolean
   readonly meanWeight: number
   readonly meanReplicas: number
@@ -86,6 +91,9 @@ export function crowdedForLackOfSpace({ brokers, partitions, topology }: Layout)
   })
 }
 
+/**
+ * The move of the partition that improves its spread the most, and among those the one with the highest gain; null if the rule allows none.
+ */
 function bestMove(search: Search, partition: PartitionState, rule: Rule): Move | null {
   const { targets, topology, hasSpreadChoice, ignoresRacks, meanWeight, meanReplicas } = search
   const { synchronous, weight } = partition

@@ -95,6 +95,8 @@ export function withSchema<Encoded>(
     onValid?.(input, output, encoded)
     return encoded
   }
+  // Refuses a value with losses that matter. Without a schema, only lost data does. With one, a copy is validated that has probes in the
+  // place of the lost parts, which show whether the schema's output depends on them.
   const requireHarmless = (encoded: Encoded, losses: readonly Loss[]): MaybeAsync<Encoded> => {
     if (standard === undefined) {
       refuse(losses.find(({ kind }) => kind === 'contents'))

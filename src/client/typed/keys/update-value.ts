@@ -37,6 +37,7 @@ export class UpdateValue {
   readonly #codec: RecordCodec
   /** null if the function sees exactly what is stored, or its result replaces that. */
   #base: MergeBase | null = null
+  /** The stored JSON, if it has numbers that JavaScript would round or write differently; otherwise null. */
   #exactJson: ExactJson | null = null
 
   constructor(topic: TopicKeys, options: UpdateOptions) {
@@ -85,6 +86,10 @@ export class UpdateValue {
     return record
   }
 
+  /**
+   * Decides what to store: the result as it is, or merged with the base. A `Reading` is such a candidate, with its record and what a reader
+   * would get from it. With `replace: false`, a possible loss of stored fields is an error instead of a doubt.
+   */
   async #choose(result: unknown): Promise<{ readonly reading: Reading; readonly doubts: Doubts }> {
     // Without a base the result is stored as it is, so its unknown fields come from the function.
     const plain = await tryReading(

@@ -1,3 +1,6 @@
+// The controller's decision on a request to change dynamic configs, for one node or for all brokers. It validates the changes, and returns
+// the metadata records that make them. Some of these configs are *topic defaults*, such as `log.retention.ms`, which apply to every topic
+// that does not set its own value. A change of those may need further records for the affected topics.
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'

@@ -1,5 +1,9 @@
-// An operator adds or removes one voter of the controller quorum. Raft checks that this is safe when the records are proposed.
-// A command may arrive before, between or after the steps of auto-join, and has the same outcome each time.
+// Decides an operator's request to add or remove one voter of the controller quorum. Raft checks that this is safe when the records are
+// proposed. A vote belongs to a node together with its data directory.
+//
+// The active controller also gives votes by itself, to new controllers and to those that return with a new disk. That is *auto-join*. A
+// command may arrive before, between or after its steps, and has the same outcome each time. `voteChanges` has the latest change of each
+// node's vote, and `observation` what the active controller sees of the running controllers.
 import { VltavaError } from '../../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
@@ -37,6 +41,7 @@ export function decideAddVoter(
   const voter = voters.find((one) => one.nodeId === nodeId)
   const recorded = voteChanges.get(nodeId)
   if (voter?.directoryId === directoryId) {
+    // To add a voter again is an error, unless auto-join has given it the vote. The command then succeeds without a change.
     if (recorded?.change !== 'joined')
       throw new VltavaError(
         'DUPLICATE_VOTER',
@@ -76,6 +81,7 @@ export function decideRemoveVoter(
   const records = voteChangeRecords(context, { nodeId, change: 'removed', formerDirectoryId: null })
   if (voter === undefined) {
     const running = observation.controllers.find((one) => one.nodeId === nodeId)
+    // The node has no vote now. If auto-join would give it one, record the removal, which prevents that.
     const isMeant = directoryId === null || isReplacedDirectory || directoryId === running?.directoryId
     const wouldJoin = (stateOf(context, nodeId, observation) ?? 'removed') !== 'removed'
     if (isMeant && wouldJoin && records.length > 0) return withSameVoters(context, records)

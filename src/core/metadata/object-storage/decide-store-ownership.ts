@@ -37,7 +37,9 @@ export interface ClaimConfirmation {
   readonly token: string
   readonly generation: number
   readonly brokerId: NodeId
+  /** Where the broker runs, which helps to tell the original from a copy. */
   readonly site: BrokerSite
+  /** What the garbage collector does from now on with objects that the metadata does not name. It spares them while `keepId` is set. */
   readonly unknownObjects: 'unchanged' | 'keep' | 'delete'
 }
 

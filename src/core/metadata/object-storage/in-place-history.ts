@@ -1,6 +1,9 @@
 // A restore can leave the records of a topic in the object store although the topic is not tiered. Those records are read in place, without
 // a copy on the replicas. An operator can later choose to keep them there, or to have the replicas download them. The objects are dropped
 // only once every replica has the records, so no step removes a copy before it has made another.
+//
+// A partition's `remoteLog` names its objects. It has a `source` while the restore is still running, and `inPlace` has the operator's
+// choice.
 import { VltavaError } from '../../../model/errors.ts'
 import { EXTENDED_RESTORES_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { emptyRange, type RemoteLog } from '../../../model/object-storage/remote-log.ts'
@@ -57,10 +60,14 @@ export function decideInPlaceChange(
   )
 }
 
+/**
+ * The record that locks out the nodes of releases which cannot download restored records; none if the metadata version does that already.
+ */
 export function extendedRestoreRecords({ metadataVersion }: ClusterImage): MetadataRecord[] {
   return metadataVersion >= EXTENDED_RESTORES_METADATA_VERSION ? [] : [{ type: 'restores-extended' }]
 }
 
+/** Whether the partition has objects, and no running restore is downloading them. */
 function isInPlace(partition: PartitionImage): partition is InPlacePartition {
   const { remoteLog } = partition
   return Boolean(remoteLog?.range.manifest) && remoteLog?.source?.download !== true

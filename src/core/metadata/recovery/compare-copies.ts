@@ -88,12 +88,16 @@ export function compareCopy(
   }
 }
 
+/** Whether each of two metadata logs certainly lacks the last entry of the other. */
 function haveParted(a: Lineage | undefined, b: Lineage | undefined): boolean {
   if (a === undefined || b === undefined) return false
   return lacksPosition(a, lastPositionOf(b)) && lacksPosition(b, lastPositionOf(a))
 }
 
-/** The records of a point are committed, so a later leader that starts below its end has lost some of them. */
+/**
+ * Whether one of the logs has a later leader epoch that starts below the end of a standby's point. The records of a point are committed, so
+ * that leader has lost some of them.
+ */
 function overwritesPoint(logs: ReadonlyMap<string, LogEnd>, points: ReadonlyMap<string, LogEnd>): boolean {
   return [...points].some(([key, point]) => {
     const later = logs.get(key)?.epochs?.find(({ epoch }) => epoch > point.lastEpoch)
@@ -106,7 +110,10 @@ export function sumOfLogEnds({ image, logs }: Comparing): number {
   return offsetsBeyond(comparableLogs(image, logs), new Map())
 }
 
-/** A recovery to a point empties the log of the transactions, so that log says nothing about which copy is better. */
+/**
+ * The logs by partition, without those of deleted topics and of the transaction coordinators. A recovery to a point empties the latter, so
+ * they say nothing about which copy is better.
+ */
 function comparableLogs(image: ClusterImage, logs: readonly LogEnd[]): ReadonlyMap<string, LogEnd> {
   const transactionsId = image.topicIds.get(TRANSACTIONS_TOPIC)
   return new Map(
@@ -116,6 +123,7 @@ function comparableLogs(image: ClusterImage, logs: readonly LogEnd[]): ReadonlyM
   )
 }
 
+/** The number of offsets, over all partitions, by which `logs` reach further than `others`. */
 function offsetsBeyond(logs: ReadonlyMap<string, LogEnd>, others: ReadonlyMap<string, LogEnd>): number {
   let sum = 0
   for (const [key, { endOffset, lastEpoch }] of logs) {
@@ -139,7 +147,10 @@ export interface LaterRecovery {
   readonly refusedBy: NodeId | null
 }
 
-/** The latest recovery that this node has missed, as far as its stored refusal and the running nodes tell; null if they tell of none. */
+/**
+ * The latest recovery that this node has missed; null if nothing tells of one.
+ * @param refusal what this node has stored when a node of a later recovery refused it; null if none did
+ */
 export function findLaterRecovery(
   image: ClusterImage,
   refusal: Partial<Refusal> | null,

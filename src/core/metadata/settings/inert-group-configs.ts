@@ -1,5 +1,6 @@
-// Kafka's group configs that change nothing here: nearly all belong to streams groups. They are validated within
-// Kafka's default bounds and stored, so that tools which copy or declare them work.
+// Kafka's group configs that change nothing here, and so are called *inert*. Nearly all belong to streams groups, a `missing-feature`. The
+// others are a `hint`, which tunes a part of Kafka that works differently here. They are validated within Kafka's default bounds and
+// stored, so that tools which copy or declare them work.
 import { INT32_MAX } from '../../../model/id-schemas.ts'
 import { NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
 

@@ -1,4 +1,7 @@
-// The settings of share groups, and the bounds of their group configs; part of the table in node-settings.ts.
+// The node settings for share groups (queues), which are a part of the table in node-settings.ts. A `setting` is read by the brokers. A
+// `bound` limits the values that the controller accepts for one group config. `usedAs` names the component and the field that get the
+// value, and `fallback` is the default. None of the integers can change without a restart (`isLive`), or must be equal on all nodes
+// (`clusterWide`).
 import { INT32_MAX } from '../../../model/id-schemas.ts'
 import {
   MEMBERS_PER_GROUP_MAX,

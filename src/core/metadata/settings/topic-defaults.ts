@@ -1,5 +1,8 @@
 // Resolves the cluster-wide topic defaults. They come from the metadata alone, never from a node's own configuration, so that all
 // nodes agree on the configs of a topic (ADR 53).
+//
+// A topic default is a broker setting such as `log.retention.hours`. Its *target* is the topic config that it stands in for, here
+// `retention.ms`. A topic's *overrides* are the configs that are set on the topic itself.
 
 import type { NodeId } from '../../../model/ids.ts'
 import { hasKeyIndex } from '../../../model/keys.ts'
@@ -89,6 +92,7 @@ export function clusterDefaultConfigs(defaults: TopicDefaults): ConfigMap {
 export function configResolver(defaults: TopicDefaults): ResolveConfigs {
   const inherited = clusterDefaultConfigs(defaults)
   return ({ name, overrides }) => {
+    // A topic with a key index adjusts the defaults for retention and compaction, because it usually holds state that must not expire.
     if (hasKeyIndex(overrides)) return new Map([...inheritedConfigs(inherited, overrides), ...overrides])
     if (inherited.size === 0 || !takesDefaults(name)) return overrides
     return overrides.size === 0 ? inherited : new Map([...inherited, ...overrides])

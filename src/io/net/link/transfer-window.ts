@@ -9,8 +9,9 @@ const INITIAL_WINDOW_BYTES = 256 * 1024
 const MIN_WINDOW_BYTES = 32 * 1024
 
 /**
- * Limits the bytes in flight in one direction, like a congestion window. It grows with measured throughput and shrinks only when
- * the network is saturated, not when it is idle or the broker is slow.
+ * Limits the bytes in flight in one direction of a connection, like a congestion window, so that small requests do not queue for long
+ * behind bulk data. The window grows with the measured throughput. It shrinks when the network is saturated or after `reset`, but not when
+ * the connection is idle or the broker is slow.
  */
 export class TransferWindow {
   #windowBytes = INITIAL_WINDOW_BYTES

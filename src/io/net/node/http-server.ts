@@ -1,3 +1,5 @@
+// Serves the plain HTTP requests that reach a node's WebSocket port, such as those for health checks, metrics and the console. The node's
+// `handler` makes the responses. This file adapts it to `node:http`, and responds itself to what the handler does not serve.
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { andThen } from '../../../base/async/maybe-async.ts'
 import type { Log } from '../../../base/log.ts'
@@ -15,6 +17,7 @@ interface HttpExchange {
   readonly handler: HttpHandler | undefined
   readonly tls: TlsInfo | null
   readonly log: Log
+  /** Accounts for the memory of responses that wait in a socket. */
   readonly outputBuffers: OutputBuffers
 }
 

@@ -1,3 +1,6 @@
+// A relay is a tunnel to another node through a third one, for a node that cannot reach its target directly. This file makes one end of
+// such a tunnel look like any other `Channel`, which is a transport's pipe for messages. Each message travels as a one-way message on an
+// existing connection, with the tunnel's `relayId`. relays.ts creates these channels, and passes them what arrives.
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { closeRelay, relayMessage } from '../../../formats/protocol/relay.ts'

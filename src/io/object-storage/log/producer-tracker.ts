@@ -46,6 +46,7 @@ export class ProducerTracker {
     this.#nowMs = Math.max(0, Math.floor(wallMs))
     const stored = decodeProducerState(previous, options)
     if (stored === null) return
+    // The producers have aged since the previous object, but each object may use up only a part of the expiration time.
     const ageMs = Math.min(
       Math.max(0, this.#nowMs - stored.savedAtMs),
       expirationMs / OBJECTS_BEFORE_EXPIRY_MIN,

@@ -23,6 +23,7 @@ const REMEMBERED_OBJECTS_MAX = 100_000
 /** A data object, or a damaged manifest that hides the data objects below it. Its offsets start no earlier than its range. */
 export interface Leaf extends OffsetRange {
   readonly name: string
+  /** The data object's entry, or the error of the damaged manifest. */
   readonly found: ManifestEntry | VltavaError
 }
 

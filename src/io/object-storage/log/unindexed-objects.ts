@@ -1,5 +1,6 @@
-// Reads data objects whose index or manifest is lost. Nothing vouches for their bytes, nor that they were ever committed, so the
-// caller must check the checksum and the leader epoch of every batch.
+// Reads a partition's data objects in the object store when their index or manifest is lost. It finds them by listing the partition's
+// directory, since a name has the object's base offset and leader epoch. Nothing vouches for their bytes, nor that they were ever
+// committed, so the caller must check the checksum and the leader epoch of every batch.
 
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'

@@ -12,6 +12,7 @@ const FLOCK_TIMEOUT_MS = 5_000
 
 export const FLOCK_HOLDS: FileHolds = { hold, isHeld }
 
+/** Creates and locks the file. Returns the function that releases it, or null if no working lock could be taken. */
 function hold(path: string): (() => void) | null {
   let fd: number | null = null
   try {
@@ -28,6 +29,7 @@ function hold(path: string): (() => void) | null {
   return null
 }
 
+/** Whether some process has locked the file; null if that cannot be told. */
 function isHeld(path: string): boolean | null {
   let fd: number | null = null
   try {

@@ -1,4 +1,6 @@
-// Tells a data directory from the directory of one log, and lists the logs.
+// For the commands that inspect files: finds out whether a path is a node's data directory or the directory of one log, and lists the logs
+// in it. A data directory has the partitions in `topics/<topic id>/<partition>`, and the metadata log in `metadata`. Whatever a node would
+// not have written there is reported as foreign.
 import { VltavaError } from '../../../model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../../model/ids.ts'
 import { GIT_IGNORE_NAME } from '../directory/git-ignore.ts'
@@ -88,6 +90,7 @@ async function collectPartitionLogs(
   }
 }
 
+/** The layout of one log's directory. If that lies in a data directory, the result has its path and the log's partition. */
 export async function logDirectoryLayout(fileSystem: FileSystem, path: string): Promise<DirectoryLayout> {
   const standalone: DirectoryLayout = {
     dataPath: null,

@@ -1,4 +1,7 @@
 // Implements `log dump`: yields the content of a file or directory item by item. The broker may be running.
+//
+// The journal has entries with batches, and *fences*, which void the earlier entries of one log. A *saved tail* is a file of records that a
+// follower copied before it truncated them; it has the format of a segment.
 
 import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
 import {

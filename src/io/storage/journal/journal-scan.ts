@@ -30,7 +30,7 @@ export interface JournalSource {
 }
 
 export interface JournalSummary {
-  /** The sector after the last round that counts. */
+  /** The sector after the last round that counts. A sequence is a sector's number, which goes on rising when the ring wraps around. */
   readonly endSequence: number
   /** The first sector of each run of corrupt sectors inside the journal. Entries of any log may be lost there. */
   readonly corruptSequences: readonly number[]
@@ -93,6 +93,7 @@ export async function summarizeJournal(source: JournalSource): Promise<JournalSu
     for (const { kind, key } of decodeEntries(round.payload, source.cpu))
       if (kind === 'fence') fenceSequences.set(key, round.sequence)
   }
+  // The journal ends at the first gap that is not known to have been synced, and that has a stale sector or no whole round after it.
   const tail = gaps.find(
     ({ sequence, hasStaleSector }) =>
       sequence >= syncedSequence && (hasStaleSector || sequence >= lastRoundEnd),

@@ -184,6 +184,7 @@ export class KeyIndex implements AppendListener {
     this.#dropFrom(endOffset)
   }
 
+  /** Adds the batches' entries to the tail, as far as the memory budget allows. */
   add(batches: Uint8Array, source: EntrySource = 'catch-up'): void {
     const tail = this.#tail
     const { hasher, context } = this
@@ -334,6 +335,7 @@ export class KeyIndex implements AppendListener {
     return offsets.concat(newest.slice(0, limit - offsets.length))
   }
 
+  /** Withdraws the entries from the offset on. A run that has any of them is dropped whole. */
   #dropFrom(offset: Offset): void {
     this.#revision++
     if (offset < this.#tail.startOffset) {

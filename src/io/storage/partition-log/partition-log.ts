@@ -7,6 +7,9 @@
 //   - reads: LogReader
 //   - deletions: LogStartTrimmer at the start of the log, LogTruncation at its end
 //   - maintenance: LogCompaction, SegmentRetentionStats, LogCorruptionTracker, LogRepair
+//
+// The *derived state* is what every replica computes from its batches: the idempotent producers and the transactions. "The objects" are the
+// part of a tiered log that is in the object store.
 
 import { AssertionError, assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
@@ -505,7 +508,8 @@ export class PartitionLog {
       } finally {
         await this.#localLog.discardWriteBuffer()
         await this.#flusher.close()
-        // The next log with this name must not get the entries. A fence can fail only by failing the directory.
+        // Void this log's journal entries, which the next log with this name must not get. Such a fence can fail only by failing the
+        // directory.
         await this.#writer.journalAppender.fence().catch(() => {})
         this.#removeFailureListener()
         await this.transactions.close()

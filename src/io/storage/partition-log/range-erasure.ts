@@ -66,6 +66,7 @@ export async function findEndangeredTransaction(
   const losesMarker = aborted.find(({ lastOffset }) => lastOffset < range.endOffset)
   if (losesMarker !== undefined) return losesMarker.firstOffset
   if (open.length > 0) await scanIntactBatches(log, scan, range.endOffset, log.logEndOffset)
+  // Compare the outcome of each open transaction in the scan without the range with its true outcome.
   const changed = open.find(
     ({ producerId, firstOffset }) =>
       abortedByFirstOffset.get(firstOffset) !==
@@ -98,7 +99,7 @@ async function scanIntactBatches(
   }
 }
 
-/** One batch for each leader epoch in the range. */
+/** Empty batches that cover the range, one for each leader epoch in it. */
 function emptyBatchesFor(
   { epochs, files, firstReadableOffset }: PartitionLog,
   { offset, endOffset }: CorruptRange,

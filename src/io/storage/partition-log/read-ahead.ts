@@ -47,8 +47,9 @@ export class ReadAhead {
   }
 
   /**
-   * Returns null unless the range continues an earlier read. The size must match too, because the reader has reserved memory for
-   * only that much. From here on the reader accounts for the buffer.
+   * Takes the expected read for this range, with its prefetched batches if there are any. Returns null unless the range continues an
+   * earlier read. The size must match too, because the reader has reserved memory for only that much. From here on the reader accounts for
+   * the buffer.
    */
   claim({ offset, maxBytes }: ReadRange): ExpectedRead | null {
     const index = this.#expectedReads.findIndex((expected) => expected.offset === offset)
@@ -95,7 +96,7 @@ export class ReadAhead {
     while (this.#expectedReads.length > 0) this.#remove(0)
   }
 
-  /** For a read-ahead that no reader has claimed. Its file read may still be filling the buffer. */
+  /** Gives up the buffer of a read-ahead that no reader will use, once its file read has ended. */
   #discard(expected: ExpectedRead): void {
     const { prefetched } = expected
     expected.prefetched = null

@@ -27,6 +27,7 @@ export async function replayState(
 ): Promise<void> {
   const { localLogStartOffset: logStartOffset, logEndOffset: endOffset } = log
   const { state, transactionsFlag } = log.producers
+  // Start after the snapshot. Without one, replay the whole log if it has ever had transactions (the flag), and otherwise only its end.
   const replayStart = (await derived.load(logStartOffset)) ?? (transactionsFlag.isSet ? logStartOffset : null)
   let offset = replayStart ?? Math.max(logStartOffset, await findReplayStart(segments))
   let firstSkippedOffset = replayStart === null && offset > logStartOffset ? logStartOffset : null

@@ -104,6 +104,7 @@ export async function scanSegment(
 
 function classify(batch: Uint8Array, aborted: AbortedRange, { cpu }: ValidationContext): ScannedRecords {
   if (isControl(batch, 0)) return { kind: 'marker', decompressed: undefined }
+  // A transactional batch below the log start is deleted already, and its outcome is unknown. So its keys do not count.
   const isDeleted = isTransactional(batch, 0) && nextOffsetOf(batch, 0) <= aborted.fromOffset
   if (isDeleted || aborted.batches.transactionOf(batch, 0) !== undefined)
     return { kind: 'aborted', decompressed: undefined }

@@ -1,5 +1,7 @@
 // Puts records from the object store in front of the local log, one segment at a time, while the log serves reads and appends. The
 // segment is written and committed like the output of a compaction (segment-swap.ts), so after a crash it is whole or absent.
+//
+// This serves a restored topic whose old records, its *history*, were left in the store, and are downloaded later.
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { checkContiguous } from '../append/batch-checks.ts'
@@ -99,7 +101,7 @@ export class HistoryPrepender {
     return writer.runBetweenWrites(async () => {
       if (!this.#fits(segment)) return
       failure.throwIfFailed()
-      // Aborted records are left out, as after a compaction.
+      // The download has left out aborted records, so record the range as compacted.
       await compactionState.update({ compactedBelow: segment.endOffset })
       await trimmer.extendTo(segment.baseOffset, {
         prepend: () => localLog.prepend(target),
@@ -111,6 +113,7 @@ export class HistoryPrepender {
     })
   }
 
+  /** Whether the local log is open and starts where the segment ends, and records before that are still retained. */
   #fits({ endOffset }: HistorySegment): boolean {
     const { localLog, trimmer, isClosed } = this.#options
     const startsThere = localLog.first.baseOffset === endOffset && trimmer.startOffset === endOffset
