@@ -39,6 +39,7 @@ export interface BrokerNodeOptions {
   readonly identity: BrokerIdentity
   readonly directory: LogDirectory
   readonly metadataCheckpoint: MetadataCheckpoint
+  /** On a standby, keeps deletion and compaction away from the records that its point needs. */
   readonly pointGuard: PointGuard
   /** The metadata of this node's own controller, which applies only entries that it has fsynced. null without a controller. */
   readonly controllerImage: () => ClusterImage | null

@@ -6,6 +6,10 @@
 //   others copy its formation with their next probe.
 //
 // A node stores the formation durably before it tells any other node about it (RAFT-23).
+//
+// A node's *membership* is the formation together with the node's own place in it: `isVoter` for an initial voter, and `takesPart` unless
+// its directory must stay out of the quorum. The *hard state* is Raft's term and vote. *Auto-join* is the active controller giving a
+// learner a vote without an operator.
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { randomId } from '../base/random.ts'
 import { sameMembers } from '../core/metadata/partition-change.ts'

@@ -48,7 +48,10 @@ export function decodeSnapshot({ index, term, data }: Snapshot, cpu: ChecksumsAn
   return image
 }
 
-/** The snapshot must have passed `decodeSnapshot`. */
+/**
+ * The lineage in the snapshot's header. A snapshot without one gives a lineage that begins at its own last entry. The snapshot must have
+ * passed `decodeSnapshot`.
+ */
 export function lineageOfSnapshot({ index, term, data }: Snapshot, cpu: ChecksumsAndCodecs): Lineage {
   const [header] = decodeRecords(unpackValues(data, { cpu, leaderEpoch: term }))
   const stored = header?.type === 'snapshot' ? header.lineage : undefined

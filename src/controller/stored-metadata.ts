@@ -1,5 +1,8 @@
 // Reads the metadata from the files of a stopped controller, and can replace it. A forced recovery (`vltava cluster recover`) uses this to
 // restart a cluster from one surviving node (ADR 68).
+//
+// The `metadata` directory holds a Raft snapshot, the log entries after it, and the hard state, which is the term and the vote. Its
+// formation file says which cluster the node belongs to, and whether this directory takes part in the quorum.
 
 import { concatBytes } from '../base/bytes.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'
@@ -23,19 +26,30 @@ import { SnapshotFiles } from './snapshot-files.ts'
 export interface StoredMetadata {
   /** The state after the last entry of the log, committed or not. */
   readonly image: ClusterImage
+  /** The summary of the log, by which its history can be compared with that of another node. */
   readonly lineage: Lineage
-  /** The term of that entry. */
+  /** The term of the last entry of the log. */
   readonly lastTerm: number
   /** The highest term that the node has seen. */
   readonly term: number
-  /** The time of the snapshot, or the latest one that an entry after it states; null if there is neither. */
+  /**
+   * When the metadata last changed, as far as is known: the time of the snapshot, or the latest time that a later entry gives for its
+   * cause. null if there is neither.
+   */
   readonly changedAtMs: number | null
+  /**
+   * The directory id under which the quorum knows this node. It differs from the directory's own id if the node has rejoined without its
+   * Raft state.
+   */
   readonly voterDirectoryId: DirectoryId
-  /** Makes the state the node's snapshot, and drops the log. After a crash the files hold the old or the new image. */
+  /**
+   * Stores the recovered image as the node's snapshot, in the given term, and drops the log. After a crash the files hold the old or the
+   * new image.
+   */
   readonly replace: (state: RecoveredState) => Promise<void>
 }
 
-/** The standbys according to a log that has been opened, but not applied. */
+/** The addresses of the standbys, from the snapshot and all entries of a log, without building the whole image. */
 export function storedStandbysOf({ loadedSnapshot, entries }: StoredLog): NodeAddress[] {
   function* records(): Generator<MetadataRecord> {
     for (const { data } of entries) if (data !== null) yield* decodeWire(metadataBatchSchema, data)
@@ -43,7 +57,10 @@ export function storedStandbysOf({ loadedSnapshot, entries }: StoredLog): NodeAd
   return standbyAddressesOf(loadedSnapshot?.image ?? EMPTY_IMAGE, records())
 }
 
-/** Resolves to null if the directory has no metadata. Throws as a start would if the metadata is damaged. */
+/**
+ * Applies all stored entries, committed or not, to the snapshot. Resolves to null if the directory has no metadata of a cluster, or takes
+ * no part in the quorum. Throws as a start would if the metadata is damaged.
+ */
 export async function openStoredMetadata(
   environment: ControllerEnvironment,
   directory: Pick<ControllerDirectory, 'path' | 'directoryId' | 'openMetadataLog'>,

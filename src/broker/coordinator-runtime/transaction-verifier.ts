@@ -19,8 +19,8 @@ import type { Peers } from '../cluster/peers.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 
 /**
- * This is longer than the coordinator may park a request. The timeout grows while responses are slow, because a transaction that publishes
- * timers starts over after each timeout.
+ * The initial timeout of a request, which is longer than the coordinator may park it. The timeout grows while responses are slow, because a
+ * transaction that publishes timers starts over after each timeout.
  */
 const VERIFY_TIMEOUT_MS = 3_000
 

@@ -1,4 +1,5 @@
-// A leader's part in a cut: it notes where its partition ends.
+// A partition leader's part in a cut, for a backup or a standby. The broker that makes the cut asks each leader where its partitions start
+// and end. Meanwhile the transaction coordinators hold back the markers of new commits and aborts, so that the ends split no transaction.
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { avoidDamage } from '../../core/object-storage/backup-plan.ts'
 import { MARKER_LEASE_MAX_MS } from '../../formats/protocol/object-storage/backup-peer-apis.ts'
@@ -11,13 +12,17 @@ import { untrustedRanges } from '../../model/object-storage/log-damage.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
-/** Covers the longest wait of a request at its broker, which is the length of an ordinary hold on transaction markers. */
+/** The timeout of a cut's requests to other brokers. A request can wait there for as long as an ordinary hold on markers lasts. */
 export const PEER_TIMEOUT: RequestOptions = { timeoutMs: MARKER_LEASE_MAX_MS + 1_000 }
 
 interface Leadership extends TopicPartition {
   readonly leaderEpoch: LeaderEpoch
 }
 
+/**
+ * Reads the start and the end of a partition that this broker leads. `tiered` in the result is the part of the log that is in the object
+ * store, which a backup can share instead of uploading it again. `avoidDamage` moves the start past records that cannot be read.
+ */
 export function cutPartition(context: BrokerContext, target: Leadership): PartitionCut {
   try {
     const { log, bounds } = requireCurrentLeader(context, target)
@@ -41,6 +46,7 @@ export function cutPartition(context: BrokerContext, target: Leadership): Partit
   }
 }
 
+/** Tries `cutPartition` on each target, and returns those for which it fails, with the reason. */
 export function findUnavailable(
   context: BrokerContext,
   targets: readonly Leadership[],

@@ -62,7 +62,7 @@ import { WaitingFetches } from './waiting-fetches.ts'
 type Request = RequestOf<typeof fetch> & Pick<FetchRequest, 'reportsAllPartitions' | 'reportsLogStartMoves'>
 
 export type ConsumerPosition = Request['partitions'][number] & {
-  /** Set by `ConsumerFetch.handle` for a restricted caller. The session keeps the permissions, and each read checks them (SEC-28). */
+  /** Set by `ConsumerFetch.handle` if ACLs restrict the caller. The fetch session keeps them, and each read checks them (SEC-28). */
   readonly permissions?: Permissions
   /** Whether an offset beyond the high watermark waits, as in Kafka, instead of failing with OFFSET_NOT_AVAILABLE. */
   readonly awaitsCommit?: boolean
@@ -176,6 +176,10 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     return this.#filteredReads.waitListsFor({ partition: hosted, filter, position })
   }
 
+  /**
+   * Reads one partition. `checkPosition` returns null for a readable offset, the name of an error, or else the epoch at which the
+   * consumer's position diverges from this log.
+   */
   read(position: ConsumerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
     const { fetchOffset: offset } = position
     let bounds = ZERO_REPLICA_BOUNDS
@@ -218,6 +222,10 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     }
   }
 
+  /**
+   * Turns a read into the partition's result. An unfiltered client gets the stored batches. Any other gets the consumer view, if the read
+   * may have hidden offsets.
+   */
   #toData(
     replica: ReadableReplica,
     position: ConsumerPosition,
@@ -277,12 +285,17 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     return offsetAfter(batches) < bounds[consumerBound(isolation)]
   }
 
+  /** The position that follows the batches of `data`; null if more records are readable already. */
   positionAfter(data: PartitionData, position: ConsumerPosition): ConsumerPosition | null {
     if (this.hasMoreAfter(data, position)) return null
     const last = lastBatchOf(data.batches)
     return { ...position, fetchOffset: nextOffsetOf(last, 0), lastFetchedEpoch: leaderEpochOf(last, 0) }
   }
 
+  /**
+   * If an open transaction holds back a native read_committed consumer, the response gives the last stable offset as the high watermark. It
+   * adds the real one as `unstableEndOffset`, and describes that transaction.
+   */
   toResponse(
     data: PartitionData,
     position: ConsumerPosition,
@@ -315,8 +328,9 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
 }
 
 /**
- * Converts a read's exception to the partition's result. An outage of the object store does not complete the fetch early, because Kafka's
- * clients would retry without a pause (OBJ-15).
+ * Converts a read's exception to the partition's result. `wouldWait` means that the records are being loaded from the object store, and
+ * gives an empty result. An outage of that store does not complete the fetch early, because Kafka's clients would retry without a pause
+ * (OBJ-15).
  */
 function failedRead(
   thrown: unknown,

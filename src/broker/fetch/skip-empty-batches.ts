@@ -53,9 +53,9 @@ async function readAfterEmptyBatches(
 }
 
 /**
- * The response to a read of nothing but empty batches; null for any other read. A marker at their last offset moves kafkajs on,
- * but only a read_committed client is known to hide markers: kafka-python 2.0 would deliver it as a record. Other clients get the
- * last empty batch, which does not count for `minBytes` at the end of the log, so that a repeated fetch waits.
+ * The response to a read of nothing but empty batches; null for any other read. A read_committed client gets a made-up transaction marker
+ * at their last offset, which moves kafkajs on. Only such a client is known to hide markers: kafka-python 2.0 would deliver one as a
+ * record. Other clients get the last empty batch. At the end of the log it does not count for `minBytes`, so that a repeated fetch waits.
  */
 export function resultOfEmptyBatches(
   read: ReadResult,
@@ -73,6 +73,7 @@ export function resultOfEmptyBatches(
   return endOffset < read.bounds[isolation] ? result : { ...result, storedBytes: 0, mustCompleteNow: false }
 }
 
+/** Where the empty batches at the start of a read end. `isWholeRead` is true if there are some, and the read has no other batch. */
 function leadingEmptyBatches(
   { batches }: ReadResult,
   fromOffset: Offset,

@@ -2,6 +2,8 @@
 // a new fetch offset (ADR 105). A log applies one response at a time, so those that arrive meanwhile wait here, and then share an
 // append. If a partition's log no longer ends where the next response begins, the partition is *abandoned*: its responses are dropped
 // until a request has listed it again.
+//
+// A request *lists* a partition when it sends the leader a fetch offset for it. The leader's fetch session remembers the other partitions.
 import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
@@ -25,16 +27,19 @@ interface ContinuedFetch {
   nextOffset: Offset
   readonly waiting: ReceivedPartition[]
   isApplying: boolean
-  /** Whether the last applied response has asked for a new fetch offset anyway. */
+  /** Whether the last applied response has ended the series of pushes, so that a request must list the partition again anyway. */
   hasEnded: boolean
+  /** The log end offset that the leader was last told. */
   reportedEndOffset: Offset
 }
 
 export interface ContinuedFetchesOptions {
+  /** Joins batches into one buffer of their own. */
   readonly move: ReceiveBuffers['move']
   readonly waitingMaxBytes: () => number
   /** The partition's responses must be ignored until a request has listed it again. */
   readonly onAbandoned: (key: PartitionKey) => void
+  /** Called when the log has grown beyond the end that the leader was last told. */
   readonly onAppended: (key: PartitionKey, flushedOffset: Offset) => void
 }
 
@@ -59,7 +64,7 @@ export class ContinuedFetches {
     return this.#fetches.get(key)!.listed
   }
 
-  /** Abandons the partition if the leader's position no longer fits its log, as after a failed write. */
+  /** Abandons the partition if its log does not end where the next response begins, as after a failed write. */
   check(key: PartitionKey): void {
     const fetch = this.#fetches.get(key)
     if (fetch?.isApplying === false && !fetch.hasEnded && stateIfValid(fetch) === null) this.#abandon(key)
@@ -73,7 +78,10 @@ export class ContinuedFetches {
     return fetch.reportedEndOffset
   }
 
-  /** Takes a response with `continuesAt`, and every later one until the partition is listed again. */
+  /**
+   * Applies or queues a response. Call it for a response with `continuesAt`, which is the offset at which the next push begins, and for
+   * every later one until the partition is listed again.
+   */
   receive(
     key: PartitionKey,
     listed: FetchState,

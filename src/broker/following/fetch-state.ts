@@ -15,7 +15,11 @@ export interface FetchState {
   readonly body: RequestOf<typeof replicaFetch>['partitions'][number]
 }
 
-/** Returns null while the partition cannot fetch: it is truncating, appending or backing off. */
+/**
+ * Returns null while the partition cannot fetch: it is truncating, appending or backing off. `damaged` in the result keeps the follower out
+ * of the ISR. It is set if the log is partly corrupt, lacks records between the object store and its first segment, or must still be
+ * compared with the leader's after a forced recovery.
+ */
 export function buildFetchState(role: FollowerRole, maxBytes: number): FetchState | null {
   const request = role.nextFetch()
   if (request === null) return null
@@ -52,6 +56,7 @@ export function isSameFetchState(a: FetchState, b: FetchState): boolean {
   )
 }
 
+/** The kind `outdated` tells the follower to empty its log, and to copy it again from the leader's log start offset. */
 export function toFetchResponse(
   response: PartitionResponse,
   batches: Uint8Array,

@@ -48,8 +48,8 @@ const KEEPALIVE_MARGIN_MS = 250
 /** A fetch response is overdue once the fetch's `maxWaitMs` plus this time have passed. */
 const RESPONSE_OVERDUE_AFTER_MS = 500
 /**
- * A leader may briefly delay the news of a high watermark, which would slow down consumers that read from the follower. For this long after
- * such a read, the fetcher asks the leader not to delay it.
+ * A leader may briefly delay telling its followers of a new high watermark, which would slow down consumers that read from a follower. For
+ * this long after such a read, the fetcher asks the leader not to delay it.
  */
 const PROMPT_HIGH_WATERMARKS_MS = 60_000
 
@@ -77,6 +77,7 @@ export interface ReplicaFetcherOptions {
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
   readonly #receiveBuffers: ReceiveBuffers
+  /** The follower's half of the fetch session. It knows what the leader remembers, and so which partitions a request must list. */
   readonly #sessionReader = new FetchSessionReader<FetchState>({ id: FETCH_SESSION_ID, isSameFetchState })
   readonly #followerRoles = new Map<PartitionKey, FollowerRole>()
   readonly #continued = new ContinuedFetches({
@@ -166,6 +167,7 @@ export class ReplicaFetcher {
     this.#endHighWatermarkWait()
   }
 
+  /** Call when the partition's fetch state may have changed, so that the next request checks whether to list it. */
   markChanged(partition: Partition): void {
     this.#sessionReader.markMaybeChanged(partition.key)
     if (!this.#continued.has(partition.key)) return
@@ -372,6 +374,7 @@ export class ReplicaFetcher {
     return 'idle'
   }
 
+  /** Builds the next request, and counts it as in flight. Returns null if there is nothing to send, or no broker epoch to send it with. */
   #prepareFetch(connection: Connection): FetchInFlight | null {
     const brokerEpoch = this.#options.brokerEpoch()
     if (this.#sleeper.isStopped || brokerEpoch === null) return null
@@ -505,6 +508,9 @@ export class ReplicaFetcher {
     })
   }
 
+  /**
+   * Call when the logs have applied a response. Each partition goes on with its next pushed response, or is marked for the next request.
+   */
   #fetchAfterLogOperation({ partitions }: LogOperation): void {
     const next = new LogOperations()
     for (const { key, role, truncatedBefore } of partitions) {

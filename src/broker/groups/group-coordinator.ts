@@ -1,6 +1,9 @@
 // The group coordinator (docs/adr/0031-groups-live-in-a-compacted-topic.md). For each partition of the offsets topic that this broker
 // leads, it has a shard with that partition's groups in memory, and routes requests to it. It is protocol-neutral: native-groups.ts and
 // kafka/groups translate requests.
+//
+// A share group is a queue. A marker is the batch that commits or aborts a transaction in one partition. Offsets that are committed in a
+// transaction are *pending*, or unstable, until its marker.
 
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
@@ -86,18 +89,22 @@ interface OffsetsRead {
 /** Request methods can throw VltavaError synchronously or reject with it. */
 export class GroupCoordinator {
   readonly counts: GroupCounts = { commits: 0, rebalances: 0 }
+  /** Notes the unfinished jobs whose ids make senders skip further jobs, so that the problem can be reported. */
   readonly heldIds = new HeldIds()
   readonly memory: GroupMemory
+  /** The recent lag of each group, for the console's charts. */
   readonly histories: GroupHistories
   readonly shareGroups: ShareGroupCoordinator
   readonly #options: GroupCoordinatorOptions
   readonly #finder: CoordinatorFinder
   readonly #shards: CoordinatorShards<GroupShard>
   readonly #logEndLookup: LogEndLookup
+  /** Rewinds committed offsets that point past records which an unclean election has lost. */
   readonly #offsetValidator: OffsetValidator
   /** Each member's last commit that is waiting for a log end lookup. Later commits queue behind it. */
   readonly #lastWaitingCommitByMember = new Map<string, Promise<unknown>>()
   readonly #offsetExpiry: PeriodicTask
+  /** The topics of the current metadata image, as the groups see them. */
   #catalog: ImageCatalog
 
   constructor(options: GroupCoordinatorOptions) {
@@ -228,6 +235,7 @@ export class GroupCoordinator {
     return this.#shards.forKey(groupId).find(groupId)?.members.find(memberId)
   }
 
+  /** Whether an earlier group of this name left progress in a retry topic, through which replayed dead letters reach a group. */
   hasRetryProgress(groupId: string): boolean {
     return this.#shards.forKey(groupId).find(groupId)?.retryProgress.isEmpty === false
   }
@@ -273,7 +281,10 @@ export class GroupCoordinator {
     return this.#commit(groupId, request, new Map(), null)
   }
 
-  /** With a producer, the commit is part of its version 2 transaction. */
+  /**
+   * Commits offsets after checking them against the ends of their logs. With a producer, the commit is part of that producer's transaction,
+   * which has version 2 (KIP-890).
+   */
   commit(
     groupId: string,
     request: OffsetCommitRequest,
@@ -345,7 +356,8 @@ export class GroupCoordinator {
   ): Promise<T> {
     const { clock } = this.#options.environment
     const partitions = requireStable ? requested : []
-    // A deposed coordinator would return an offset that transactions have passed, and their input would be processed again.
+    // First confirm that this broker is still the coordinator. A deposed one would return an offset that transactions have passed, and
+    // their input would be processed again.
     if (partitions?.length !== 0 && this.#options.registry.appliedImage.topicIds.has(TRANSACTIONS_TOPIC))
       await this.#shards.forKey(groupId).confirmLeadership()
     const deadlineMs = clock.monotonicMs() + STABLE_OFFSETS_WAIT_MS
@@ -410,12 +422,15 @@ export class GroupCoordinator {
     return listed.flat()
   }
 
-  /** Gives a native request a clearer error than Kafka's GROUP_ID_NOT_FOUND, which clients take for a name that is free. */
+  /**
+   * Throws if the group is a share group. That gives a native request a clearer error than Kafka's GROUP_ID_NOT_FOUND, which clients take
+   * for a name that is free.
+   */
   refuseShareGroup(groupId: string): void {
     this.#shards.forKey(groupId).find(groupId)?.requireNotShare('INCONSISTENT_GROUP_PROTOCOL')
   }
 
-  /** The counterpart of `refuseShareGroup`. */
+  /** Throws if the group is a consumer group. */
   refuseConsumerGroup(groupId: string): void {
     this.#shards.forKey(groupId).find(groupId)?.requireNotConsumer('INCONSISTENT_GROUP_PROTOCOL')
   }
@@ -449,6 +464,10 @@ export class GroupCoordinator {
     return group.share === null ? group.view(this.#catalog) : this.shareGroups.viewOf(group.share)
   }
 
+  /**
+   * Stores the offsets after it has waited for three things: the lookup of the log ends, any preparation by the offset validator, and the
+   * member's previous commit if that is still waiting. With nothing to wait for, it stores them at once.
+   */
   #commit(
     groupId: string,
     request: OffsetCommitRequest,

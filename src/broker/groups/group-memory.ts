@@ -1,5 +1,5 @@
-// The coordinator's two memory budgets. They only reject growth: stored groups always load, members are never evicted, and
-// overwriting an offset succeeds unless its metadata grows a lot.
+// The group coordinator's two memory budgets: one for groups with their committed offsets, and one for their members. They only reject
+// growth: stored groups always load, members are never evicted, and overwriting an offset succeeds unless its metadata grows a lot.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { Group } from '../../core/groups/group.ts'
@@ -61,7 +61,10 @@ export class GroupMemory {
     )
   }
 
-  /** The group's members are measured only if they changed, because that is too slow for every commit. */
+  /**
+   * Charges the budgets with the group's current size. The members are measured only if they changed, because that is too slow for every
+   * commit.
+   */
   update(group: Group, haveMembersChanged: boolean): void {
     const usage = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, memberCount: 0 }
     if (usage.groupBytes === 0) this.#usage.set(group, usage)

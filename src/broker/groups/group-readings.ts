@@ -1,6 +1,9 @@
 // Measures the lag of groups and queues for the histories behind the console's charts. A probe lists the offsets of one group that must be
 // measured, and turns their lags into one reading of the group. That needs only the coordinator's state and the ends of the logs. So all
 // groups together cost one measure-lag request to each leader, and no queue has to be loaded there.
+//
+// A retry topic carries replayed dead letters to one group. A reading's `retryEnds` has the sum of the high watermarks of each retry topic
+// that the group has drained, and null for the others.
 import type { GroupView } from '../../core/groups/group-view.ts'
 import type { ShareGroupView } from '../../core/groups/queues/share-views.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -22,7 +25,7 @@ type Position = RequestOf<typeof measureLag>['positions'][number] & { readonly t
 type Figures = Omit<GroupReading, 'retryEnds'>
 
 export interface GroupProbe extends GroupExtent {
-  /** At most `partitionCount`. */
+  /** The offsets whose lag must be measured; at most `partitionCount` of them. */
   readonly positions: readonly Position[]
   /** @param lags one for each of `positions` */
   readonly read: (lags: readonly (Lag | null)[]) => GroupReading
@@ -88,7 +91,10 @@ function probeConsumerGroup(view: GroupView, partitionsCount: (topicId: TopicId)
   }
 }
 
-/** The stored state has the records that workers hold as available ones, so the sum of unfinished records includes them. */
+/**
+ * A queue's lag is the unfinished records in its stored state, plus the undelivered ones after the end of that state. The records that
+ * workers hold are stored as available, so they count as unfinished too.
+ */
 function probeQueue({ topics }: ShareGroupView): Probe {
   const positions: Position[] = []
   const busyTopics: TopicName[] = []
@@ -111,7 +117,8 @@ function probeQueue({ topics }: ShareGroupView): Probe {
       stored.backoff += summary.backoffCount
       stored.finished += summary.endOffset - unfinishedCount(summary)
     }
-  // The sums jump when a partition is added or gets its start offset, and when a topic is replaced.
+  // Two readings are comparable only if they have the same basis. The sums jump when a partition is added or gets its start offset, and
+  // when a topic is replaced.
   const basis = [partitionCount, stored.startedCount, ...topics.map(({ topicId }) => topicId)].join(' ')
   return {
     topics: topics.map(({ topic }) => topic),

@@ -1,5 +1,5 @@
-// Finds the log end offsets that commits are validated against, from a local replica or else from the leader. An
-// unresponsive leader delays a commit only briefly.
+// Finds the log end offsets of partitions for the group coordinator, which checks the offsets that consumers commit against them. It takes
+// them from a local replica, or else asks the leader. An unresponsive leader delays a commit only briefly.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
@@ -67,6 +67,7 @@ export class LogEndLookup {
     return leaderId === null ? undefined : await this.#batcher.send(leaderId, query).catch(() => undefined)
   }
 
+  /** Gives undefined for every query if the leader responds too late. The wait grows with that leader's recent response times. */
   async #fetchInTime(leaderId: NodeId, queries: readonly Query[]): Promise<(EpochReport | undefined)[]> {
     const { clock } = this.#options.environment
     const wait = this.#waitsByLeader.get(leaderId) ?? new AdaptiveTimeout(clock)

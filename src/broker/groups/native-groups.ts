@@ -1,4 +1,8 @@
-// The native protocol's handlers for consumer groups. They translate requests for the `GroupCoordinator`.
+// The native protocol's handlers for consumer groups. They translate requests for the `GroupCoordinator`. In this protocol, a *position* is
+// a committed offset.
+//
+// A retry topic carries replayed dead letters to one group. A *progress group* only stores how far the replays of dead letters have got. A
+// description has `hidesTopics` if ACLs hide a topic that counts for the group's lag.
 import { wireErrorOrNone } from '../../formats/protocol/error-schema.ts'
 import { awaitOffsets, offsetsAwaited } from '../../formats/protocol/groups/await-offsets.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../formats/protocol/groups/group-admin.ts'
@@ -56,7 +60,7 @@ export function addGroupHandlers(
     const positions = await groups.fetchOffsets(body.groupId, body.topics, body.requireStable)
     const keepsMetadata = parts.image().metadataVersion >= REPLAY_MARKS_METADATA_VERSION || undefined
     if (isProgressGroup(body.groupId)) return { body: { positions, hasRetryProgress, keepsMetadata } }
-    // The metadata of Kafka's clients could make the response too large.
+    // Leave out the metadata strings of the offsets. Those that Kafka's clients commit could make the response too large.
     const plain = positions.map((one) => ({ ...one, metadata: undefined }))
     return {
       body: { positions: plain, hasRetryProgress, coordinatorPosition: groups.positionOf(body.groupId) },

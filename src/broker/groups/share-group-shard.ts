@@ -1,5 +1,8 @@
 // The operations on the share groups (queues) in one partition of the offsets topic: those of members and operators, and those with which a
 // partition's leader loads and stores the state of a share partition.
+//
+// The state of a share partition says which of its records are finished. The coordinator stores it, and the leader of the partition works
+// on it. Each load or reset gives it a new *state epoch*, and the coordinator refuses writes with an older one.
 
 import type { CoordinatorContext } from '../../core/groups/context.ts'
 import type { Group } from '../../core/groups/group.ts'
@@ -49,6 +52,7 @@ export class ShareGroupShard {
     this.#options = options
   }
 
+  /** The heartbeat of Kafka's share consumers. Epoch 0 joins the group, and `topics` is null while the subscription is unchanged. */
   heartbeat(groupId: string, request: ShareHeartbeat, caller: ShareCaller): Promise<ShareHeartbeatResult> {
     const { memberId, memberEpoch, topics } = request
     const mayWrite = memberEpoch === 0 || topics !== null
@@ -57,6 +61,7 @@ export class ShareGroupShard {
     )
   }
 
+  /** The heartbeat of a native worker. */
   queueHeartbeat(
     groupId: string,
     request: QueueHeartbeat,
@@ -71,7 +76,7 @@ export class ShareGroupShard {
     const applied = this.#applyToMember(groupId, memberId, mayWrite, (share, ctx) =>
       share.queueHeartbeat(request, caller, ctx),
     )
-    // Not inside the operation: a connection that is already closed calls back at once.
+    // Attach the connection outside the operation, because a connection that is already closed calls back at once.
     if (find(groupId)?.share?.members.includes({ memberId }))
       memberConnections.attach(groupId, memberId, connection)
     return applied
@@ -88,7 +93,8 @@ export class ShareGroupShard {
   }
 
   /**
-   * Stores the state of a share partition.
+   * Stores the state of a share partition. In a queue with a rate or concurrency limit, the same write requests permits, of which a leader
+   * needs one for each delivery.
    * @param onOffer called for each partition that may now request permits. That is safe before the commit, since an offer grants nothing.
    */
   write(
@@ -115,6 +121,7 @@ export class ShareGroupShard {
     )
   }
 
+  /** Adds topics to a queue so that their jobs can be cancelled. They stay provisional until a member subscribes or the queue is reset. */
   addProvisionalTopics(
     groupId: string,
     partitions: readonly TopicPartition[],
@@ -129,7 +136,10 @@ export class ShareGroupShard {
     )
   }
 
-  /** Also takes the offsets of a consumer group, since only the records tell the kind. */
+  /**
+   * Stores a queue's progress, from a backup, in a topic that is being restored. It also takes the offsets of a consumer group, since only
+   * the records tell which kind of group it is.
+   */
   restoreProgress(
     groupId: string,
     progress: { readonly topicId: TopicId; readonly records: readonly GroupRecord[] },
@@ -143,7 +153,10 @@ export class ShareGroupShard {
     })
   }
 
-  /** While the log is unwritable, existing members may still heartbeat. */
+  /**
+   * Runs a member's heartbeat. Only one that `mayWrite` must pass `admitMember`, so existing members can still heartbeat while the log is
+   * unwritable.
+   */
   #applyToMember<T>(
     groupId: string,
     memberId: string,

@@ -86,7 +86,10 @@ export class KeyWatch implements PartitionWatcher {
     return cutsAfter(keys, startOffset).every(([baseOffset]) => baseOffset >= endOffset)
   }
 
-  /** Extends the page as far as the watch has read. Returns false if it does not know what follows the page. */
+  /**
+   * Extends the page, which is the result of a filtered fetch, as far as the watch has read. Returns false if the watch does not know what
+   * follows the page.
+   */
   fill(page: FilteredPage, filter: KeyFilter, endOffset: Offset): boolean {
     const keys = this.#keysKnownFrom(filter, page.nextOffset)
     const { epochs } = this.#options.partition.log
@@ -100,6 +103,7 @@ export class KeyWatch implements PartitionWatcher {
     return true
   }
 
+  /** The filter's keys, if the watch has all their records from the offset up to its own position; otherwise null. */
   #keysKnownFrom(filter: KeyFilter, offset: Offset): readonly WatchedKey[] | null {
     if (this.#currentPosition() === null) return null
     const { watchedKeys, partition } = this.#options
@@ -148,7 +152,7 @@ export class KeyWatch implements PartitionWatcher {
 
   #catchUp(): void {
     const { partition, isolation } = this.#options
-    // A partition without a role would not report that it closes.
+    // Close the watch now if the partition has no role, because it would not report that it closes.
     if (partition.leader === null && partition.follower === null) this.#close()
     const position = this.#currentPosition()
     if (position === null || position.isReading || position.offset >= position.replica.bounds[isolation])
@@ -187,6 +191,7 @@ export class KeyWatch implements PartitionWatcher {
     position.isReading = false
   }
 
+  /** Keeps the records of the watched keys from a read, wakes their readers, and advances the position. */
   #dispatch(position: WatchPosition, read: ReadResult): void {
     const { environment, partition, watchedKeys } = this.#options
     const counters = this.#options.counters.topic(partition.topicId)
@@ -214,6 +219,7 @@ export class KeyWatch implements PartitionWatcher {
     )
   }
 
+  /** Drops the records from before the previous sweep, and the keys that no fetch has used since. Without keys, the watch closes. */
   #sweep(): void {
     const { watchedKeys } = this.#options
     const position = this.#position

@@ -1,4 +1,7 @@
 // Turns the entries of a key index into records that count: those that are still in the log, and were not aborted.
+//
+// An entry maps the hash of a record's key, or of the id with which it was appended, to the record's offset. An erasure marker has further
+// entries: one under its key's `erasureHash`, and one under `ANY_ERASURE`.
 import { equalBytes } from '../../base/bytes.ts'
 import {
   ANY_ERASURE,
@@ -31,7 +34,10 @@ export interface FoundRecord {
   readonly cursor: RecordCursor
 }
 
-/** The record, or else an offset. An offset means that no record counts from there up to the requested offset. */
+/**
+ * The record, or a number if it was aborted or compacted away. That number is an offset: no record counts from there up to the requested
+ * offset, so a search goes on below it.
+ */
 type RecordRead = FoundRecord | Offset
 
 export interface IndexedReplica {
@@ -133,6 +139,7 @@ export class KeyLookup {
     }
   }
 
+  /** Reads only the bytes of the entry's record if it can, and otherwise the whole batch. See `RecordRead` for the result. */
   async readEntry({ replica, index }: IndexedReplica, entry: KeyEntry): Promise<RecordRead> {
     const batch = isTransactional(entry) ? null : await readExtent(index, entry)
     return batch === null
@@ -140,7 +147,10 @@ export class KeyLookup {
       : found(batch)
   }
 
-  /** @param checksAborted requires an offset below the last stable offset */
+  /**
+   * Reads the record at the offset from its whole batch, with at most BATCH_READS_MAX such reads at once.
+   * @param checksAborted whether to check that the record was not aborted, which requires an offset below the last stable offset
+   */
   readOffset(replica: Replica, offset: Offset, checksAborted: boolean): Promise<RecordRead> {
     const slot = this.batchReadCount++ % BATCH_READS_MAX
     const read = this.#lastBatchReads[slot]!.then(() => this.#readFromBatch(replica, offset, checksAborted))
@@ -163,7 +173,7 @@ export class KeyLookup {
 
   async #readFromBatch(replica: Replica, offset: Offset, checksAborted: boolean): Promise<RecordRead> {
     const { clock, cpu } = this.#environment
-    // Cached batches would otherwise be decompressed one after the other without a pause.
+    // Yield to the event loop. Cached batches would otherwise be decompressed one after the other without a pause.
     await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
     requireSameLog(replica, replica)
     const isolation = checksAborted ? 'lastStableOffset' : 'logEndOffset'

@@ -1,4 +1,5 @@
-// What the handlers of append and get-keys share.
+// The limits, checks and errors that two handlers share: that of `append`, which writes with a condition or an id, and that of `get-keys`,
+// which reads the latest records of keys. Both look keys up in the key index.
 
 import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
@@ -42,6 +43,10 @@ export function requireKeyCount(count: number): void {
     )
 }
 
+/**
+ * The error for a request that found no key index. An existing topic gets an index only after a check of its keys (`keyCheck`), so the
+ * error is retriable while that check runs.
+ */
 export function indexRequiredError(
   { registry }: Pick<KeyServices, 'registry'>,
   { topicId }: TopicPartition,
@@ -84,7 +89,10 @@ export function logChangedError(): VltavaError {
   )
 }
 
-/** The client named no offset, so an error about one means that the lookup must be repeated. */
+/**
+ * Converts the failure of a lookup to its error in the response. The client named no offset, so an error about one becomes a request to try
+ * again.
+ */
 export function toLookupError(thrown: unknown): WireError {
   const isStale =
     thrown instanceof VltavaError &&

@@ -3,6 +3,8 @@
 //
 // The rule needs no memory of what was erased: an error goes if the log no longer shows a record that failed with it. So a new leader, or
 // one that was upgraded, finishes the work of any earlier one.
+//
+// A *pass* checks all queues of one partition that this broker leads. A *letter* is a dead letter, or a copy of one that is replayed.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskLoop } from '../../base/async/task-scope.ts'
 import { offsetsWithErrors } from '../../core/queues/job-errors.ts'
@@ -124,7 +126,10 @@ export class JobErrorEraser {
     }
   }
 
-  /** The ranges that have no record left. In any other range, the text is also the error of a job that is not erased. */
+  /**
+   * Takes ranges of jobs that share an error text, and returns those that have no record left. In any other range, the text is also the
+   * error of a job that is not erased.
+   */
   async #findGone(role: LeaderRole, ranges: readonly OffsetRange[]): Promise<OffsetRange[]> {
     const firstOffsets = [...new Set(ranges.map(({ firstOffset }) => firstOffset))].sort((a, b) => a - b)
     const singles = firstOffsets.map((offset) => ({ firstOffset: offset, lastOffset: offset }))
@@ -160,7 +165,10 @@ export class JobErrorEraser {
   }
 }
 
-/** Changes when more records may be erased; undefined for a log that has none. */
+/**
+ * A text that changes whenever more records of the log may have been erased, so that it needs another pass. Undefined for a log that can
+ * have no erased records.
+ */
 function versionOf(partition: Partition): string | undefined {
   const { keyIndex, log, highWatermark } = partition
   const hasLost = hasLostLetters(partition)
@@ -178,6 +186,7 @@ function hasLostLetters({ leader, log }: Partition): boolean {
   return mayHaveLostLetters(topic, log) || (hasWorkerTopicPrefix(topic) && log.logStartOffset > 0)
 }
 
+/** Whether the log may have erased records, so that its queues must be checked. */
 async function hasErasures(partition: Partition): Promise<boolean> {
   const { keyIndex, log } = partition
   if (keyIndex === null || log.compaction.erasedBelow > 0 || hasLostLetters(partition)) return true

@@ -2,6 +2,8 @@
 //
 // When a session ends, its locks end in one of two ways. With `release`, as after a lost connection, each delivery counts as an attempt.
 // With `return`, as after an orderly close, it does not.
+//
+// A lock is a member's exclusive right to a job. A *host* is the object that serves one share partition at its leader.
 import type { Clock } from '../../base/clock.ts'
 import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
@@ -37,19 +39,25 @@ export interface MemberSessionOptions extends ShareMember, Pick<ShareContext, 'm
   readonly onClosed: () => void
 }
 
+/** A host that this session uses, and the write of its state that the coordinator must confirm before the session gets records. */
 type Attachment = Pick<FetchTarget, 'host' | 'sessionWrite'>
 
 export class MemberSession implements ShareSession {
   readonly connection: FetchConnection
+  /** The time in which the broker may *push*: repeat the member's fetch on its behalf, and send further responses. */
   readonly window: FetchWindow
-  /** null for Kafka's protocol, which cannot notify a member. */
+  /** Tells the member that jobs which it holds were cancelled. null for Kafka's protocol, which cannot notify a member. */
   onCancelled: ((jobs: CancelledJobs) => void) | null = null
   readonly #options: MemberSessionOptions
   readonly #attachments = new PartitionMap<Attachment>()
   readonly #hosts = new Set<SharePartitionHost>()
   readonly #fetches = new Set<ShareFetch>()
+  /** How busy this member is. The hosts use it to divide their records among the members. */
   readonly #demand = new MemberDemand()
-  /** One rotation of the partitions for each priority, since the member sends separate fetches for each. */
+  /**
+   * A rotation chooses the partition with which a fetch begins. There is one for each priority, since the member sends separate fetches for
+   * each.
+   */
   readonly #rotations: PartitionRotation[] = []
   #removeCloseListener: () => void = () => {}
   #isClosed = false
@@ -73,6 +81,10 @@ export class MemberSession implements ShareSession {
     this.#removeCloseListener = this.connection.onClose(() => this.close('release'))
   }
 
+  /**
+   * Starts a fetch. That ends any push, and with `freeSlots` 0 also the parked fetches of the same priority, because the member can start
+   * no more jobs.
+   */
   fetch(request: ShareFetchRequest, response: PendingResponse | null): Promise<ShareFetchResult> {
     if (this.#isClosed) return Promise.resolve({ partitions: [], hasMore: false })
     for (const earlier of this.#fetches) if (earlier.isPush) earlier.complete()
@@ -123,6 +135,10 @@ export class MemberSession implements ShareSession {
     })
   }
 
+  /**
+   * Resolves to null once the acknowledgements are stored, or else to the error. A session that never fetched the partition has no locks
+   * there.
+   */
   acknowledge(
     partition: TopicPartition,
     acknowledgements: readonly ShareAcknowledgement[],

@@ -8,6 +8,9 @@
 // A watching fetch (`maxRecords` 0) acquires nothing, and only waits until there are records. A push is a fetch that the broker repeats on
 // the member's behalf. A last attempt is the final allowed delivery of a record whose previous worker was lost. A native client makes way
 // for it by pausing its other work.
+//
+// A *host* is the object that serves one share partition. Its `turns` has the fetches that wait there, and its `controls` has the permits.
+// Their `permitWait` says why records lack a permit: `request` if the coordinator has yet to be asked, and `turn` if a limit is reached.
 import type { Clock, Timer } from '../../base/clock.ts'
 import { lengthOf } from '../../core/queues/record-ranges.ts'
 import { toWireError, type WireError, wireError } from '../../formats/protocol/error-schema.ts'
@@ -73,8 +76,10 @@ export interface ShareFetchOptions {
 export class ShareFetch implements ParkedShareFetch {
   readonly isWatching: boolean
   readonly isPush: boolean
+  /** Whether this fetch leaves alone the records of which other members have been notified. */
   readonly yieldsToNotified: boolean
   slotCount: number
+  /** Whether `maxWaitMs` has passed. The fetch may still wait for a preparation: a load, a lease, permits or a read. */
   isExpired: boolean
   readonly #options: ShareFetchOptions
   readonly #results: ShareFetchPartitionResult[]
@@ -124,6 +129,11 @@ export class ShareFetch implements ParkedShareFetch {
     )
   }
 
+  /**
+   * Sorts the targets into failed, ready and still preparing, and acquires records from the ready ones. It completes the fetch if there is
+   * a result or a last attempt to announce, or if the fetch has expired and nothing is being prepared. Returns whether the fetch is
+   * complete.
+   */
   tryComplete(): boolean {
     if (this.#isDone || this.#isAcquiring) return this.#isDone
     const { targets } = this.#options
@@ -191,6 +201,7 @@ export class ShareFetch implements ParkedShareFetch {
     )
   }
 
+  /** Moves the rotation past the partition that was served, unless the fetch has passed over one that has yet to request its permits. */
   #rotate(served: FetchTarget, passedOver: SharePartitionHost | null): void {
     const { clock, rotation, targets } = this.#options
     // A partition that waits for permits at a reached limit stays first, since it loses its place whenever the member is busy.
@@ -253,6 +264,7 @@ export class ShareFetch implements ParkedShareFetch {
     return longest
   }
 
+  /** What this fetch waits for at one partition; null if the partition holds nothing back. */
   #waitAt({ host, sessionWrite, fetchWrite }: FetchTarget, wantsRecords: boolean): FetchWait | null {
     const { memberId, request } = this.#options
     if (!host.isConfirmed(sessionWrite)) return 'coordinator'
@@ -273,6 +285,7 @@ export class ShareFetch implements ParkedShareFetch {
     return !this.isExpired && request.abandoned === 'no-last-attempts' && targets.some(offersLastAttempt)
   }
 
+  /** Reserves memory for the response, and acquires records within it. Without free memory, it tries again when there is some. */
   #acquire(ready: readonly FetchTarget[]): void {
     const { budget, connection, request, response } = this.#options
     if (this.#endMemoryWait !== null) return
@@ -340,6 +353,10 @@ export class ShareFetch implements ParkedShareFetch {
     if (write !== undefined) this.#deliveryWrites.push(write)
   }
 
+  /**
+   * The most records that this fetch may take. In the mode `cut`, which native members use, a small number of waiting records is divided
+   * among the members.
+   */
   #share(ready: readonly FetchTarget[], nowMs: number): number {
     const { demand, request } = this.#options
     const { maxRecords, mode } = request
@@ -385,6 +402,7 @@ export class ShareFetch implements ParkedShareFetch {
     )
   }
 
+  /** Fails the targets that cannot deliver because the coordinator has not confirmed their state. */
   #failUnconfirmed(): void {
     const { targets } = this.#options
     for (const target of targets) {

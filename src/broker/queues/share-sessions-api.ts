@@ -1,4 +1,9 @@
-// What both protocols use of the share partitions that a broker leads.
+// The interface through which the native and the Kafka handlers fetch and acknowledge the jobs of the share partitions that a broker leads.
+// A member that acquires a record gets a *lock* on it, which lasts until it acknowledges the record or the lock expires.
+//
+// A partition delivers only while it has a lease, which is a recent write of its state that the coordinator has confirmed. Under a
+// concurrency or rate limit, each delivery also needs a *permit* from the coordinator. A *slot* is a member's capacity to start one more
+// job.
 
 import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
 import type { AcquireMode } from '../../core/queues/response-batches.ts'
@@ -33,12 +38,13 @@ export interface ShareFetchRequest {
   readonly priority?: number | undefined
   /** How many more jobs the member could start. Only native members from 0.5.0 on send it. */
   readonly freeSlots?: number | undefined
+  /** Whether the response has whole stored batches, or copies with only the acquired records. */
   readonly mode: AcquireMode
-  /** Default: all. */
+  /** Which abandoned records the fetch may acquire: those whose lock expired, or whose worker lost its connection. Default: all. */
   readonly abandoned?: AbandonedFilter | undefined
   /** Whether the member has no use for erasure markers. */
   readonly skipsErasures?: boolean | undefined
-  /** Whether the broker fetches on the member's behalf, within a window. The member's next fetch completes it. */
+  /** Whether the broker repeats the member's fetch on its behalf, to save a round trip. The member's next fetch completes this one. */
   readonly isPush?: boolean
 }
 
@@ -58,6 +64,7 @@ export interface ShareFetchResult {
   /** Only the partitions with records or an error. */
   readonly partitions: readonly ShareFetchPartitionResult[]
   readonly hasMore: boolean
+  /** Whether a partition has an abandoned record whose next delivery is the last one allowed. */
   readonly hasLastAttempts?: boolean
   /** Whether permits are set aside for the member's remaining slots. */
   readonly expectsFetch?: boolean | undefined
@@ -68,6 +75,7 @@ export interface ShareFetchResult {
 /** One member of one group at this broker. */
 export interface ShareSession {
   readonly isClosed: boolean
+  /** The time in which the broker may send this member further responses (`isPush`). */
   readonly window: FetchWindow
   /** Resolves with no partitions at the timeout, or when the session closes. */
   fetch(request: ShareFetchRequest, response: PendingResponse | null): Promise<ShareFetchResult>
@@ -97,6 +105,7 @@ export interface SharePartitionStatus extends ShareSummary {
   readonly pauseReason: SharePauseReason | null
   readonly deadLetterError: string | null
   readonly isPaused?: boolean | undefined
+  /** Which of the queue's policies keeps the waiting records from being delivered. */
   readonly hold?: ShareHold | undefined
 }
 

@@ -1,3 +1,6 @@
+// Serves DeleteRecords at a partition's leader. It checks that the records are committed and in no open transaction, and for a tiered
+// partition commits the new log start offset to the metadata. It then deletes the records from its own log, and waits for the followers in
+// the ISR to do the same. A marker is the batch that ends a transaction in a partition.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { deleteRecords } from '../../formats/protocol/delete-records.ts'
@@ -16,7 +19,10 @@ type PartitionRequest = Request['partitions'][number]
 type Response = ResponseOf<typeof deleteRecords>
 type PartitionResponse = Response['partitions'][number]
 
-/** Kafka's EndTxn responds before the markers are written, so a deletion right after a commit still finds the transaction open. */
+/**
+ * How long a deletion waits for open transactions to end. Kafka's EndTxn responds before the markers are written, so a deletion right after
+ * a commit still finds the transaction open.
+ */
 const MARKER_WAIT_MAX_MS = 2_000
 
 export interface DeleteRecordsOptions {
@@ -175,7 +181,10 @@ function toDeletionError(error: unknown): unknown {
   }
 }
 
-/** Returns the offset below which to delete records. Throws unless those records are known to be committed and stable. */
+/**
+ * Returns the offset below which to delete records. A null `beforeOffset` asks for as many as possible. Throws unless those records are
+ * known to be committed and stable.
+ */
 function deletionOffset(role: LeaderRole, beforeOffset: Offset | null): Offset {
   const { bounds, stateMachine } = role
   const { lastStableOffset, highWatermark, logEndOffset } = bounds

@@ -1,4 +1,6 @@
-// The native APIs that list, describe and abort transactions.
+// The handlers of the native APIs that list, describe and abort transactions. A *hanging* transaction is open in a partition, but no
+// coordinator will end it. To *identify* a transaction is to find its transactional id from the producer id that a partition knows. The
+// state partitions are those of __transaction_state.
 
 import { isOpen, type TransactionView } from '../../core/transactions/transaction-metadata.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -59,7 +61,10 @@ export function addTransactionAdminHandlers(
   }))
 }
 
-/** Keeps only the best candidates while it scans, so that its memory does not grow with the number of ids. */
+/**
+ * Lists the open transactions of this coordinator, oldest first, or with `all` its transactional ids in sorted order. It keeps only the
+ * first ones in that order while it scans, so that its memory does not grow with the number of ids.
+ */
 async function listLocalTransactions(
   options: TransactionAdminOptions,
   { all, prefix, after, limit }: RequestOf<typeof listTransactions>,

@@ -1,6 +1,9 @@
 // A shard of the transaction coordinator: the transactional ids of one partition of __transaction_state, in memory for one leader epoch. It
 // passes each request to the pure state machine, and stores the result. It also has the markers of each stored commit or abort sent, and
 // aborts the transactions that time out.
+//
+// A transaction is *prepared* once its commit or abort is decided. Its markers, the batches that end it in each of its partitions, are sent
+// after that decision is replicated.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import {
@@ -44,6 +47,7 @@ export interface TransactionShardOptions {
   readonly settings: TransactionSettings
   readonly loader: ShardLoader
   readonly markers: Pick<MarkerSender, 'send'>
+  /** Holds back the markers of new decisions during a cut, so that the cut splits no transaction. */
   readonly gate: Pick<MarkerGate, 'enter' | 'awaits' | 'leave'>
   readonly memory: TransactionMemory
   readonly counts: TransactionCounts
@@ -123,8 +127,9 @@ export class TransactionShard {
   }
 
   /**
-   * Resolves to the new state once it is replicated. A refusal or a repeated response also waits for a write, which proves that this broker
-   * is still the coordinator. A deposed one could deny a commit that its successor has stored (TX-13).
+   * Runs an operation, and resolves to the new state once it is replicated. The state machine can ask for a new producer id first, or for a
+   * wait until the previous transaction has its markers; the operation is then repeated. A refusal or a repeated response also waits for a
+   * write, which proves that this broker is still the coordinator. A deposed one could deny a commit that its successor has stored (TX-13).
    * @param holdUntilMs until when the request may wait for the markers of the previous transaction
    */
   async apply(
@@ -177,7 +182,10 @@ export class TransactionShard {
     return listed
   }
 
-  /** Runs in the background: while this partition cannot commit, the ids of the others must still expire. */
+  /**
+   * Deletes the transactional ids that have expired. It runs in the background, because the ids of other partitions must still expire while
+   * this one cannot commit.
+   */
   expireIds(trustedWallMs: number): void {
     this.#options.loader.tasks.spawn({ name: 'transactional-id-deletion', onError: 'fatal' }, () =>
       this.#deleteExpiredIds(trustedWallMs),
@@ -224,6 +232,7 @@ export class TransactionShard {
     )
   }
 
+  /** Sends the markers of a prepared transaction, and then stores it as complete. */
   async #carryOut(prepared: TransactionMetadata): Promise<void> {
     const { loader, markers, gate, counts } = this.#options
     const { transactionalId } = prepared

@@ -1,6 +1,9 @@
 // Compacts the logs of compacted topics one at a time, the largest dirty ratio first. Each replica compacts independently, below
 // its own last stable offset. The work is done in small steps that yield to the rest of the broker. Erasures run in the same
 // loop, and so share its memory and its I/O limit.
+//
+// Before it looks for a compaction, the loop removes the bytes of erased keys: first their dead letters (`letters`), and then their own
+// records (`eraser`).
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskLoop, TaskScope } from '../../base/async/task-scope.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention-plan.ts'
@@ -31,7 +34,10 @@ export interface LogCleanerOptions {
   readonly clockCheck: Pick<ClockCheck, 'now'>
   /** While it returns true, no compaction begins. */
   readonly isHeld?: () => boolean
-  /** Without it, no tombstone or marker is removed. */
+  /**
+   * Finds out how far the other replicas have compacted. A tombstone or a transaction marker is removed only once all of them are past it,
+   * so without `peers` none is removed.
+   */
   readonly peers?: Pick<CompactionPeers, 'poll' | 'clear' | 'cleanedByAllBelow'>
   readonly eraser?: Pick<LogEraser, 'findDue' | 'erase'>
   readonly letters?: Pick<LetterEraser, 'startRound' | 'endPauses'>
@@ -93,14 +99,15 @@ export class LogCleaner {
   }
 
   /**
-   * During a backup, a new compaction could remove a record below the cut in favour of one above it. A compaction that is already in
-   * progress may go on, because it ends below the cut.
+   * Whether a backup forbids new compactions. One could remove a record below the backup's cut in favour of one above it. A compaction that
+   * is already in progress may go on, because it ends below the cut.
    */
   get #isPausedForBackup(): boolean {
     const backups = this.#options.registry.appliedImage?.backups.values() ?? []
     return [...backups].some(({ progress }) => progress.pausesCompaction)
   }
 
+  /** One turn of the loop: runs the erasures that are due, and at most one compaction. Resolves to the pause before the next turn. */
   async #cleanNext(run: TaskRun): Promise<number> {
     const { settings, environment, peers } = this.#options
     // Remove all expired backoffs here, not only those of hosted partitions, so that entries of deleted topics do not leak.

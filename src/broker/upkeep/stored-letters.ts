@@ -13,7 +13,10 @@ import { hasWorkerTopicPrefix, isInternalTopicName } from '../../model/topic-nam
 
 /** Read or decompressed in one step: a few milliseconds of work. */
 const CHUNK_BYTES = 256 * 1024
-/** A probe of the log's end starts this far back, because the last record can be followed by the markers of a few transactions. */
+/**
+ * `holdsLetters` starts its read of the log's end this far back, because the last record can be followed by the markers of a few
+ * transactions.
+ */
 const PROBED_TAIL_OFFSETS = 4
 const PROBE_BYTES = 16 * 1024
 
@@ -27,7 +30,7 @@ export interface StoredLetter {
   readonly source: CopySource
 }
 
-/** What tells the letters of a log from records that only have their headers. */
+/** The facts about a topic that tell its letters from records that only carry the same headers. */
 export interface LetterTopic {
   readonly name: string
   /**
@@ -106,13 +109,16 @@ export async function holdsLetters(topic: LetterTopic, log: PartitionLog): Promi
   return false
 }
 
-/** Whether the LetterEraser may have removed records from the log. That leaves no marker, only the traces of a compaction. */
+/** Whether erased letters may have been removed from the log. That leaves no erasure marker, only the traces of a compaction. */
 export function mayHaveLostLetters(topic: string, { compaction }: PartitionLog): boolean {
   if (compaction.compactedBelow === 0 || isInternalTopicName(topic)) return false
   return hasWorkerTopicPrefix(topic) || !compaction.isEnabled || compaction.erasureCount > 0
 }
 
-/** Several reads, because a read ends with its segment, and removed letters leave empty batches. */
+/**
+ * Whether about PROBE_BYTES from the offset on have a letter. That can take several reads, because a read ends with its segment, and
+ * removed letters leave empty batches.
+ */
 async function hasLetterNear(log: PartitionLog, topic: LetterTopic, startOffset: Offset): Promise<boolean> {
   let [offset, readBytes] = [startOffset, 0]
   while (offset < log.logEndOffset && readBytes < PROBE_BYTES) {

@@ -120,6 +120,7 @@ async function readIfAllowed<Content>(
   }
 }
 
+/** What each topic default would be without its dynamic setting: the value in the brokers' own configuration, or else the built-in one. */
 function staticDefaults(settings: readonly ConfigDescription[]): Configs {
   return new Map(
     settings

@@ -1,4 +1,6 @@
 // The produce, latency and consume benchmarks. They update a BenchStats, so partial results survive an error or Ctrl-C.
+//
+// The load is a schedule. `dueMs` is the time at which a record should be sent, and its latency counts from then.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { operand } from '../../base/printable.ts'
@@ -42,6 +44,7 @@ interface LatencyOptions {
   readonly idleTimeoutMs?: number
 }
 
+/** Measures the time from each record's scheduled send, which its value carries, until a consumer receives it. */
 export async function runLatency(
   run: WriteBenchmarkRun,
   { consumer, stats, idleTimeoutMs = IDLE_TIMEOUT_MS }: LatencyOptions,

@@ -125,6 +125,7 @@ function unprocessedRecordAgeSeconds(
   return timestampMs === null || timestampMs < 0 ? null : Math.max(0, wallMs - timestampMs) / 1_000
 }
 
+/** The application has stalled the consumer if a record stays unfinished, or fetched records stay unread, for `problemAfterMs`. */
 function findApplicationStall(
   { clock, options }: GroupContext,
   assignment: Assignment,
@@ -148,6 +149,9 @@ function findApplicationStall(
   return { reason: 'not-reading', detail, record: null }
 }
 
+/**
+ * The cluster has stalled the consumer if a topic has an error, a partition cannot be read, or requests to the coordinator keep failing.
+ */
 function findClusterStall(
   { clock, options }: GroupContext,
   assignment: Assignment,

@@ -37,7 +37,7 @@ export interface QueuedOutput extends EpochPosition {
   readonly owned: OwnedPartition
   readonly records: readonly ProducerRecord[]
   readonly bytes: number
-  /** null without a dead-letter topic, and for a dead letter. */
+  /** null if the worker has no dead-letter topic, or if this output is itself a dead letter. */
   readonly fallback: OutputFallback | null
 }
 
@@ -80,7 +80,10 @@ export class OutputQueue {
     return this.#collect(delivery, (tx) => tx.send(letter), this.#letterOptions, null)
   }
 
-  /** Replaces a refused output of the last `peek`, so that no handler has to run again. */
+  /**
+   * Replaces an output of the last `peek`, which the commit has refused, by a dead letter of its record, so that no handler has to run
+   * again. It does nothing if the worker has given up (released) the partition.
+   */
   async replaceByDeadLetter(output: QueuedOutput, error: VltavaError): Promise<void> {
     const { owned, fallback } = output
     if (owned.phase === 'released' || fallback === null) return

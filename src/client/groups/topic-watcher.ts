@@ -201,6 +201,9 @@ export class TopicWatcher {
     changeNotifier.notify()
   }
 
+  /**
+   * Copies what the metadata says about a topic. Returns whether it has appeared, changed its id or partitions, or now counts as missing.
+   */
   #updateTopicState(name: string): boolean {
     const { client, clock } = this.#context
     const { metadata } = client

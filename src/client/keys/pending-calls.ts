@@ -1,5 +1,6 @@
-// The appends or gets of a `KeyDispatcher` that have not ended yet. This file keeps the calls of each key in order, limits their memory,
-// and ends them at their deadline or abort. It also decides whether an error is definite: only if no attempt may have written anything.
+// Holds the calls of `append` or `get` on indexed topics that have not ended yet. Their `KeyDispatcher` routes and sends them. This file
+// keeps the calls of each key in order, limits their memory, and ends them at their deadline or abort. It also decides whether an error is
+// *definite*, which promises that the call had no effect: only if no attempt may have written anything.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
@@ -26,7 +27,10 @@ interface TopicCalls<Call, Result> {
   callsCount: number
 }
 
-/** The calls with one `orderKey`. The dispatcher moves it as a whole, so a key that waits holds up no other. */
+/**
+ * The calls of one key (`orderKey`), which are sent in order. A call without an order key has a queue of its own. The dispatcher moves a
+ * queue between its lists as a whole, so a key that waits holds up no other.
+ */
 export class KeyQueue<Call, Result> {
   readonly calls = new LinkedQueue<PendingCall<Call, Result>>()
   readonly topic: TopicCalls<Call, Result>

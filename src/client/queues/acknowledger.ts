@@ -1,5 +1,7 @@
 // Sends a queue consumer's acknowledgements to one broker, and reports whether the broker stored them. An acknowledgement carries a
-// *verdict* on a delivered record: accept, release, reject or return. Consecutive records with the same verdict are sent as one range.
+// *verdict* on a delivered record: accept, release, reject or return. A `return` gives the record back without counting an attempt.
+// Consecutive records with the same verdict are sent as one range. A *lock* is the consumer's exclusive right to records that it has
+// fetched.
 //
 // A request that may have arrived is never repeated. The broker would refuse the repetition of a stored acknowledgement, so the outcome
 // would stay unknown (Q-04).
@@ -34,7 +36,9 @@ export class Acknowledger {
   readonly #context: QueueContext
   readonly #parts: AcknowledgerParts
   readonly #requestsInFlight = new Set<readonly DeliveryRange[]>()
+  /** The records with a verdict that are in no range yet. */
   #decided: Delivery[] = []
+  /** The ranges that wait for a request, including those that a busy broker has turned away. */
   #unsent: DeliveryRange[] = []
   #notBeforeMs = 0
   #unconfirmedCount = 0
@@ -116,8 +120,8 @@ export class Acknowledger {
   }
 
   /**
-   * Whether the broker may delay storing these verdicts. Not for a redelivery: it may be a last attempt, which pauses other jobs until it
-   * is confirmed.
+   * Whether the broker may delay storing these verdicts. It may not for a redelivered record. That may be the record's last allowed
+   * attempt, during which the worker pauses its other jobs until the verdict is confirmed.
    */
   #mayWait(ranges: readonly DeliveryRange[]): boolean {
     return (
@@ -156,9 +160,10 @@ export class Acknowledger {
     }
   }
 
+  /** Settles a range that the broker has certainly not stored. */
   #refuse(range: DeliveryRange, refusal: VltavaError): void {
     const error = endedLockError(range.lock, refusal)
-    // A failed attempt was reported already.
+    // Report the loss of the lock for accepts and requested delays. A failed attempt was reported already.
     for (const delivery of range.deliveries)
       if (delivery.verdict.type === 'accept' || delivery.verdict.delayMs !== undefined)
         this.#parts.losses.report(delivery, error)

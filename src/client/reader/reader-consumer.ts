@@ -85,7 +85,10 @@ export class ReaderConsumer implements BatchSource {
     return new Map([...ends].map(([partition, { highWatermark }]) => [partition, highWatermark]))
   }
 
-  /** It leaves the transactional ids unknown: their lookup does not fit the reader's size budget. */
+  /**
+   * Waits for the open transactions that hold back this consumer, and resolves to the partitions that are still blocked. It leaves their
+   * transactional ids unknown, because the code for that lookup would make the reader's bundle too large.
+   */
   async waitForTransactions({ timeoutMs }: { readonly timeoutMs: number }): Promise<BlockedPartition[]> {
     const { topic, isolation } = this.#options
     if (isolation === 'read_uncommitted') return []
@@ -98,6 +101,7 @@ export class ReaderConsumer implements BatchSource {
     })
   }
 
+  /** Finds the end offsets with a second, short-lived consumer that starts each partition at its end. */
   async #lookUpEnds(
     options: Partial<ResolvedReaderConsumerOptions>,
   ): Promise<ReadonlyMap<PartitionIndex, PartitionEnd>> {

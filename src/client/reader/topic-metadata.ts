@@ -23,6 +23,7 @@ export interface TopicMetadataListener {
 }
 
 export class TopicMetadata {
+  /** The metadata of this topic. The context has another `view`, which the whole reader shares to find the brokers. */
   readonly view = new ClusterView()
   lastFailure: VltavaError | undefined
   readonly #context: ReaderContext
@@ -62,6 +63,10 @@ export class TopicMetadata {
     if (this.view.applyMetadataChange(change).size > 0) this.#listener.onUpdate()
   }
 
+  /**
+   * Refreshes the metadata, backs off, and then sleeps until a refresh is requested or the metadata is old. It throws if the topic stays
+   * unknown for too long, or after an error that is not retriable.
+   */
   async #run(): Promise<void> {
     const { environment, settings, view } = this.#context
     const { clock, random } = environment

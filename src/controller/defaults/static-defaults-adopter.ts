@@ -32,7 +32,7 @@ export class StaticDefaultsAdopter {
     this.#options = options
   }
 
-  /** Proposes any change synchronously. Returns null if there is nothing to decide. */
+  /** Stores the broker's report, and synchronously proposes any change of the defaults. Returns null if there is nothing to decide. */
   onHeartbeat(
     brokerId: NodeId,
     { brokerEpoch, topicDefaults }: Pick<RequestOf<typeof brokerHeartbeat>, 'brokerEpoch' | 'topicDefaults'>,

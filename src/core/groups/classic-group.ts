@@ -1,6 +1,9 @@
 // Kafka's classic group protocol: all members join, the leader assigns, and each gets its assignment through SyncGroup.
 // Invariant: a generation is committed before any member receives its assignment. So a new coordinator resumes from the last
 // stored generation, and members that were ahead of it own nothing new and rejoin.
+//
+// The methods do no I/O. They put the records to store and the responses to send into `ctx`. A JoinGroup or SyncGroup stays pending, as the
+// member's `pendingRequestId`, until `respond` is called for it.
 import { VltavaError } from '../../model/errors.ts'
 import type { GroupState } from '../../model/group-names.ts'
 import type { TopicName } from '../../model/ids.ts'
@@ -147,6 +150,10 @@ export class ClassicGroup {
     )
   }
 
+  /**
+   * Handles JoinGroup. A request without a member id gets a generated one. If it has an instance id, it is a *takeover*: a static member's
+   * new process replaces any earlier one. A known member whose subscription is unchanged may get its response without a rebalance.
+   */
   join(request: JoinRequest, pendingRequestId: RequestId, ctx: CoordinatorContext): void {
     const { info, protocols, isMemberIdGenerated } = request
     checkSessionTimeout(info, ctx)
@@ -408,6 +415,7 @@ export class ClassicGroup {
     this.#rebalance(ctx)
   }
 
+  /** Begins or continues the join phase, and completes it once every member has rejoined and a new group's initial delay is over. */
   #rebalance(ctx: CoordinatorContext): void {
     this.#prepareRebalance(ctx)
     if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceDeadlineMs(ctx)

@@ -1,5 +1,8 @@
 // Checks that each offset has one value, each value has one offset, and each value that was read was also sent.
 // The input is a history: the list of what test clients did and observed. A process is one such client.
+//
+// A finding's `key` names its partition. A *rank* is the index of an offset among all offsets that were observed in that partition, and an
+// *event* is an index into the history.
 import { type EmitAnomaly, EVIDENCE_ITEMS_MAX, formatHistoryValue, formatTruncatedList } from './anomaly.ts'
 import type { SeenRecord } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'

@@ -1,5 +1,7 @@
 // Tells the history checker which records compaction may have removed, so that it does not report them as lost. A record is superseded once
 // a later one has the same key.
+//
+// The checker reads a history of what test clients sent and read. Each sent record has a unique *value*, by which it is known.
 import type { HistoryValue, TopicPartitionKey } from './history.ts'
 import type { HistoryIndex, ObservedLog } from './history-index.ts'
 

@@ -44,7 +44,8 @@ export class WallClockValidator {
   #differsFromControllerClocks = false
 
   /**
-   * Call before each retention check.
+   * Call before each retention check. After a jump, the clock is distrusted until a record has about its time, or until the controllers,
+   * which had disagreed with it, agree again.
    * @param voters all voters of the quorum; empty if there is nothing to compare with.
    * @returns why the wall clock cannot be trusted; null if it can.
    */

@@ -1,5 +1,6 @@
-// Converts an image to snapshot records and back. Map order is preserved, so that decisions do not depend on whether a node
-// replayed the log or loaded a snapshot (RAFT-33).
+// Converts a metadata image to the records of a controller's snapshot, and back. A snapshot is a header, one record for each broker, topic,
+// partition and other item, and an end record with their count. The order of the maps is preserved, so that decisions do not depend on
+// whether a node replayed the log or loaded a snapshot (RAFT-33).
 
 import { unreachable } from '../../base/assert.ts'
 import { copyMapWithChanges } from '../../base/sharded-immutable-map.ts'
@@ -184,6 +185,10 @@ class ImageBuilder {
     this.#topicIdsByName.set(name, topicId)
   }
 
+  /**
+   * `acceptedLoss` says that a leader's log overrules those of earlier epochs. Older releases did not store it, so it is assumed for their
+   * snapshots.
+   */
   #addPartition(record: Extract<SnapshotRecord, { readonly type: 'partition' }>): void {
     const { type: _, remoteLog, acceptedLoss, suspectElectionEpoch, ...partition } = record
     requireValidSnapshot(

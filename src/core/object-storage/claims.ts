@@ -28,6 +28,10 @@ const SITE_MATCHES = ['restarted', 'moved', 'replaced', 'copy'] as const
 
 export type SiteMatch = (typeof SITE_MATCHES)[number]
 
+/**
+ * A refusal, because a rival has the better right (`outbid`) or this cluster seems to be a `copy`; or else the claim to make.
+ * `keepsUnknown` says that the objects which the metadata does not name must be kept, and not deleted as garbage.
+ */
 export type ClaimPlan =
   | { readonly refusal: 'outbid' | 'copy' }
   | { readonly refusal: null; readonly kind: ClaimKind; readonly keepsUnknown: boolean }
@@ -81,7 +85,7 @@ export interface ClaimFacts {
   readonly hasWaited: boolean
 }
 
-/** Which claim the cluster may make now. */
+/** Which claim the cluster may make now. `waitingSince` is null unless a tentative claim is waiting to become firm. */
 export function planClaim({ ownership, rivals, match, hasWaited }: ClaimFacts): ClaimPlan {
   const isSettled = match === 'restarted' && ownership.waitingSince === null
   // A cluster that has never claimed has no better right than the one that was first.

@@ -13,7 +13,7 @@ import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { Offset } from '../../model/ids.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
 
-/** The distinct keys of the batches that an erasure can name. @throws VltavaError if a batch cannot be decoded */
+/** The distinct keys in the batches, except those too long to be erased. @throws VltavaError if a batch cannot be decoded */
 export function erasableKeys(parts: readonly Uint8Array[], cpu: ChecksumsAndCodecs): Uint8Array[] {
   const keys = new Map<string, Uint8Array>()
   for (const batch of splitBatches(parts))

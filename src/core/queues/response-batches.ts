@@ -1,4 +1,5 @@
-// Collects the batches for the records that one fetch acquires in one partition.
+// Collects the record batches for the response to a queue's fetch, in one partition. The share partition chooses the offsets to deliver,
+// and calls `take` for each *run*, which is a series of consecutive offsets within one batch. `build` then returns the batches.
 import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { OffsetRange, ReadBatch } from './read-batch.ts'
@@ -34,6 +35,10 @@ export class ResponseBatches implements RecordSource {
     return this.#sizeBytes
   }
 
+  /**
+   * Adds the run that begins at the offset, with at most `wanted` records, or `max` in the mode `batch`. A run without `hasRecords` has
+   * nothing to deliver, and adds nothing. Returns null if the offset cannot be read now, or the response is full.
+   */
   take(offset: Offset, { wanted, max }: { readonly wanted: number; readonly max: number }): OffsetRun | null {
     const { mode, maxBytes, mayExceed, skipsErasures, batchAt } = this.#options
     const last = this.#taken.at(-1)
@@ -58,6 +63,7 @@ export class ResponseBatches implements RecordSource {
     return { lastOffset: taken.lastOffset, hasRecords: true }
   }
 
+  /** The hashes of the keys from the offset on, for a queue that orders by key. It adds nothing to the response. */
   keysAt(offset: Offset, maxRecords: number): KeyRun | null {
     return this.#options.batchAt(offset)?.keysAt(offset, maxRecords) ?? null
   }

@@ -109,7 +109,10 @@ export class PartitionFollower {
   readonly #recoveryEpoch: LeaderEpoch
   #givenUpFrom: Offset | null = null
   #hasLeadersLastBatch = false
-  /** Whether the records that this log has deleted from its start may be of a history that was given up. */
+  /**
+   * Whether the records that this log has deleted from its start may have been given up. Its producer state would then be *foreign*:
+   * derived from records that are not in the leader's history.
+   */
   #mayHaveForeignStart: boolean
   #highWatermark: HighWatermark
   #logStartOffset: Offset
@@ -176,6 +179,7 @@ export class PartitionFollower {
     return this.#isOldHistory && this.#logStartOffset < this.#logEndOffset && !this.#hasLeadersLastBatch
   }
 
+  /** Whether the log's last record is from before a forced recovery, and the leader has not confirmed it yet. */
   get #isOldHistory(): boolean {
     if (this.#matchesLeader || this.#recoveryEpoch < 0) return false
     return this.#epochs.epochAt(this.#logEndOffset - 1) < this.#recoveryEpoch
@@ -330,7 +334,10 @@ export class PartitionFollower {
     return { kind: 'append', batches: response.batches }
   }
 
-  /** An empty log still has the producer state of its deleted records. A transaction that is open there would never end. */
+  /**
+   * Whether the log is empty, and must be restarted to drop foreign producer state. An empty log still has the producer state of its
+   * deleted records, and a transaction that is open there would never end.
+   */
   #mayHaveForeignState(leaderLogStartOffset: Offset): boolean {
     if (this.#matchesLeader || !this.#mayHaveForeignStart || leaderLogStartOffset === 0) return false
     return this.#logStartOffset === leaderLogStartOffset && this.#logEndOffset === leaderLogStartOffset
@@ -359,7 +366,10 @@ export class PartitionFollower {
     return { kind: 'truncate', offset, belowHighWatermark: offset < this.#highWatermark.offset }
   }
 
-  /** The leader cannot compare the records below its log start. So if the logs differ from there on, any record may be lost. */
+  /**
+   * Sets `givenUpFrom` for a log from before a forced recovery that loses its records from the offset on. The leader cannot compare the
+   * records below its log start. So if the offset is not above that start, all records count as given up.
+   */
   #noteGivenUp(offset: Offset, leaderLogStartOffset: Offset): void {
     const from = offset > leaderLogStartOffset ? Math.max(offset, this.#logStartOffset) : this.#logStartOffset
     if (from < this.#logEndOffset && this.#isOldHistory) this.#givenUpFrom = from

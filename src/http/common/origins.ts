@@ -12,6 +12,7 @@ export interface OriginPolicy {
   readonly trustsOwnOrigin: boolean
 }
 
+/** The producer and stream headers belong to the protocol of the HTTP streams. CORS must list them, so that pages can use them. */
 const PRODUCER_HEADERS = 'producer-id, producer-epoch, producer-seq'
 const STREAM_HEADERS = 'stream-ttl, stream-expires-at, stream-closed'
 const REQUEST_HEADERS = `authorization, content-type, idempotency-key, if-match, if-none-match, last-event-id, stream-seq, ${STREAM_HEADERS}, ${PRODUCER_HEADERS}`

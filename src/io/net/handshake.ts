@@ -1,8 +1,11 @@
-// The accepting side of the handshake (io/net/open-connection.ts has the dialing side):
+// The accepting side of the handshake (io/net/open-connection.ts has the dialing side). A client only sends hello, and perhaps logs in
+// afterwards. A peer, which is another node, and the acceptor prove to each other that they know the cluster secret:
 //
 // 1. The dialer sends hello. A peer adds a claim: its identity, the node id that it expects, and a nonce.
-// 2. The acceptor responds with its own nonce and proof (io/net/peer-proof.ts).
-// 3. The dialer verifies that proof and sends its own. Both ends are then authenticated.
+// 2. The acceptor responds with its own nonce and proof, which is a MAC over both identities and nonces (io/net/peer-proof.ts).
+// 3. The dialer verifies that proof and sends its own in `authenticate`. Both ends are then authenticated.
+//
+// A peer's *history* names the last forced recovery that it took part in. A peer from the other side of a recovery is refused.
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Mac } from '../../base/cpu.ts'
@@ -217,7 +220,7 @@ function verifyClusterSecretProof(
   if (refusal) {
     options.history?.onCallerRefused(transcript.history)
     const voters = body.asksToRejoin ? options.history?.votersForOldNode(transcript.history) : null
-    // The connection stays unadmitted, so it serves nothing else.
+    // Tell a node that asks to rejoin where the voters are. The connection stays unadmitted, so it serves nothing else.
     if (voters) return { voters }
     throw refusal
   }

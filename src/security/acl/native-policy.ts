@@ -1,5 +1,8 @@
 // The building blocks of the native protocol's ACL checks. A policy wraps the handler of one API: it checks the permission of the API's
 // action, and either fails the request or calls the handler with the allowed part of it.
+//
+// An *action* is the kind of operation that an API performs, such as producing, and determines the permission that it needs. Its *target*
+// is the resource that a request names, such as a topic.
 import type { AnyApi, Api, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
 import type { OutgoingMessage } from '../../io/net/connection.ts'

@@ -1,5 +1,7 @@
 // The ACL checks of the native APIs for the membership, the administration and the jobs of queues. Each policy runs before its handler
 // (`serve`), and removes from the response the topics that the caller may not describe.
+//
+// `check` tests the policy's own action on a target, and returns the denial or null. `ACTIONS.x.check` tests a further action.
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import {
   deleteQueue,
@@ -23,7 +25,7 @@ import { unfinishedCount } from '../../model/queues/share-state.ts'
 import { ACTIONS } from './actions.ts'
 import { authorizeRequest, type Policy, policy, throwIfDenied } from './native-policy.ts'
 
-/** Only the handler knows which topics a request connects to a dead-letter topic, so it checks that itself. */
+/** One check is missing here. Only the handler knows which topics a request connects to a dead-letter topic, so it checks those itself. */
 export const QUEUE_POLICIES: readonly Policy[] = [
   policy(queueHeartbeat, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))
@@ -92,8 +94,8 @@ export const QUEUE_POLICIES: readonly Policy[] = [
 ]
 
 /**
- * Whether a topic that the caller may not see affects the queue's totals. A monitoring user often has no ACL for the queue's own retry
- * topics, so those count only while they have unfinished records.
+ * Whether a topic that the caller may not see affects the queue's totals. A retry topic carries replayed dead letters to one queue. A
+ * monitoring user often has no ACL for those, so they count only while they have unfinished records.
  */
 function hidesRecords(
   queue: string,

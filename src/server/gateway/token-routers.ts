@@ -58,6 +58,9 @@ export interface RoutedCall {
 
 interface Entry {
   readonly id: string
+  /**
+   * The user, and a text that tells its end users apart: normally the keys to which the token is limited. It is empty for the user itself.
+   */
   readonly identity: Identity
   /** The name under which this client's requests count in the router's budgets. */
   readonly share: string
@@ -90,7 +93,10 @@ export class TokenRouters {
     return this.#entries.size
   }
 
-  /** Anybody can claim a user's name. So credentials count for their sender's address until a broker has accepted them. */
+  /**
+   * The name under which a request counts for fairness. Anybody can claim a user's name, so credentials count for their sender's address
+   * until a broker has accepted them.
+   */
   callerOf(credentials: Credentials | null, sender: Sender): Caller {
     if (credentials === null) return sender.concat(ANONYMOUS)
     const known = this.#entries.get(idOf(credentials))?.identity
@@ -99,7 +105,10 @@ export class TokenRouters {
     return this.#passwords.has(credentials) ? identity : [...sender, ...identity]
   }
 
-  /** Throws only before the request has reached a router, so nothing is stored then. */
+  /**
+   * Passes the request to the router of its credentials, after a login if there is none yet. A live read is a long poll or an event stream.
+   * This throws only before the request has reached a router, so nothing is stored then.
+   */
   async handle(request: Request, { credentials, sender, isLiveRead, onLogin }: RoutedCall): Promise<Reply> {
     const id = idOf(credentials)
     while (!this.#entries.has(id)) {

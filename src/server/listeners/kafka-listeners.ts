@@ -1,3 +1,5 @@
+// Opens a broker's ports for Kafka's protocol, and works out the address that each advertises. The ports open before the broker exists, and
+// close every connection until `serve` is called.
 import type { Log } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { FrameListenerFactory, FrameStream } from '../../io/net/frame-stream.ts'
@@ -75,6 +77,10 @@ export class KafkaListeners {
     }))
   }
 
+  /**
+   * The configured address, or else one derived from the native listener of the same name or the default one. With `isGuess`, each client
+   * is told the local address of its own connection instead.
+   */
   #advertisedAddress(
     listener: PlannedListener,
     native: readonly NativeListener[],

@@ -1,4 +1,8 @@
 // Finds listener settings that are well-formed one by one, but contradict each other or another setting.
+//
+// A node has native listeners, for Vltava's own protocol, and Kafka listeners. `named` in the config is the set of settings that were given
+// explicitly. A listener's name is null if it comes from a single port setting, and the native listener with `isDefault` is the
+// inter-broker one.
 import type { NodeSettingName } from '../../core/metadata/settings/node-settings.ts'
 import { hostInUrl, isWildcardHost, parseServerUrl } from '../../io/net/server-address.ts'
 import {

@@ -46,7 +46,7 @@ function perGroup(value: (group: GroupDescription) => number | null): GroupMetri
   return { labels: [], values: (group) => [[{}, value(group)]] }
 }
 
-/** Covers only partitions that the group currently consumes. */
+/** Combines the values of the group's partitions. It leaves out former topics, to which no member subscribes any more. */
 function groupAggregate(
   combine: (values: readonly (number | null)[]) => number | null,
   value: PartitionValueGetter,

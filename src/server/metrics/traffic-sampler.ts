@@ -44,7 +44,7 @@ export class TrafficSampler {
     return this.#history.memory
   }
 
-  /** Without this timer, the traffic between two requests is spread evenly over that time. */
+  /** Takes a sample at the end of each step. Without that, the traffic between two requests would be spread evenly over that time. */
   start(): void {
     const leftMs = TRAFFIC_HISTORY_STEP_MS - (this.#nowMs() % TRAFFIC_HISTORY_STEP_MS)
     this.#timer = this.#clock.setTimer(leftMs, () => {

@@ -32,6 +32,7 @@ export interface ProblemSurveyOptions extends MetricsSource {
   readonly nodeId: NodeId
   readonly directory: Pick<LogDirectory, 'isDiskSpaceLow'>
   readonly tlsProblems: () => readonly NodeFinding[]
+  /** Reports a node that still serves the history from before a forced recovery of its cluster. */
   readonly historyProblems: () => readonly NodeFinding[]
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
   readonly connectPeer: ConnectPeer
@@ -82,7 +83,10 @@ function* machineProblems(node: ProblemSurveyOptions): Iterable<NodeFinding> {
   }
 }
 
-/** Returns a function that reports what has been measured within its time, so that a silent node cannot hide the other problems. */
+/**
+ * Returns a function that starts the slow checks, and reports what they have found within `waitMs`, so that a silent node cannot hide the
+ * other problems. A check that has not finished reports its `ifLate`.
+ */
 function measurements(
   broker: BrokerNode,
   node: ProblemSurveyOptions,

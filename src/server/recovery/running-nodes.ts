@@ -25,6 +25,10 @@ export interface Asker extends Pick<Environment, 'transport' | 'clock' | 'log'> 
 
 type Open = (logIn: LogIn | undefined) => Promise<OpenedConnection>
 
+/**
+ * Leaves out the nodes that cannot be reached, or belong to another cluster. A node's `copy` is a text if it could not be asked, and says
+ * why.
+ */
 export async function findRunningNodes(
   { transport: plain, clock, log, prepareLogIn, tls }: Asker,
   clusterId: ClusterId,

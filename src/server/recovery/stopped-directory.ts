@@ -1,4 +1,5 @@
-// Opens the data directory of a stopped node as a start would: locked, with the journal replayed and the logs recovered.
+// Opens the data directory of a stopped node for a forced recovery. It does so as a start would: locked, with the journal replayed and the
+// logs recovered.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { toLogSettings } from '../../broker/partition/local-logs.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'
@@ -16,7 +17,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
 import type { Environment } from '../node-environment.ts'
 
-/** Enough for the logs to share their fsyncs and their checkpoints. */
+/** How many logs are worked on concurrently. That is enough for them to share their fsyncs and their checkpoints. */
 export const LOGS_AT_ONCE = 32
 
 export type OfflineEnvironment = Pick<
@@ -64,7 +65,10 @@ export async function withStoppedDirectory<T>(
   }
 }
 
-/** @param inspect is called with each log that opens */
+/**
+ * Opens each log in turn, and notes where it starts and ends, and whether it is damaged.
+ * @param inspect is called with each log that opens
+ */
 export async function describeLogs(
   directory: LogDirectory,
   image: ClusterImage,

@@ -11,7 +11,9 @@ import type { StoreProbe } from '../tiering/store-probe.ts'
 
 export interface BackupContext extends BrokerContext {
   readonly stores: ObjectStores
+  /** Checks whether this broker may rely on its object store. */
   readonly probe: Pick<StoreProbe, 'requireReady' | 'hasFailed'>
+  /** Records missing or corrupt objects in the metadata. */
   readonly damage: DamageReporter
 }
 
@@ -21,11 +23,12 @@ export async function readyStore({ probe, stores }: BackupContext): Promise<Obje
   return stores.own!
 }
 
+/** The catalog lists, reads and writes the backups in this cluster's store. */
 export async function readyCatalog(context: BackupContext): Promise<BackupCatalog> {
   return new BackupCatalog(await readyStore(context), context.environment.cpu)
 }
 
-/** Resolves, to the id in the controller's response, once this broker's image has the outcome. */
+/** Asks the controller to change a backup's state. Resolves to the backup id in its response, once this broker's image has the outcome. */
 export async function commitBackupChange(
   context: BackupContext,
   backupId: string,

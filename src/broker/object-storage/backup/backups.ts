@@ -1,4 +1,7 @@
 // A broker's part in backups: it serves the requests of clients and of the broker that runs a backup, and may be that broker.
+//
+// Slow work runs in `PolledCalls`: the caller repeats its request, and gets a null result until the work is done. A *partial* backup has
+// omissions, which are the records that it could not read.
 
 import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
 import {
@@ -41,6 +44,7 @@ type StoredBackups = NonNullable<ResponseOf<typeof listStoredBackups>['result']>
 
 export class Backups {
   readonly #options: PartitionBackupContext
+  /** The background work: it starts scheduled backups, runs backups, and deletes expired ones. */
   readonly #chores: BackupChores
 
   constructor(options: PartitionBackupContext) {
@@ -96,6 +100,7 @@ export class Backups {
     }))
   }
 
+  /** Lists the backups in the store at a URL. A client that does not know partial backups sees them as unreadable. */
   async #listStored({ url, knowsPartial }: RequestOf<typeof listStoredBackups>): Promise<StoredBackups> {
     const { stores, environment } = this.#options
     const store = stores.open(url)
@@ -120,8 +125,9 @@ export class Backups {
   }
 
   /**
-   * A pin is an object with which a restore keeps its backup from deletion. The check for pins here only gives an early refusal. What
-   * protects a restore is the second check, after the deletion mark has been written to the store.
+   * Marks a backup for deletion in the metadata; the chores then delete its objects. A pin is an object with which a restore keeps its
+   * backup from deletion, and `force` removes the pins. The check for pins here only gives an early refusal. What protects a restore is a
+   * second check by the chores, after they have written a deletion mark to the store.
    */
   async #delete({ backupId, force }: RequestOf<typeof deleteBackup>): Promise<void> {
     const context = this.#options
@@ -131,7 +137,8 @@ export class Backups {
         'BACKUP_NOT_FOUND',
         `This cluster has no backup ${backupId}. \`vltava backup list\` shows its backups.`,
       )
-    // If the store is lost for good, its backups would keep the cluster from ever using another one.
+    // With `force` and a failed store, only forget the backup. If the store is lost for good, its backups would otherwise keep the cluster
+    // from ever using another one.
     const skipsStore = force && context.probe.hasFailed
     if (backup.manifest !== null && !skipsStore) {
       const catalog = await readyCatalog(context)
@@ -148,7 +155,7 @@ export class Backups {
   }
 }
 
-/** A client of 0.3.0 knows no partial backups, and must not take one for complete. Newer ones see its omissions. */
+/** Lists a partial backup as failed, because a client of 0.3.0 must not take it for complete. Newer clients see its omissions. */
 function asListed(backup: BackupState): BackupState {
   const omissions = backup.status === 'complete' ? backup.manifest?.omissions : undefined
   if (omissions === undefined) return backup

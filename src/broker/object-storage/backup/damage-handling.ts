@@ -1,5 +1,8 @@
 // How one backup deals with damage. It waits for repairs, builds on nothing that is known to be damaged, and leaves out what cannot
 // be read, so that one partition never stops the others.
+//
+// Damage is a missing or corrupt object in the store, or a corrupt range of a local log. A backup does not upload everything: it shares the
+// objects of tiered partitions and, unless it is a full backup, those of earlier backups.
 
 import { type ClusterImage, partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
@@ -33,7 +36,10 @@ export interface DamageHandlingOptions {
   readonly sleep: (delayMs: number) => Promise<void>
 }
 
-/** What to do about an upload step that failed. `start-over` uploads the partition again without reusing earlier objects. */
+/**
+ * What to do about an upload step that failed. `start-over` uploads the partition again without reusing earlier objects. `cut-again` makes
+ * a new cut, and `omit` leaves the partition out of the backup.
+ */
 export type Reaction = 'retry' | 'start-over' | 'cut-again' | 'omit'
 
 export class DamageHandling {
@@ -74,6 +80,10 @@ export class DamageHandling {
     this.#corruptSinceMs.delete(key)
   }
 
+  /**
+   * A corrupt local log is retried for a while, because it may be repaired, and then omitted. A damaged object makes the partition start
+   * over the first time, and causes a new cut after that, up to CUTS_MAX.
+   */
   async onStepFailed(target: CutPartition, error: unknown): Promise<Reaction> {
     const key = partitionKey(target.topicId, target.partition)
     if (error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE') {
@@ -105,6 +115,10 @@ export class DamageHandling {
     return this.#options.isFull ? limitMs : Math.min(limitMs, PATIENCE_MS)
   }
 
+  /**
+   * Checks the objects of a tiered partition, and records any damage, which starts its repair. It also has the leader try again to replace
+   * the objects that are lost. A partition that is still being restored (`source`) is skipped.
+   */
   async #check({ topicId, partition }: TopicPartition, readsRecords: boolean): Promise<void> {
     const { environment, image, damage: reporter } = this.#context
     const { retry } = this.#options

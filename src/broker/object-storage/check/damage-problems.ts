@@ -1,4 +1,8 @@
 // The health problems of tiered history and of backups. They follow from the metadata, so every broker reports them.
+//
+// Tiered history is the part of a partition that is in the object store. The metadata lists its `damaged` offsets, which the leader has yet
+// to examine and upload again, and its `lost` ones, whose objects the leader could not replace. Deleting the records before `resumeOffset`
+// ends the loss.
 import { operand, shellQuote } from '../../../base/printable.ts'
 import {
   type ClusterImage,
@@ -68,7 +72,10 @@ function* partitionProblems(
   else yield { ...finding, advice: `Put ${putBack}, and run \`vltava backup check-store\`. ${giveUp}` }
 }
 
-/** Only the latest backup makes the cluster unhealthy, because making a new backup would not fix the earlier ones. */
+/**
+ * Reports a latest backup that failed or is partial, and every damaged backup. Damage in an earlier backup is only a notice, because making
+ * a new backup would not fix it.
+ */
 export function* backupProblems({ backups }: ClusterImage): Iterable<NodeFinding> {
   const all = [...backups.values()]
   const ended = all.findLast(({ status }) => status === 'complete' || status === 'failed')

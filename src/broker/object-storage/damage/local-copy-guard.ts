@@ -1,5 +1,6 @@
-// Confirms that the store has records before a replica deletes its own copy of them. It reads the objects in full, so it
-// also protects against damage that nobody has noticed or could record.
+// Confirms that the object store has intact records before a replica of a tiered partition deletes its own copy of them. It reads the
+// objects in full, so it also finds damage (a missing or corrupt object) that nobody has noticed or could record. Damage that it finds goes
+// into the metadata, which makes the leader upload those records again.
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import { RangeCheck, type RangeDamage } from '../../../io/object-storage/log/range-check.ts'
 import type { PartitionLog } from '../../../io/storage/partition-log/partition-log.ts'
@@ -30,7 +31,10 @@ export class LocalCopyGuard {
     return (await this.damagedBelow(log, limit))[0]?.startOffset ?? limit
   }
 
-  /** Empty only if the store has an intact copy of the log's uploaded records below the offset. */
+  /**
+   * Checks the objects of the log's local records below the offset, and resolves to the damaged ranges. The result is empty only if the
+   * store has an intact copy of all those records that were uploaded.
+   */
   async damagedBelow(log: PartitionLog, offset: Offset): Promise<readonly OffsetRange[]> {
     const damage = await this.#findDamage(log, offset)
     if (damage !== null) await this.#record(log, damage)
@@ -66,7 +70,7 @@ export class LocalCopyGuard {
     const local = { startOffset: log.firstReadableOffset, endOffset }
     if (range === null) return null
     const check = new RangeCheck(this.#damage.readContextOf(log), { readsRecords: () => true })
-    // A replica that waits for a repair asks again and again, and must not download everything each time.
+    // Check the known damage first. A replica that waits for a repair asks again and again, and must not download everything each time.
     const known = this.#damage.knownDamage(log).find((each) => overlaps(each, local))
     if (known !== undefined) {
       const damage = await check.check(range, intersection(local, known))

@@ -54,6 +54,10 @@ export class RemovalChecks {
     }))
   }
 
+  /**
+   * Describes a log that stays: where its local part starts, and the offsets that it cannot read. With `readsRecords`, it first reads the
+   * whole log to find corruption.
+   */
   async #verify({ topicId, partition, readsRecords }: RequestOf<typeof verifyReplica>): Promise<KeptLog> {
     const { registry, tasks } = this.#context
     const { log } = registry.require(partitionKey(topicId, partition))
@@ -75,6 +79,7 @@ export class RemovalChecks {
     return { localStartOffset, damaged: unionOf([gap, ...corruptOffsets(log)]) }
   }
 
+  /** For a log that goes: the offsets that it has intact, while neither the log that stays (`kept`) nor the object store has them. */
   async #findLastCopies({
     topicId,
     partition,
@@ -82,7 +87,7 @@ export class RemovalChecks {
   }: RequestOf<typeof findLastCopies>): Promise<OffsetRange[]> {
     const { registry, image } = this.#context
     const log = registry.find(partitionKey(topicId, partition))?.log
-    // A log that is not open may have anything.
+    // A log that is not open may have anything, so all offsets that are damaged elsewhere count as last copies.
     if (log === undefined)
       return unionOf([
         ...kept.damaged,

@@ -1,7 +1,8 @@
-// Reads the remote part of partitions for consumers and repairs.
+// Reads the part of a partition that is in the object store, for consumers and repairs.
 //
-// A fetch spans many partitions and holds response memory, so it never waits for the store. `readCached` starts a load and throws,
-// the fetch parks as if the partition had no records, and the end of the load wakes it (OBJ-14).
+// A fetch spans many partitions and holds response memory, so it never waits for the store. `readCached` starts a *load*, which is a read
+// of one offset in the background, and throws. The fetch then parks as if the partition had no records, and the end of the load wakes it
+// (OBJ-14). The number of loads in flight is limited, and each takes one *slot*.
 
 import { settledWithin } from '../../../base/async/settled-within.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
@@ -78,6 +79,7 @@ export class RemoteReads {
   /** The results of recent loads. The reader's cache alone could drop a chunk before its fetch reads again, and so starve the fetch. */
   readonly #loaded: LoadOutcomes<RemoteBatches>
   readonly #failures: LoadOutcomes<VltavaError>
+  /** The loads that have just failed, and may not be repeated yet. */
   readonly #backoffs: LoadOutcomes<VltavaError>
   #waitCount = 0
   #waitingBytes = 0
@@ -93,7 +95,10 @@ export class RemoteReads {
       options.tasks.own({ cancel: () => outcomes.clear() })
   }
 
-  /** @throws VltavaError `wouldWait`, or the error of the last load of this offset until another has succeeded */
+  /**
+   * Returns the batches at the offset if they are in memory. Otherwise it starts a load, if it may, and throws.
+   * @throws VltavaError `wouldWait`, or the error of the last load of this offset until another has succeeded
+   */
   readCached(log: TieredLog, request: ReadRange): RemoteBatches {
     const key = loadKey(log, request.offset)
     const loaded = this.#loaded.get(key)
@@ -167,7 +172,10 @@ export class RemoteReads {
     )
   }
 
-  /** The result of a load has at least one batch, so that it is of use to every fetch of this offset, whatever its limits. */
+  /**
+   * Returns cached batches synchronously, and a promise if it must ask the store. That promise gives at least one batch, so that the result
+   * is of use to every fetch of this offset, whatever its limits.
+   */
   #startRead(
     log: TieredLog,
     { offset, maxBytes, atLeastOneBatch }: ReadRange,
@@ -223,6 +231,7 @@ export class RemoteReads {
     }
   }
 
+  /** Waits for a read from the store, within a timeout and a limit on the number of waiting requests. */
   async #wait<Result>(
     log: TieredLog,
     start: () => Promise<Result>,

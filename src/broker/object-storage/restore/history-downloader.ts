@@ -89,7 +89,10 @@ export class HistoryDownloader {
     return this.inPlaceTopics.filter(({ state }) => state === 'downloading')
   }
 
-  /** Advances only one topic, so that it has the free space that it was checked against. Resolves to whether anything was downloaded. */
+  /**
+   * Downloads the next segments of one topic. It advances only one, so that this topic has the free space that it was checked against.
+   * Resolves to whether anything was downloaded.
+   */
   async #takeTurn(run: TaskRun): Promise<boolean> {
     const wanted = this.#wanted
     const wantedIds = new Set(wanted.map(({ topic }) => topic.topicId))
@@ -145,6 +148,7 @@ export class HistoryDownloader {
     return hasProgressed
   }
 
+  /** Downloads the records just before the replica's local log, and puts them in front of it as one segment. */
   async #prependSegment(replica: Partition): Promise<void> {
     const { stores, reader, environment, image } = this.#context
     const { log, topicId, partition } = replica

@@ -1,5 +1,8 @@
 // Starts a restore. It checks everything that could refuse the restore, pins the backup (with an object in the store that keeps it from
 // deletion), and only then commits the restore to the metadata. `RestoreRunner` does the work from there.
+//
+// A request restores one topic, or the whole cluster if its `topic` is null. The restored records are either downloaded to the brokers'
+// disks, or stay *in place* and are read from the object store.
 import type { Random } from '../../../base/random.ts'
 import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
 import { newTopicId } from '../../../core/metadata/decisions/decide-create-topic.ts'
@@ -150,6 +153,7 @@ function lastProducerIdBlock({ image }: BackupContents, random: Random): number 
   return Math.min(PRODUCER_ID_BASE_MAX, image.producerIdBase + image.metadataOffset + gap)
 }
 
+/** What happens to the records of the topics that are not tiered, unless everything is downloaded. */
 function historyOf({ inPlace }: StartRequest): NonNullable<RestoreState['history']> {
   return inPlace === true ? 'in-place' : 'download-if-fits'
 }
@@ -207,12 +211,15 @@ async function enableFeatures(
   const controls = jobControl('The schedules and queue policies that this backup may have')
   if (cluster !== null && cluster.metadataVersion >= controls.metadataVersion)
     await new VersionGate(context, controls).open()
-  // An older controller would create the topics without checking their configs.
+  // Lock out older releases first, because an older controller would create the topics without checking their configs.
   if (gates.some(({ gate }) => gate === 'key-index-enabled'))
     await new VersionGate(context, INDEXED_TOPICS).open()
 }
 
-/** Whether a policy or a tiering config is valid depends on the topic, so they are left to the usual change of configs. */
+/**
+ * Validates the configs that a restore overrides, and refuses the key index, the cleanup policy and the tiering configs. Whether the last
+ * two are valid depends on the topic, so they are left to an ordinary change of configs.
+ */
 function checkedConfigs(configs: readonly ConfigEntry[]): readonly ConfigEntry[] {
   const checked = toConfigList(checkTopicConfigs(configs))
   if (checked.some(({ name }) => name === KEY_INDEX))
@@ -228,6 +235,7 @@ function checkedConfigs(configs: readonly ConfigEntry[]): readonly ConfigEntry[]
   )
 }
 
+/** The id of a running restore that does what the request asks for. An option that the request leaves open matches any value. */
 function findEqualRestore(image: ClusterImage, request: StartRequest): string | undefined {
   return [...image.restores.values()]
     .filter(isRestoreRunning)
@@ -368,7 +376,10 @@ function warningsOf(
     )
 }
 
-/** The pin stays if the outcome of the commit is unknown: a needless pin only costs storage, but a missing one can cost the records. */
+/**
+ * Pins the backup, commits the restore, and removes the pin again if the restore is refused. The pin stays if the outcome of the commit is
+ * unknown: a needless pin only costs storage, but a missing one can cost the records.
+ */
 async function pinAndCommit(context: RestoreContext, manifest: BackupManifest, change: Begin): Promise<void> {
   const { restoreId, url, pin, backupId } = change.restore
   const catalog = catalogAt(context, url)

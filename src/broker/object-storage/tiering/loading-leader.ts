@@ -15,7 +15,9 @@ import type { TieredLeaderServices } from './tiered-leader.ts'
 export class LoadingLeader {
   readonly role: ElectedLeader
   readonly #services: TieredLeaderServices
+  /** Commits changes of the remote log through the controller. */
   readonly #writer: RemoteLogWriter
+  /** Uploads the records of damaged objects again. */
   readonly #repair: RemoteLogRepair
   #isRepairing = false
 
@@ -30,7 +32,7 @@ export class LoadingLeader {
     return !this.role.hasEnded && !this.#isRepairing && !this.#writer.isStale && this.#repair.isDue
   }
 
-  /** Rejects only after a bug. */
+  /** Takes one step of the repair, and logs its failure. Rejects only after a bug. */
   async step(run: TaskRun): Promise<void> {
     const { topicId, partition } = this.role
     this.#isRepairing = true
@@ -46,6 +48,7 @@ export class LoadingLeader {
     }
   }
 
+  /** Gives up the records below the offset, by committing a later start of the remote log. */
   async deleteBefore(offset: Offset): Promise<void> {
     await this.#writer.advanceStart(offset).catch((error: unknown) => {
       const isConflict = error instanceof VltavaError && error.code === 'INVALID_UPDATE_VERSION'
@@ -54,6 +57,9 @@ export class LoadingLeader {
   }
 }
 
+/**
+ * Stands in for the leader role that the partition cannot take yet. It ends when the partition takes a role, changes its epoch or closes.
+ */
 function loadingRole(hosted: Partition, leaderEpoch: LeaderEpoch): ElectedLeader {
   const { topicId, partition, log } = hosted
   return {

@@ -41,7 +41,7 @@ import { type Inspection, PrefixOwnership } from '../ownership/prefix-ownership.
 import type { ObjectStores } from '../reads/object-stores.ts'
 import { TestObjects } from './test-objects.ts'
 
-/** While all is well, a check costs two requests. */
+/** The time between two checks, or rounds. While all is well, a check costs two requests to the store. */
 const CHECK_INTERVAL_MS = 30_000
 const BACKOFF: Backoff = { baseMs: 250, maxMs: 10_000 }
 const REQUEST_TIMEOUT_MS = 20_000
@@ -56,7 +56,7 @@ export interface StoreProbeOptions extends BrokerContext {
 }
 
 export class StoreProbe {
-  /** null without a store. */
+  /** Makes and checks this cluster's claims, which is condition 4. A rival is another cluster with a claim. null without a store. */
   readonly ownership: PrefixOwnership | null = null
   readonly #options: StoreProbeOptions
   readonly #loop: TaskLoop
@@ -64,10 +64,16 @@ export class StoreProbe {
   #hasPermissions = false
   #testObjects: TestObjects | null = null
   #cleanup = { attempts: 0, dueAtMs: 0 }
+  /** This broker's data directory and machine, which tell a restart of the cluster from a copy. */
   #site: BrokerSite | null = null
-  /** The brokers that saw this one's object. A restart can change a broker's store, and changes its epoch. */
+  /**
+   * The brokers that saw this broker's test object, with their broker epochs. A restart can change a broker's store, and changes its epoch.
+   */
   readonly #confirmedPeers = new Map<NodeId, BrokerEpoch>()
-  /** Kept until the controller responds, so that retries do not leave a marker each. */
+  /**
+   * The id of the marker that this broker is binding. It is kept until the controller responds, so that each retry does not leave another
+   * marker.
+   */
   #proposedStoreId: string | null = null
   #seen: Pick<ClusterImage, 'brokers' | 'objectStoreId'> | null = null
   #seenClaim: string | null = null
@@ -160,7 +166,10 @@ export class StoreProbe {
     return this.#site
   }
 
-  /** If every broker has lost the setting, no other broker can report it. */
+  /**
+   * Reports a failure if this broker has no remote.storage.url although the store is pinned. If every broker has lost the setting, no other
+   * broker can report it.
+   */
   #checkMissingUrl(): void {
     const lacksUrl = isStorePinned(this.#options.image())
     if (lacksUrl && !this.#hasFailed)
@@ -175,6 +184,10 @@ export class StoreProbe {
     return `Its ${own.url} is a different store. Give every broker the same bucket and prefix, or a directory that all of them share.`
   }
 
+  /**
+   * Runs one check, and then renews the claim. Resolves to the time until the next check. The check uses `ungated`, which is the store
+   * without the guard that lets only the owner change it.
+   */
   async #runRound(run: TaskRun): Promise<number> {
     const { stores, image, nodeId, brokerEpoch } = this.#options
     const self = image().brokers.get(nodeId)
@@ -230,7 +243,10 @@ export class StoreProbe {
     this.#hasFailed = problem !== null
   }
 
-  /** Resolves to null if another cluster owns the prefix. */
+  /**
+   * Checks the four conditions, and throws if one of the first three fails. Resolves to what it found of the claims, or to null if another
+   * cluster owns the prefix.
+   */
   async #check(store: ObjectStore, ownership: PrefixOwnership): Promise<Inspection | null> {
     // The marker and the claims come first, so that nothing is written to a wrong store, or by a copy.
     const isPinned = isStorePinned(this.#options.image())

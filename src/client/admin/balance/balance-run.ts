@@ -34,6 +34,7 @@ export class BalanceRun {
   /** The moves that were sent and have not been seen to end, by partition name. */
   readonly #started = new Map<string, BalanceMove>()
   readonly #refusals = new Map<string, string>()
+  /** null while the run only waits for the moves that were in progress before it. */
   #plan: BalancePlan | null = null
   #nextMove = 0
   #bytesTaken = 0
@@ -49,7 +50,11 @@ export class BalanceRun {
     return isSame(this.#started.get(partitionName(move))?.replicas ?? [], move.target)
   }
 
-  /** @param first the plan for the cluster as it is now */
+  /**
+   * If moves are already in progress, this waits for them and plans again. It resolves to the plan that it has carried out, with the moves
+   * that failed.
+   * @param first the plan for the cluster as it is now
+   */
   async run(first: BalancePlan): Promise<BalancePlan & { readonly failed: readonly StuckPartition[] }> {
     let plan = first
     if (plan.underWay > 0) {
@@ -76,6 +81,9 @@ export class BalanceRun {
     )
   }
 
+  /**
+   * One poll: reports the progress, and starts as many moves as `movesMax` allows. Returns how many are left, or an `outcome` when none is.
+   */
   async #round(): Promise<MoveRound<null>> {
     const plan = this.#plan
     const ongoing = await listMoves(this.#call.renewed())
@@ -95,7 +103,10 @@ export class BalanceRun {
     return { left }
   }
 
-  /** Changes of the preferred leader end at once, so they need no free slot. */
+  /**
+   * Takes the next moves of the plan. A move that copies replicas needs one of the free slots. One that only changes the preferred leader
+   * ends at once, and needs none.
+   */
   #takeMoves(freeSlots: number): readonly BalanceMove[] {
     const batch: BalanceMove[] = []
     let slots = freeSlots
@@ -163,7 +174,10 @@ export class BalanceRun {
     return new Map(all.map((one) => [partitionName(one), one]))
   }
 
-  /** Covers all partitions, because an interrupted run may have changed preferred leaders too. A refused election changes nothing. */
+  /**
+   * Elects the preferred leader wherever it is in sync and may lead. That covers all partitions, because an interrupted run may have
+   * changed preferred leaders too. A refused election changes nothing.
+   */
   async #electPreferredLeaders(
     { brokers }: BalancePlan,
     partitions: ReadonlyMap<string, PartitionView & { readonly topic: string }>,

@@ -1,8 +1,10 @@
-// Keeps the order among the writes that a WriteLine holds back (write-line.ts).
-// A typed topic writes in two ways: plain sends go through a producer, and appends through the key client. A write is "held" while an
-// earlier write of its key is still in progress the other way. This class decides which later writes must wait behind a held one.
-// A write follows the held writes of its keys. A plain send also follows the held plain sends of its partitions, because a producer keeps
-// that order. The exception is a send that waits for a transaction: the transaction may itself be waiting for the later send.
+// A typed topic writes in two ways: plain sends go through a producer, and appends through the key client. Its WriteLine (write-line.ts)
+// keeps the two in order. It *holds* a write while an earlier write of the same key is still in progress the other way, and then *submits*
+// it.
+//
+// This class decides which later writes must wait behind a held one. A write follows the held writes of its keys. A plain send also follows
+// the held plain sends of its partitions, because a producer keeps that order. The exception is a held send whose key waits for a
+// transaction. Later sends may pass it, because the transaction may itself be waiting for one of them.
 import { type Deferred, deferred } from '../../../base/async/deferred.ts'
 import { WakeTimer } from '../../../base/async/wake-timer.ts'
 import type { PartitionIndex } from '../../../model/ids.ts'
@@ -52,8 +54,9 @@ export class HeldWrites {
   }
 
   /**
+   * Registers a write that is being held.
    * @param partitions those of a plain send; empty for an append
-   * @returns the write, and what it must wait for; null if nothing
+   * @returns the write, and `earlier`, which resolves when it may go on; `earlier` is null if it need not wait
    */
   add(
     orderKeys: readonly string[],
@@ -92,7 +95,7 @@ export class HeldWrites {
     this.#timer.arm(this.#clock.monotonicMs() + TRANSACTION_CHECK_INTERVAL_MS)
   }
 
-  /** Returns what the send must wait for. */
+  /** Makes the send the last one of its partitions, and returns the earlier sends that it must wait for. */
   #joinPartitions({ passable }: HeldWrite, partitions: ReadonlySet<PartitionIndex>): Promise<unknown>[] {
     if (partitions.size === 0) return []
     const last = this.#lastByPartition
@@ -111,6 +114,7 @@ export class HeldWrites {
     return earlier
   }
 
+  /** Lets later sends pass each held send that waits for a transaction, and each held write that follows such a send in one of its keys. */
   #checkTransactions(): void {
     const blockedKeys = new Set<string>()
     for (const { isPlainSend, isSubmitted, orderKeys, passable } of this.#all) {

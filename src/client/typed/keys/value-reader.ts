@@ -71,7 +71,11 @@ export async function tryReading(codec: RecordCodec, input: unknown): Promise<Re
   }
 }
 
-/** Adds generated defaults, such as a random id or the time, to the input. Those that it cannot add become `unstable`. */
+/**
+ * Adds generated defaults, such as a random id or the time, to the input. A field is *computed* if the schema gives the same output
+ * whatever the input has there, so storing a value in it would not help. The paths that cannot be stored become `unstable`, unless they are
+ * computed and the input has a time from which they may be derived.
+ */
 export async function withGeneratedDefaults(codec: RecordCodec, reading: Reading): Promise<Reading> {
   const unstored: Path[] = []
   let best = reading
@@ -104,7 +108,7 @@ export async function withInputsOf(
   return null
 }
 
-/** Shows whether the schema reads these fields. */
+/** Makes a reading with PROBE in these fields, which shows whether the schema reads them. */
 export function readProbed(
   codec: RecordCodec,
   input: unknown,
@@ -122,6 +126,7 @@ export function byField<Item>(items: readonly Item[], pathOf: (item: Item) => Pa
   return [...groupBy(items, (item) => pathOf(item).findLast((step) => typeof step === 'string')).values()]
 }
 
+/** Whether the reading succeeded, and gave these outputs. */
 export function areRead(reading: Reading | VltavaError, outputs: readonly Output[]): boolean {
   if (reading instanceof VltavaError) return false
   return outputs.every(({ path, returned }) => isSameValue(valueAt(reading.output, path), returned))

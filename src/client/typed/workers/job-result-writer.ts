@@ -79,14 +79,18 @@ export class ResultWriter {
       )
   }
 
-  /** The handler for one delivery. `source` is the job as it was first consumed. */
+  /**
+   * Wraps the handler for one delivery: it gets a `progress` function, and its result is stored under the job's own key. With
+   * `resultsByKey`, both are also stored under the record's key. `source` is the job as it was first consumed, which differs from the
+   * delivered record if that is a replayed dead letter.
+   */
   wrap(
     handler: WorkerHandler<unknown, unknown>,
     source: ConsumerRecord,
     delivery: Delivery,
   ): WorkerHandler<unknown, unknown> {
     const { context, group, resultsByKey } = this.#options
-    // A replay does not name the id of its topic.
+    // A replayed dead letter names its original topic, but not that topic's id, so look the id up.
     const origin = source === delivery.record ? null : context.metadata.view.topic(source.topic)
     const key = jobKey(group, { ...source, topicId: (origin ?? delivery.lock.partition).topicId })
     const destinations: Destination[] = [{ key, resultId: RESULT_ID, headers: {} }]
@@ -134,7 +138,10 @@ export class ResultWriter {
     }
   }
 
-  /** Waits out an outage for as long as the job is locked, because failing the attempt would run the handler again. */
+  /**
+   * Appends the result. It retries through an outage for as long as the worker holds the job, because failing the attempt would run the
+   * handler again. After a permanent error that would hit every job, it gives the job back and stops the worker.
+   */
   async #storeResult(
     { key, resultId, headers }: Destination,
     value: unknown,
@@ -171,7 +178,10 @@ export class ResultWriter {
   }
 }
 
-/** The header that tells `result()` how the job was sent with an id. A job without an id gets none, as it has no id to become free. */
+/**
+ * The header that tells `result()` which kind of id the job was sent with: `until-finished` is free again once the job has ended, and
+ * `plain` is not. A job without an id gets no header.
+ */
 function idKindOf({ headers }: ConsumerRecord): Destination['headers'] {
   const has = (name: string): boolean => headers.some(({ key }) => key === name)
   return has(ID_HEADER) ? { [ID_KIND_HEADER]: has(SEND_ID_HEADER) ? 'until-finished' : 'plain' } : {}

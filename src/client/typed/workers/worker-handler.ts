@@ -70,6 +70,10 @@ export function requireHandler(handler: unknown, call: string): (...args: unknow
 /** Calls the typed handler once. `source` is what `originalRecord` returns for `raw`. */
 export type Deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext) => unknown
 
+/**
+ * Builds the function that decodes a record and calls the handler. A replayed or retried record may have been erased while it waited, so it
+ * is checked first, and skipped if it was.
+ */
 export function createDeliver(
   { context: client, handler, options, decoder, tracing }: DeliveryParts,
   { isQueue = false } = {},
@@ -106,7 +110,7 @@ export function createDeliver(
   }
   const deliverOwn: Deliver = (source, raw, context) =>
     (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
-  // Separate, so that other records do not allocate the context of its closure.
+  // This is a separate function, so that records which need no check do not allocate the context of its closure.
   const deliverUnlessErased: Deliver = (source, raw, context) =>
     andThen(
       findErasedBeforeAttempt({ context: client, sourceTopic: source.topic }, [raw], context),
@@ -116,6 +120,7 @@ export function createDeliver(
     (source === raw && context.isRetry !== true ? deliverOwn : deliverUnlessErased)(source, raw, context)
 }
 
+/** Decodes a record, and marks a failure as retriable unless the codec threw a PermanentError. */
 export function decodeRetriably(
   decoder: RecordDecoder,
   source: ConsumerRecord,
@@ -164,6 +169,7 @@ export function decodedFields(
   return decoded === undefined ? {} : { key: decoded.key, value: decoded.value }
 }
 
+/** Adds the worker's `onDecodeError` and `onError` callbacks to `deliverTyped`. The result is the handler that the consumer calls. */
 export function toRecordHandler(parts: WorkerHandlerParts, deliverTyped: Deliver): RecordHandler {
   const { options } = parts
   const { topic, onDecodeError, onError } = options
@@ -176,7 +182,7 @@ export function toRecordHandler(parts: WorkerHandlerParts, deliverTyped: Deliver
   ): Promise<never> => {
     if (!context.isFinal && costsNoAttempt(thrown, context)) throw thrown
     const { partition, offset } = source
-    // Only a batch is split, and the `onError` of its worker takes a FailedBatchAttempt.
+    // The cast is safe: only a batch can have the action "split", and the `onError` of a batch worker takes a FailedBatchAttempt.
     const action = actionAfter(thrown, context, options) as FailedAttempt['action']
     await reportFailure<FailedAttempt>(parts, thrown, {
       topic: source.topic,

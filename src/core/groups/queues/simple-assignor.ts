@@ -48,6 +48,9 @@ function poolsOf(members: readonly AssignableMember[], partitionsOf: PartitionLo
   return pools.values()
 }
 
+/**
+ * Each partition has `sharing` slots. Members first keep what they can of their previous partitions, and then fill up from the open slots.
+ */
 function assignPool(
   partitions: readonly PartitionKey[],
   previous: readonly (readonly PartitionKey[])[],

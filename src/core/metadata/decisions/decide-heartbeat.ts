@@ -1,5 +1,9 @@
 // Decides what a broker's heartbeat changes in the metadata. Most heartbeats change nothing. The others unfence a broker that has caught
 // up, record its addresses, report failed logs or logs that conflict with their leader's, or begin a controlled shutdown.
+//
+// A disk that was restored from a snapshot looks like one after a crash, but can lack committed records. So a *conflict*, in which a leader
+// lacks records of another replica, or an unclean start can leave a partition without a leader until the controller has compared the
+// replicas' logs. A *cause* is the reason that is stored with a change.
 
 import { VltavaError } from '../../../model/errors.ts'
 import { HOST_PATTERN } from '../../../model/host.ts'

@@ -110,8 +110,9 @@ function assessWhichLogsAreIntact(
 }
 
 /**
- * Whether the data directory still has every fsynced record that the broker acknowledged. True if it is the same directory and no
- * older than the last unfenced broker epoch, or if it has a clean-shutdown marker from the latest epoch.
+ * Whether the data directory still has every fsynced record that the broker acknowledged. `previousBrokerEpoch` is the epoch that the
+ * directory has stored. The registered directory qualifies if that epoch is no older than the last one in which the broker was unfenced.
+ * Another directory qualifies only if it was shut down cleanly in the latest epoch.
  */
 function retainsAcknowledgedRecords(registered: BrokerImage, request: RegisterBroker): boolean {
   const { previousBrokerEpoch } = request

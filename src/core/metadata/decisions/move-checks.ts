@@ -110,7 +110,7 @@ function checkReleases(context: DecisionContext, { targets, formers, facts }: Mo
     )
 }
 
-/** A former node may be down. It is a standby when it starts again. */
+/** Checks that a node which is no target can become a standby. It may be down, and is then a standby when it starts again. */
 function checkFormer({ image, replicasMax }: DecisionContext, nodeId: NodeId, { quorum }: MoveFacts): void {
   const isController =
     image.voteChanges.has(nodeId) ||
@@ -130,6 +130,7 @@ function checkFormer({ image, replicasMax }: DecisionContext, nodeId: NodeId, { 
     )
 }
 
+/** A target must run both roles and have disk space. If it is a standby, it needs a recent point, and no obstacle to its next one. */
 function checkTarget(image: ClusterImage, nodeId: NodeId, facts: MoveFacts): void {
   if (!isBrokerActive(image.brokers.get(nodeId)))
     throw notReady(
@@ -154,7 +155,10 @@ function checkTarget(image: ClusterImage, nodeId: NodeId, facts: MoveFacts): voi
     )
 }
 
-/** The reassignments of a move only add replicas. None of them can be in progress while a target is still a standby. */
+/**
+ * Refuses a partition that has no leader, is being restored, or has its replicas changed by someone else. A move's own reassignments only
+ * add replicas, and none of them can be in progress while a target is still a standby.
+ */
 function checkPartitions(image: ClusterImage, { targets }: Move): void {
   const promotes = targets.some((id) => isStandbyNode(image, id))
   for (const { topic, partition } of partitionsOf(image)) {

@@ -1,6 +1,9 @@
 // Records in the metadata which objects in the store brokers have found missing or corrupt, for partitions and for backups (ADR 69). A
 // report may be stale or repeated. That is harmless: the leader checks an object again before it repairs anything, and replicas check the
 // store itself before they delete their records.
+//
+// The metadata has two lists of offsets for a partition. The `damaged` ones wait for the leader to examine them and upload them again. The
+// `lost` ones are those that it could not replace. Deleting the records before `resumeOffset` ends the loss.
 import { unreachable } from '../../../base/assert.ts'
 import type { Offset, TopicPartition } from '../../../model/ids.ts'
 import { type BackupFindings, mergeFindings } from '../../../model/object-storage/backup-damage.ts'
@@ -55,6 +58,7 @@ function recordsOf(context: DecisionContext, report: DamageReport): MetadataReco
   }
 }
 
+/** Ignores a report about a partition that is still being restored (`source`). */
 function logRecords(context: DecisionContext, report: LogReport): MetadataRecord[] {
   const { topicId, partition } = report
   const remoteLog = partitionOf(context.image, report)?.remoteLog
@@ -62,12 +66,14 @@ function logRecords(context: DecisionContext, report: LogReport): MetadataRecord
   const damage = damageWithin(changedDamage(remoteLog.damage ?? NO_DAMAGE, report), remoteLog.range)
   if (JSON.stringify(damage) === JSON.stringify(remoteLog.damage)) return []
   const record: MetadataRecord = { type: 'remote-damage-changed', topicId, partition, damage: damage ?? null }
-  // Backups share these objects, and what has damaged one object has usually damaged more.
+  // Request a check of the whole store after new damage, and after a repair while a backup is damaged. Backups share these objects, and
+  // what has damaged one object has usually damaged more.
   const mayHealBackups =
     damage === undefined && [...context.image.backups.values()].some((each) => each.damage)
   return report.type === 'log-damaged' || mayHealBackups ? [record, checkRequest(context)] : [record]
 }
 
+/** `log-damaged` adds offsets, `log-retry` has the lost ones examined again, and `log-examined` is the leader's result for one range. */
 function changedDamage(damage: LogDamage, report: LogReport): LogDamage {
   if (report.type === 'log-retry')
     return { ...damage, damaged: [...damage.damaged, ...damage.lost], hasUnaskedReplica: false }
@@ -85,12 +91,13 @@ function changedDamage(damage: LogDamage, report: LogReport): LogDamage {
   }
 }
 
-/** Only the last lost object can be of use in part, since a log has no holes. */
+/** The resume offset that belongs to the last lost range. Only the last lost object can be of use in part, since a log has no holes. */
 function resumeOffsetOf(lostEnd: Offset, before: LogDamage, report: Report<'log-examined'>): Offset {
   if (lostEnd === report.lost.at(-1)?.endOffset) return report.resumeOffset
   return lostEnd === before.lost.at(-1)?.endOffset ? before.resumeOffset : lostEnd
 }
 
+/** Merges a report into the backup's known damage. A check of the whole backup replaces the damage that was known when it began. */
 function backupRecords(context: DecisionContext, report: Report<'backup-checked'>): MetadataRecord[] {
   const backup = context.image.backups.get(report.backupId)
   if (backup?.status !== 'complete') return []

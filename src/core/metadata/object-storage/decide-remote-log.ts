@@ -60,6 +60,10 @@ export function decideRemoteLogCommits(
   return { records, response: { ...decisionOf(context, records).response, partitions } }
 }
 
+/**
+ * Adds the commit's writer to the list of recent ones, unless it made the last commit too. The list identifies the objects of a lost
+ * manifest.
+ */
 function newWriter({ remoteLog }: PartitionImage, commit: RemoteLogCommit): Pick<RemoteLog, 'writers'> {
   const writers = remoteLog?.writers ?? []
   const writerId = commit.writerId ?? null
@@ -113,7 +117,10 @@ function checkChange(
   return { code: 'INVALID_REQUEST', detail }
 }
 
-/** Neither end goes back, and new objects start exactly where the old ones end (OBJ-06). */
+/**
+ * Whether the commit continues the remote log: neither end goes back, and new objects start exactly where the old ones end (OBJ-06). A
+ * range without a manifest is empty, and `appendedFrom` is null if the commit adds no object.
+ */
 function continues(before: RemoteRange | undefined, { range, appendedFrom }: RemoteLogCommit): boolean {
   const { startOffset = 0, endOffset = 0, manifest = null } = before ?? {}
   if (range.startOffset < startOffset || range.endOffset < endOffset) return false

@@ -1,6 +1,10 @@
-// Places new partitions. As in Kafka, the spread takes priority over which brokers are up: a partition that is created during the
-// outage of a rack or a host gets a replica there, which catches up later. But the partition always starts with a leader, and with
-// enough replicas in sync for a write if that many brokers are up.
+// Places the replicas of new partitions. A partition's *spread* is better the fewer of its replicas share a rack, and then a host. As in
+// Kafka, the spread takes priority over which brokers are up (*active*): a partition that is created during the outage of a rack or a host
+// gets a replica there, which catches up later. But the partition always starts with a leader, and with enough replicas in sync for a write
+// if that many brokers are up. A *cordoned* broker takes no new replicas.
+//
+// Kafka's round-robin placement over the active brokers is tried first. If it exceeds a broker's limit, or a broker that is down would
+// improve the spread, the replicas are placed one by one.
 import type { Random } from '../../../base/random.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { bestSpreadGain, leastCrowded, type Topology, topologyOf } from '../../../model/replica-spread.ts'

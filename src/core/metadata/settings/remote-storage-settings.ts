@@ -1,5 +1,5 @@
-// Where the object store is and how to reach it; part of the table in node-settings.ts. No setting holds a key, so none can
-// appear in a config listing.
+// The node settings that say where the object store is and how to reach it; part of the table in node-settings.ts. No setting holds an
+// access key, so none can appear in a config listing.
 
 const OPTIONAL_TEXT = { type: 'text', fallback: null, clusterWide: false } as const
 

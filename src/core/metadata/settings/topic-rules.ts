@@ -122,7 +122,10 @@ function* neededGates(topic: ProposedTopic): Iterable<NeededGate> {
     yield { gate: 'kafka-topics-enabled', feature: `The topic name ${JSON.stringify(topic.name)}` }
 }
 
-/** These configs could delete a coordinator's state, reject its batches, or remove tombstones while it loads the partition. */
+/**
+ * Refuses to change some configs of the internal topics. They could delete a coordinator's state, reject its batches, or remove tombstones
+ * while it loads the partition.
+ */
 function coordinatorTopicRule({ name, before, after }: ProposedTopic): string | false {
   if (before === null || !isCoordinatorTopic(name)) return false
   const fixed = ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms', KEY_INDEX]
@@ -172,6 +175,7 @@ function isCompacted({ configs }: TopicConfigs): boolean {
   return topicConfigOf(configs).cleanupCompacts
 }
 
+/** Whether a partition has records in the object store that match. A remote log has a `source` while it is being restored from a backup. */
 function hasObjects({ partitions = [] }: ProposedTopic, matches: (remoteLog: RemoteLog) => boolean): boolean {
   return partitions.some(({ remoteLog }) => remoteLog?.range.manifest && matches(remoteLog))
 }

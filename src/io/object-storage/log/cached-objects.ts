@@ -96,6 +96,7 @@ export class CachedObjects {
       if (entry.level === 0) yield entry
   }
 
+  /** Loads the index of a data object. */
   open(entry: ManifestEntry): IndexedObject | Promise<IndexedObject> {
     const key = this.context.objects.directory + entry.name
     const loaded =
@@ -178,6 +179,7 @@ export class CachedObjects {
   /** Defined here because a closure inside `#chunk` would keep the object's index in memory for as long as the chunk is cached. */
   readonly #recycle = ({ bytes }: Chunk): void => this.context.buffers.recycle([bytes])
 
+  /** Follows the manifests down to the data object that has the offset. Level 0 marks a data object. */
   #descend(reference: ManifestReference, offset: Offset): ManifestEntry | Promise<ManifestEntry> {
     return andThen(this.manifest(reference), ({ entries }) => {
       const entry = entries[firstEndingAfter(entries, offset)]

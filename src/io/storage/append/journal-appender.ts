@@ -25,6 +25,7 @@ interface JournalAppenderOptions {
 
 export class JournalAppender implements JournaledLog, JournalListener {
   readonly progress: JournalProgress
+  /** The journal write that has this log's last entry; -1 if the log has no live entries. The journal sets it. */
   lastSequence = -1
   readonly #journal: Journal | null
   readonly #localLog: LocalLog
@@ -56,6 +57,7 @@ export class JournalAppender implements JournaledLog, JournalListener {
     return this.#pendingWrite
   }
 
+  /** Whether an append may go through the journal. `isAckedOnWrite` says that a producer waits for the write, but for no fsync. */
   accepts(sizeBytes: number, isAckedOnWrite: boolean): boolean {
     if (this.#journal === null) return false
     return this.#journal.accepts(sizeBytes, this.#localLog.writeBuffer.growthFor(sizeBytes), isAckedOnWrite)

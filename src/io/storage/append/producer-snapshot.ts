@@ -1,4 +1,7 @@
 // The format of the `producer-state` file: the producers and transactions of a log as of one offset.
+//
+// The data is JSON. Each producer is a list of rows: first its id, epoch, next sequence and idle time, and then one row for each of its
+// latest batches. `evicted` has the ranges of producer ids whose state was dropped to save memory.
 import type { EvictedIdRange } from '../../../core/log/evicted-producers.ts'
 import type { ProducerStateSnapshot } from '../../../core/log/producer-state.ts'
 import { type BatchMetadata, ProducerTable } from '../../../core/log/producer-table.ts'

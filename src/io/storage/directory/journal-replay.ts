@@ -1,5 +1,8 @@
 // Writes the entries of the journal into their segment files, before any log opens. Replay is idempotent, so a crash during it does
 // no harm. Afterwards the files look as if the appends had gone there directly, and log recovery verifies them as usual.
+//
+// An entry has batches and their position in a segment file. A *fence* is an entry that voids the earlier entries of its log, as before a
+// truncation. Large appends bypass the journal, so a segment also has bytes that no entry holds.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { Offset, PartitionKey } from '../../../model/ids.ts'
 import { readRange, writeFully } from '../files/file-io.ts'

@@ -20,6 +20,7 @@ interface SegmentOverview {
 
 export interface LogOverview extends LogLocation {
   readonly segments: readonly SegmentOverview[]
+  /** The offset below which the segments are fsynced. It and the high watermark are null if no checkpoint has them. */
   readonly recoveryPoint: Offset | null
   readonly highWatermark: Offset | null
   /** The end of the log's records in the journal; null if it has none there. */
@@ -40,6 +41,7 @@ export interface DirectoryOverview {
   /** null if the data directory has none. */
   readonly journal: JournalOverview | null
   readonly logs: readonly LogOverview[]
+  /** The paths in the data directory that Vltava does not recognize. */
   readonly foreign: readonly string[]
 }
 

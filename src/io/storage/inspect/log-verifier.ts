@@ -1,4 +1,5 @@
-// Verifies the directory of one log: its segments, every batch in them, the leader epochs and the transactions.
+// Verifies the directory of one log for `vltava log verify`: its segments, every batch in them, the leader epochs and the transactions. It
+// changes nothing, and reports what it finds to `context.findings`. A broker may be using the directory meanwhile.
 
 import { runIdOfFile } from '../../../core/keys/run-format.ts'
 import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'
@@ -44,7 +45,7 @@ class LogVerifier {
   readonly #context: VerifyContext
   readonly #log: LogToVerify
   readonly #transactions: TransactionCheck
-  /** The `.swap` files that stand for a segment, by base offset. */
+  /** The `.swap` files that stand for a segment, by base offset. Such a file is the finished output of a compaction, not yet renamed. */
   readonly #swapPaths = new Map<Offset, string>()
 
   constructor(context: VerifyContext, log: LogToVerify) {

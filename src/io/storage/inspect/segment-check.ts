@@ -1,4 +1,5 @@
-// Verifies one log file batch by batch, and its index files against it.
+// Verifies one segment for `vltava log verify`: its log file batch by batch, and its index files against that. Invalid bytes at the end of
+// the active segment may be a torn tail, the remains of a write that a crash interrupted. That is only a note, and no corruption.
 import type { ReadonlyEpochHistory } from '../../../core/log/epoch-history.ts'
 import { decompressStoredBatch } from '../../../formats/record/batch-validation.ts'
 import { VltavaError } from '../../../model/errors.ts'

@@ -122,6 +122,7 @@ export class RunFile {
     this.#context.budget.filterBytes += filterBytes(count)
   }
 
+  /** Finds the place of a hash and an offset among the sorted entries. `RunSearch` chooses the blocks to read, and holds the result. */
   async search(hash: KeyHash, offset: Offset): Promise<RunSearch> {
     const { spareBlocks } = this.#context
     const search = new RunSearch(this.header, hash, offset)
@@ -150,7 +151,10 @@ export class RunFile {
     return offsets
   }
 
-  /** @throws UnreadableRunError */
+  /**
+   * Fills `target` with verified blocks. `isLookup` marks a small read that the page cache will probably serve.
+   * @throws UnreadableRunError
+   */
   async readBlocks(firstBlock: number, target: Int32Array, isLookup: boolean): Promise<void> {
     if (this.isClosed) throw new UnreadableRunError(this)
     const { handle, checksums } = this.#file

@@ -7,6 +7,9 @@
 //   4. Truncate the segment that holds the new log end offset.
 //   5. Truncate the leader epochs; recovery drops epochs beyond the log end offset.
 //   6. If the log was emptied, remove its compaction state.
+//
+// The recovery point is the offset below which the segments are fsynced. A fence is a journal entry that voids the log's earlier entries.
+// `derived` is the state that a replica computes from its batches, such as its producers, and `trimmer` keeps the log start offset.
 
 import { assert } from '../../../base/assert.ts'
 import type { EpochEntry } from '../../../core/log/epoch-history.ts'
@@ -87,8 +90,9 @@ export class LogTruncation {
   }
 
   /**
-   * Empties the log at offset 0, writes the state, and only then creates the segment at the new start. A crash before that leaves a
-   * log that ends at 0, whose recovery drops the state. So no log ever starts there without its epochs and producers.
+   * Restarts the local log where an object in the store ends. It empties the log at offset 0, writes the epochs and producers, and only
+   * then creates the segment at the new start. A crash before that leaves a log that ends at 0, whose recovery drops that state. So no log
+   * ever starts there without its epochs and producers.
    */
   startAfterObjects(start: LocalStart): Promise<void> {
     return this.#runWithWritesPaused(async () => {

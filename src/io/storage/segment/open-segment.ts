@@ -1,5 +1,7 @@
 // A segment whose log file is open, with its size and both indexes in memory. The index files lag behind until `writeIndexes`. The log file
 // lags behind by the write buffer, which has the latest batches while they are only in memory and in the journal.
+//
+// An entry of the time index has an offset, and the largest timestamp of the batches before it.
 import { assert } from '../../../base/assert.ts'
 import { concatBytes } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
@@ -134,6 +136,7 @@ export class OpenSegment implements SegmentView, ReadableFile {
     if (!hasValidCrc(batch, cpu)) this.markTimestampsUnknownFrom(batch.baseOffset)
   }
 
+  /** Call for a corrupt batch. From there on the time index has a timestamp above all real ones, so that no lookup by time skips it. */
   markTimestampsUnknownFrom(offset: Offset): void {
     this.#timeIndex.truncate(offset)
     this.#setValidTimeEntriesOnDisk(Math.min(this.#timeEntriesWritten, this.#timeIndex.count))

@@ -1,9 +1,10 @@
-// Distinguishes a torn tail from corruption when recovery finds invalid bytes in the active segment.
+// Distinguishes a torn tail from corruption when recovery finds invalid bytes in the active segment. A torn tail is what remains of a write
+// that a crash interrupted, and can be cut off.
 //
-// After power loss any part of an unsynced write may be on disk, even its end without its start; none of it was acknowledged. But
-// the invalid bytes could also be acknowledged records with a flipped bit, so valid batches after them prove nothing alone. The
-// test, as in etcd: a lost sector of a growing file reads as zeros (see file-system.ts), which a flipped bit cannot cause. A torn
-// tail can follow a flipped bit, so if the end of the corrupt batch is known, only its own sectors are examined.
+// After power loss any part of an unsynced write may be on disk, even its end without its start; none of it was acknowledged. But the
+// invalid bytes could also be acknowledged records with a flipped bit, so valid batches after them prove nothing alone. The test, as in
+// etcd: a lost sector of a growing file reads as zeros (see file-system.ts), which a flipped bit cannot cause. A torn tail can follow a
+// flipped bit, so if the end of the corrupt batch is known (the batch is *framed*), only its own sectors are examined.
 import { isZero } from '../../../base/bytes.ts'
 import { HEADER_BYTES } from '../../../formats/record/batch-format.ts'
 import type { Offset } from '../../../model/ids.ts'

@@ -41,6 +41,7 @@ export class LogStartTrimmer {
     this.remoteRange = options.remoteRange
   }
 
+  /** The log start offset, counting the records in the object store (`remoteRange`). */
   get wholeLogStartOffset(): Offset {
     return wholeLogStart(this.remoteRange, this.#startOffset)
   }
@@ -55,6 +56,7 @@ export class LogStartTrimmer {
     return this.#startOffset
   }
 
+  /** The first local offset that is not deleted. It is above `startOffset` while a deletion of segments is not durable yet. */
   get firstReadableOffset(): Offset {
     return Math.max(this.#startOffset, this.#options.localLog.first.baseOffset)
   }
