@@ -26,3 +26,5 @@ export const countOf = ({ names }: Requests, api: string): number =>
 export function failure(code: string, message: string | RegExp): object {
   return { code, message: expect.stringMatching(message) as string }
 }
+
+export const timedOut = (message: string | RegExp): object => failure('REQUEST_TIMED_OUT', message)
