@@ -1,5 +1,5 @@
 // `npm test` runs the projects without a prefix, and scripts/test-all.mjs those named `slow*`. Each test file is in exactly one.
-// A file is named `*.slow.test.ts` if it takes over two seconds, needs more than Node, or tests the simulation.
+// A file is named `*.slow.test.ts` if it takes over two seconds, needs more than Node, tests the simulation, or only varies a quick test.
 import { availableParallelism } from 'node:os'
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
 import { GENERATOR_TESTS } from './scripts/generator-tests.mjs'
@@ -10,6 +10,8 @@ interface Group {
   readonly files: readonly string[]
   /** For slow files that are a part of their own in `npm run test:all`. Default: `slow:<name>`. */
   readonly slowName?: string
+  /** Whether the group takes only slow files, and leaves the quick ones to a later group. */
+  readonly isSlowOnly?: true
   /** Whether each file gets a new process. Otherwise a worker loads and compiles the source only once. */
   readonly isolate?: true
   /** Whether the files call `vi.mock`, which needs Vite's module runner on Node 20. */
@@ -58,10 +60,11 @@ const GROUPS: readonly Group[] = [
     isolate: true,
   },
   {
-    // Each project starts new workers, which take seconds to load the source, so there are few projects. This one is apart from `unit`
-    // only to limit memory: a worker keeps the top-level variables of all its files.
+    // Each project starts new workers, which take seconds to load and optimize the source, so there are few projects. The slow files
+    // of this one are apart from `unit` only to limit memory: a worker keeps the top-level variables of all its files.
     name: 'cluster',
     files: ['{broker,cli,client,controller,scenarios,simulation,testing}/**/*', 'core/raft/simulation'],
+    isSlowOnly: true,
   },
   {
     name: 'unit',
@@ -136,18 +139,28 @@ function workerOptions({ isolate, mocksModules, env }: Group): TestProjectInline
 /** Many slow tests wait for real timers and processes, and one more worker uses that time. Vitest wants an order for each count. */
 const SLOW_WORKERS = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 1 } }
 
+function filesTakenBy(groups: readonly Group[]): string[] {
+  return [DEPLOY_FILES, ENGINE_FILES, SITE_FILES, ...groups.flatMap((group) => group.files)]
+}
+
 function projectsOf(group: Group, index: number): TestProjectInlineConfiguration[] {
   const { name, files, slowName = `slow:${name}` } = group
-  const earlier = [
-    DEPLOY_FILES,
-    ENGINE_FILES,
-    SITE_FILES,
-    ...GROUPS.slice(0, index).flatMap((other) => other.files),
-  ]
-  return [
-    { name, include: toPaths(files), exclude: toPaths([...earlier, '**/*.slow']) },
-    { name: slowName, include: toPaths(files, ['.slow']), exclude: toPaths(earlier), ...SLOW_WORKERS },
-  ].map((project) => ({ extends: true, test: { ...project, ...workerOptions(group) } }))
+  const earlier = GROUPS.slice(0, index)
+  const quick = {
+    name,
+    include: toPaths(files),
+    exclude: toPaths([...filesTakenBy(earlier.filter((other) => !other.isSlowOnly)), '**/*.slow']),
+  }
+  const slow = {
+    name: slowName,
+    include: toPaths(files, ['.slow']),
+    exclude: toPaths(filesTakenBy(earlier)),
+    ...SLOW_WORKERS,
+  }
+  return (group.isSlowOnly ? [slow] : [quick, slow]).map((project) => ({
+    extends: true,
+    test: { ...project, ...workerOptions(group) },
+  }))
 }
 
 export default defineConfig({
