@@ -177,5 +177,11 @@ export default defineConfig({
     testTimeout: 180_000,
     hookTimeout: 180_000,
     retry: 0,
+    // Only for `npm run coverage`. With `include`, the files that no test loads count too.
+    coverage: {
+      include: ['src/**/*.ts'],
+      reporter: ['html'],
+      reportOnFailure: true,
+    },
   },
 })

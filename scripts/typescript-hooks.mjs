@@ -77,8 +77,19 @@ function compileWithCache(path) {
  * @param {string} source
  */
 function compile(path, source) {
-  const { code, map, errors } = transformSync(path, source, OPTIONS)
-  if (errors.length > 0) throw new SyntaxError(errors.map(({ message }) => message).join('\n'))
+  const { code, map } = transform(path, source)
   const encodedMap = Buffer.from(JSON.stringify({ ...map, sourcesContent: undefined })).toString('base64')
   return `${code}\n//# sourceMappingURL=data:application/json;base64,${encodedMap}`
+}
+
+/**
+ * The JavaScript that Node runs for a TypeScript file, and its source map.
+ * @param {string} path
+ * @param {string} source
+ * @returns {{ code: string, map: import('rolldown/utils').TransformResult['map'] }}
+ */
+export function transform(path, source) {
+  const { code, map, errors } = transformSync(path, source, OPTIONS)
+  if (errors.length > 0) throw new SyntaxError(errors.map(({ message }) => message).join('\n'))
+  return { code, map }
 }
