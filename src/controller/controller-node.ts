@@ -1,5 +1,10 @@
 // The controller role of a node: loads the data directory, bootstraps or discovers the cluster, then joins the quorum as a voter
 // or learner. A node that has lost a part of its Raft state does not join, and only reports its cluster id.
+//
+// A voter takes part in Raft's elections and commits, and a learner follows the log without a vote. The `Voter` class runs either. The
+// formation is the cluster id with the initial voters, and `ClusterFormation` loads it, copies it from another controller, or founds it. A
+// newcomer is a data directory that joined as a learner and has had no vote that the metadata does not record. The active controller may
+// give a newcomer a vote without an operator.
 
 import { assert } from '../base/assert.ts'
 import { deferred } from '../base/async/deferred.ts'
@@ -226,6 +231,7 @@ export class ControllerNode {
 
   addHandlers(router: Pick<Router, 'handle'>): void {
     const brokers = (): Voter['brokerHandlers'] => this.#requireVoter().brokerHandlers
+    // Refuses a broker that has applied metadata which this controller's log lacks.
     const conflicts = (): Voter['brokerConflicts'] => this.#requireVoter().brokerConflicts
     const admin = (): Voter['adminHandlers'] => this.#requireVoter().adminHandlers
     this.#addQuorumHandlers(router)
@@ -304,6 +310,7 @@ export class ControllerNode {
     throw new VltavaError('NOT_CONTROLLER', `Node ${this.#options.nodeId} ${why}.`)
   }
 
+  /** Tells another controller which cluster this node belongs to, if any, with a summary of its metadata log. */
   async #handleDiscoveryRequest(): Promise<ResponseOf<typeof quorumProbe>> {
     // Until the data directory is loaded, this node would wrongly report that it belongs to no cluster.
     if (!this.#isDirectoryLoaded)
@@ -365,6 +372,10 @@ export class ControllerNode {
     return voter
   }
 
+  /**
+   * Durably ends the newcomer status if this node has a vote for which the metadata has no entry in `voteChanges`, as when an earlier
+   * release gave it.
+   */
   #endNewcomerStatusIfDue(image: ClusterImage): void {
     const { nodeId, log } = this.#options
     if (this.#stopped || this.#formation.membership?.isNewcomer !== true || image.voteChanges.has(nodeId))

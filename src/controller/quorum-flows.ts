@@ -44,7 +44,11 @@ export interface QuorumHandlersOptions {
   readonly controller: Controller
   readonly driver: RaftDriver
   readonly peers: RaftPeers
+  /**
+   * Gives learners, the controllers without a vote, their votes without an operator. It tracks when each controller was last heard from.
+   */
   readonly autoJoiner: AutoJoiner
+  /** Compares the log summaries in Raft messages, and drops the messages of a controller whose metadata has a different history. */
   readonly lineageGuard: LineageGuard
   readonly clock: Clock
   readonly log: Log
@@ -65,7 +69,7 @@ export class QuorumHandlers {
     this.#leaderTransferPollSleeper.stop()
   }
 
-  /** A linearizable read: the response reflects everything committed before the request arrived (RAFT-31). */
+  /** Describes the quorum. The read is linearizable: the response reflects everything committed before the request arrived (RAFT-31). */
   async describe({ body }: Call<typeof describeQuorum>): Reply<typeof describeQuorum> {
     const { controller, driver, autoJoiner, nodeId } = this.#options
     this.#requireActiveController()
@@ -111,7 +115,7 @@ export class QuorumHandlers {
       if (clock.monotonicMs() >= deadlineMs) {
         throw new VltavaError('REQUEST_TIMED_OUT', `Node ${nodeId} did not lead within ${timeoutMs} ms.`)
       }
-      // SHUTTING_DOWN would mean that the request had no effect.
+      // Report a timeout while stopping. SHUTTING_DOWN would mean that the request had no effect.
       if (this.#leaderTransferPollSleeper.isStopped)
         throw new VltavaError(
           'REQUEST_TIMED_OUT',
@@ -181,7 +185,7 @@ export class QuorumHandlers {
         nodeId: follower.id,
         directoryId: follower.directoryId,
         url: peers.urlOf(follower.id),
-        // A vote that is not committed yet would be lost with this node.
+        // Count a follower as a voter only once that change is committed. Until then, it would be lost with this node.
         isVoter: follower.isVoter && hasVote(controller.image, { ...follower, nodeId: follower.id }),
         endOffset: follower.matchIndex,
         silentMs: Math.max(0, Math.round(nowMs - follower.lastContactMs)),

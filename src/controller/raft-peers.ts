@@ -1,5 +1,6 @@
 // A controller's outgoing Raft connections, to the other voters and to learners. Raft tolerates message loss, so messages that
 // cannot be sent soon are dropped.
+// A learner is a controller that follows the Raft log without a vote.
 import type { Timer } from '../base/clock.ts'
 import { type Message, raftMessageSchema } from '../core/raft/messages.ts'
 import type { AnyApi } from '../formats/protocol/api.ts'
@@ -45,6 +46,7 @@ export interface RaftPeersOptions {
   readonly directoryId: DirectoryId
   /** This node's advertised URL; null if the other nodes have it in their configuration. */
   readonly url: string | null
+  /** Sent with each message: whether this node joined as a learner, and may get a vote without an operator. */
   readonly isNewcomer: () => boolean
   readonly voterIds: readonly NodeId[]
   /** Nodes to always stay connected to, because they may know the current voters. May include this node. */
@@ -53,6 +55,7 @@ export interface RaftPeersOptions {
   readonly urlInMetadata: (nodeId: NodeId) => string | null
   /** The metadata version that a peer must support to receive the log. */
   readonly metadataVersion: () => number
+  /** The summary of this node's log that goes with a message, if any. By it the receiver detects that their histories differ. */
   readonly summaryFor: (message: Message, receiver: IncarnationId | undefined) => LogSummary | undefined
   readonly onPeerConnected: (nodeId: NodeId) => void
   readonly onPeerDisconnected: (nodeId: NodeId) => void

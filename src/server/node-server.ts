@@ -1,4 +1,8 @@
 // The composition root: wires up the data directory, listeners, peer connections and roles of one node.
+//
+// Some names that recur: `guard` is the node's authentication, ACLs and quotas. `nodeHistory` keeps nodes from before a forced recovery
+// apart from the recovered cluster. `pointGuard` keeps a standby's point usable. `loopback` is an in-memory network on which the node
+// reaches itself.
 
 import { posix, resolve } from 'node:path'
 import { TaskScope } from '../base/async/task-scope.ts'
@@ -466,7 +470,7 @@ async function assembleNodeComponents(
     await roles.controller?.start()
     const startBrokerRole = (): void => {
       roles.broker?.start()
-      // No browser can reach an in-memory network.
+      // Sample the traffic for the console only on a real network: no browser can reach one in memory.
       if (environment.frameListeners !== undefined) traffic?.start()
       if (roles.broker !== null) bootstrapAdmin?.start(roles.broker)
     }

@@ -1,5 +1,6 @@
 // Connects a broker to the active controller through another voter while it cannot connect directly. Otherwise one broken link
 // would cost a healthy broker its session. The relay keeps probing the direct link, and switches back once that works.
+// A voter is a controller that has a vote in the Raft quorum.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -28,6 +29,7 @@ export interface ControllerRoute {
 export interface ControllerRelayOptions {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>
   readonly connectVia: ConnectViaRelay
+  /** The route that the broker currently uses to reach the controller. */
   readonly activeRoute: () => ControllerRoute | null
   /** Resolves to null unless the controller responds on the direct connection. */
   readonly probeDirectConnection: (controllerId: NodeId) => Promise<Connection | null>

@@ -1,6 +1,9 @@
 // Reports whether the records of an erased key have left every disk. The leader checks with all brokers, not only the replicas,
 // because a former replica may still have files, and any broker may have a copy in another topic. A broker that does not respond
 // counts as pending.
+//
+// A copy is a dead letter, a replay, a job result or a timer of the key, or the error text of one of its jobs in the state of a queue.
+// "Marker" means the erasure marker throughout.
 import { AssertionError } from '../../base/assert.ts'
 import {
   hostsPartition,
@@ -92,6 +95,7 @@ export class ErasureStatus {
     }))
   }
 
+  /** At the leader: finds the key's latest marker, and lists what each broker may still have of the erased records. */
   async #describe(request: Request): Promise<Response> {
     const { registry, settings, freshImage } = this.#options
     const { topicId, partition } = request
@@ -186,6 +190,11 @@ export class ErasureStatus {
     }
   }
 
+  /**
+   * Whether this broker's files may still have records that the marker has erased. The reason is `scheduled` while the replica has yet to
+   * apply the marker, and `other-file` for a file outside the live log. A null reason means that the records are gone, also from the
+   * journal.
+   */
   async #checkLocally(check: Check): Promise<CheckResult> {
     const { registry, directory, nodeId } = this.#options
     const image = partitionOf(registry.appliedImage, check)
@@ -233,6 +242,10 @@ function appliedBelow(hosted: Partition | null, { leaderEpoch }: Check): Offset 
   return Math.max(compaction.erasedBelow, compaction.purgedBelow, compaction.level.cleanedBelow)
 }
 
+/**
+ * The key's latest marker in the log; null if there is none. If the request names an offset from which retention or compaction may have
+ * removed the marker, that offset counts as the marker, with the timestamp -1.
+ */
 async function findMarker(index: KeyIndex, { key, offset: given }: Request): Promise<ErasureMarker | null> {
   const { log, revision } = index
   const offset = await index.latestErasure(key, {

@@ -9,6 +9,10 @@
 //
 // These are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be
 // taken within its callback.
+//
+// To park is to wait at the broker, as in Kafka's purgatory. The budget limits the memory of all responses that are not sent yet. A window
+// is a number of bytes that a distant fetcher allows the broker to send before its next request, and a push is such a further response. The
+// `strategy` has the steps in which the fetches of consumers and followers differ, such as reading one partition.
 import { totalBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import { pendingUpdates, type SessionPartition } from '../../core/replication/fetch-session.ts'
@@ -40,9 +44,9 @@ export interface FetchResult {
   readonly payload: readonly Uint8Array[]
   /** The record batches and log offsets of each partition in `body`. */
   readonly data: readonly PartitionData[]
-  /** As in `MeteredResponse`. */
+  /** The bytes that were searched for this response. They are not sent, but the quota counts them if they exceed the payload. */
   readonly scannedBytes?: number
-  /** As in `HandlerResponse`. */
+  /** Sends the pushes of this request. It is called once the first response is sent, and the pushes end when it resolves. */
   readonly push?: (send: SendPush<FetchResult>) => Promise<void>
 }
 
@@ -196,7 +200,10 @@ class FetchOperation<
       : this.#respondOrPark(first, true)
   }
 
-  /** `isJustChecked` is false after a file read, during which a partition may have changed. */
+  /**
+   * Responds if the read has found enough, and otherwise parks the fetch. `isJustChecked` is false after a file read, during which a
+   * partition may have changed.
+   */
   #respondOrPark(attempt: ReadAttempt<Position>, isJustChecked: boolean): FetchResult | Promise<FetchResult> {
     // A fetch with no hosted partition to wait on could never be woken, so respond now.
     if (attempt.isSatisfied || this.#call.context.waitLists.length === 0) return this.#respond(attempt)
@@ -348,7 +355,7 @@ class FetchOperation<
     return unreported
   }
 
-  /** If no memory is freed in time, the fetch completes without records. */
+  /** Waits for response memory, and then reads. If no memory is freed in time, the fetch completes without records. */
   #readWhenMemoryIsFree(timeoutMs: number): Promise<ReadAttempt<Position>> {
     const { connection, context } = this.#call
     const waitLists = context.id === null ? [] : context.waitLists
@@ -403,6 +410,7 @@ class FetchOperation<
     if (this.#wasWokenDuringRead) delayed.tryNow()
   }
 
+  /** Steps 4 and 5: builds the response, and gives it a `push` function if the request has granted a window that is not used up. */
   #respond(attempt: ReadAttempt<Position>): FetchResult {
     const { request, window } = this.#call
     if (window === null) return this.#buildResult(attempt, attempt.data)

@@ -48,7 +48,7 @@ interface FollowerPosition extends TopicPartition, ReadPosition {
   readonly fetchOffset: Offset
   readonly request: PartitionRequest
   readonly hosted: Partition | null
-  /** null if this broker is not the leader or rejected the fetch position; `rejection` is then the response. */
+  /** null if this broker is not the leader or has rejected the fetch position. `rejection` is then the response. */
   readonly role: LeaderRole | null
   readonly rejection: PartitionData | null
   /** A follower's first fetch in a leader epoch never waits, because the follower serves no reads until it returns. */
@@ -348,6 +348,10 @@ function isOnlyInStore({ log }: LeaderRole, offset: Offset): boolean {
   return log.remoteRange !== null && offset >= log.logStartOffset && offset < log.firstReadableOffset
 }
 
+/**
+ * Whether a follower must now copy the local part of the log again, to close a gap between the objects in the store and its own log. It may
+ * do so once no clean election can need its log.
+ */
 function isRefillDue({ request, replicaId }: FollowerPosition, { log, stateMachine }: LeaderRole): boolean {
   const { isr, isBelowMinIsr } = stateMachine
   return mustRefill(

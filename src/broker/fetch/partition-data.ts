@@ -13,6 +13,7 @@ type ErrorOrDivergence = Pick<PartitionResponse, 'error' | 'diverging'>
 
 export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly batchesBytes: number
+  /** Compaction may have removed records below this offset. A follower then accepts gaps in the offsets. */
   readonly compactedBelow: Offset
   /** Compaction may have removed tombstones and markers below this offset. Set only for a follower that fetches below it. */
   readonly removedBelow?: Offset
@@ -32,7 +33,10 @@ export const ZERO_REPLICA_BOUNDS: ReplicaBounds = {
   logEndOffset: 0,
 }
 
-/** A remote read ends with its object or chunk, so waiting for `minBytes` would gain nothing. */
+/**
+ * The result of a successful read. By default, records from the object store complete the fetch at once: such a read ends with its object
+ * or chunk, so waiting for `minBytes` would gain nothing.
+ */
 export function dataResult(
   { batches, bounds, isRemote = false }: ReadResult,
   compactedBelow = 0,
@@ -74,7 +78,7 @@ export function toPartitionResponse(data: PartitionData): PartitionResponse {
   }
 }
 
-/** `parts` are buffers of whole batches, whose framing the log has validated. Transaction markers are not counted. */
+/** Counts the records without transaction markers. `parts` are buffers of whole batches, whose framing the log has validated. */
 export function countRecords(parts: readonly Uint8Array[]): number {
   let records = 0
   for (const part of parts)

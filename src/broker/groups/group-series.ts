@@ -12,15 +12,25 @@ const FIELDS = ['durationMs', 'lag', 'lagMs', 'backoff', 'added', 'finished', 's
 
 /** One measurement of a group. null stands for unknown. */
 export interface GroupReading extends Pick<GroupHistoryStep, 'lag' | 'lagMs' | 'backoff'> {
-  /** For a queue, sums of offsets over its partitions. Two readings can be compared only if their `basis` is equal. */
+  /**
+   * For a queue, sums of offsets over its partitions. `basis` identifies the partitions that were summed, and two readings can be compared
+   * only if it is equal.
+   */
   readonly offsets: { readonly basis: string; readonly added: number; readonly finished: number } | null
-  /** For each of the group's retry topics, the sum of its high watermarks if it is drained, and otherwise null. */
+  /**
+   * For each of the group's retry topics, the sum of its high watermarks if it is drained, and otherwise null. A retry topic brings
+   * replayed dead letters back to the group.
+   */
   readonly retryEnds: ReadonlyMap<TopicName, number | null>
 }
 
+/** A write with which a partition's leader stores the state of a queue at the coordinator. */
 export interface CountedWrite
   extends Pick<ShareStateWrite, 'topicId' | 'partition' | 'stateEpoch' | 'state'> {
-  /** The attempts since the leader loaded the partition in this state epoch. A leader of 0.5.0 or earlier does not send them. */
+  /**
+   * The attempts since the leader loaded the partition in this state epoch, a number that each load or reset raises. A leader of 0.5.0 or
+   * earlier does not send them.
+   */
   readonly attempts?: AttemptCounts | undefined
 }
 
@@ -64,13 +74,14 @@ export class GroupSeries {
     return this.#lastStepByTopic.keys()
   }
 
+  /** Notes the topics and the number of partitions that the step in progress covers. */
   cover({ topics, partitionCount }: GroupExtent): void {
     for (const topic of topics)
       this.#lastStepByTopic.set(topic, Math.max(this.#step, this.#lastStepByTopic.get(topic) ?? 0))
     this.#partitionCount = partitionCount
   }
 
-  /** A reset moves offsets without any work, so no rate may span it. */
+  /** Call when the group's offsets are reset. A reset moves offsets without any work, so no rate may span it. */
   onReset(nowMs: number): void {
     this.#continuousSinceMs = nowMs
     this.#resetCount++
@@ -138,6 +149,7 @@ export class GroupSeries {
     return { clockMs: nowMs, continuousSinceMs: this.#continuousSinceMs, ...this.#counters, steps }
   }
 
+  /** Counts a retry topic as covered if it has unfinished records, or has got new ones since the previous reading. */
   #coverRetryTopics(ends: GroupReading['retryEnds']): void {
     for (const [topic, end] of ends) {
       const before = this.#retryEndsAtStepStart?.get(topic)

@@ -1,6 +1,8 @@
 // Handles the transactions that commit offsets to one partition of the offsets topic. The coordinator's memory runs ahead of its log and is
 // never rolled back, so whatever the log would refuse must be refused here first. For that, a producer has only one write in flight at a
 // time: the log's state of that producer is then current when it is checked, and stays so until the append.
+//
+// The `writer` buffers the coordinator's records, and appends them to the log. A marker is the control batch that ends a transaction.
 
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { CoordinatorContext } from '../../core/groups/context.ts'
@@ -48,8 +50,8 @@ export interface OffsetTransactionsOptions {
 export class OffsetTransactions {
   readonly #options: OffsetTransactionsOptions
   /**
-   * A guard keeps a write from following the marker of its transaction. These are separate from the leader role's guards, which see a
-   * marker only when it is appended, and not while it is buffered.
+   * A guard is a transaction's permission to write here, which its marker ends. So no write can follow the marker. These guards are
+   * separate from the leader role's, which see a marker only when it is appended, and not while it is buffered.
    */
   readonly #guards = new VerificationGuards()
   /** By producer id, the groups for which its open transaction wrote offsets. */
@@ -67,6 +69,7 @@ export class OffsetTransactions {
     for (const groupIds of this.#open.values()) groupIds.delete(groupId)
   }
 
+  /** Writes offsets as part of a transaction, once the transaction's coordinator has confirmed it. They stay pending until its marker. */
   async commit(groupId: string, commit: TransactionalCommit): Promise<CommitResults> {
     const { role, writer, verifier, admitGroup } = this.#options
     const { producer, version } = commit
@@ -105,6 +108,7 @@ export class OffsetTransactions {
     await writer.whenStored(producerId)
   }
 
+  /** Throws if the log would refuse a transactional batch of this producer. It finds that out by checking an empty batch, the probe. */
   #admitProducer(producer: TransactionalProducerIdentity): void {
     const { cpu, role } = this.#options
     const probe = new BatchBuilder({ cpu, maxBytes: PROBE_BATCH_MAX_BYTES })

@@ -1,5 +1,7 @@
 // Validates one item of an append request, and builds its result. An item is one batch with an id, at most one key and at most one
 // condition. A job that is delayed, or whose id can be reused, also has a send id: a random id that tells a retry from another send.
+// An append request writes to one partition under a condition, such as the version of a key. The broker recognizes a repeated item by its
+// id. `isIdGenerated` means that the client has made the id at random. `limits.keyPartition` is set if the topic has a key index.
 import { idHeaderOf, sendIdHeaderOf } from '../../core/keys/index-batches.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys/key-apis.ts'
@@ -26,7 +28,7 @@ export type ItemResult = ResponseOf<typeof append>['partitions'][number]['items'
 export type ItemValidator = typeof validateItem
 
 /**
- * Returns the item's id.
+ * Checks that the batch matches the request, and that the topic has a key index if the item needs one. Returns the item's id.
  * @throws VltavaError KEY_INDEX_REQUIRED, INVALID_RECORD, CORRUPT_MESSAGE, MESSAGE_TOO_LARGE
  */
 export function validateItem(
@@ -53,7 +55,7 @@ export function validateItem(
   const id = cursor.next() ? idHeaderOf(cursor) : null
   if (id === null || id.length === 0 || id.length > ID_MAX_BYTES)
     throw invalidItem(`needs 1 to ${ID_MAX_BYTES} bytes in the header ${ID_HEADER} of its first record`)
-  // Key-scoped tokens are checked against the key in the request.
+  // Every record must have the key that the request names. A login token that is limited to single keys is checked only against that key.
   do if (!hasKey(cursor, key)) throw invalidItem('has a record with another key than the one that it names')
   while (cursor.next())
   if (key === null && cleanupCompacts) checkRecordRules(new RecordCursor(batch), { needsKeys: true })

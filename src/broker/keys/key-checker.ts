@@ -1,7 +1,8 @@
 // An existing topic can get a key index only if each key is in the partition that its hash selects (ADR 102). This file scans the
 // partitions of such a topic that this broker leads, one at a time, and reports the result to the controller.
 //
-// In the check's phase `enforcing`, leaders refuse misplaced keys, so the scan need only reach the offset at which that began.
+// The check has two phases. While `scanning`, the leaders only read their logs. While `enforcing`, they also refuse misplaced keys, so the
+// scan need only reach the offset at which that began. One misplaced record ends the check as `refused`.
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { findMisplacedKey } from '../../core/keys/find-misplaced-key.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
@@ -101,6 +102,7 @@ export class KeyChecker {
     await whenApplied(metadataOffset, POLL_MS)
   }
 
+  /** Continues the scan of one partition. Returns the first misplaced record, `passed` at the end, or `unfinished` to be called again. */
   async #scan(
     role: LeaderRole,
     { checkId, phase }: KeyCheck,
@@ -113,7 +115,8 @@ export class KeyChecker {
       this.#progress.set(role, { checkId, nextOffset: 0, enforcedFrom: Number.POSITIVE_INFINITY })
     const progress = this.#progress.get(role)!
     if (phase === 'enforcing') {
-      // Until the old epochs are final, a follower can be elected with records that this log lacks.
+      // Wait until this leader refuses misplaced keys, and every electable follower has truncated to match its log. Until then, a follower
+      // can be elected with records that this log lacks.
       if (role.limits.keyCheck?.checkId !== checkId || !role.stateMachine.areOldEpochsFinal)
         return 'unfinished'
       progress.enforcedFrom = Math.min(progress.enforcedFrom, log.endOffsetWithQueued)
@@ -131,6 +134,7 @@ export class KeyChecker {
       })
       const found = findMisplacedKey(batches, offset, { partition, partitionsCount }, cpu)
       log.files.readBuffers.recycle(batches)
+      // `found` is a misplaced record, or else the offset at which to continue.
       if (typeof found !== 'number') return found
       if (found === offset) break
       progress.nextOffset = found

@@ -120,6 +120,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const highWatermarkBefore = stateMachine.highWatermark
     if (response.kind === 'records' && !stateMachine.matchesLeader)
       logChanges.onCompared(response.logStartOffset)
+    // Set if the leader has the fetch offset only in the object store, so that this log must start again where an object ends.
     const localStart = logChanges.localStartFor(response)
     const action = stateMachine.onFetchResponse(
       request,

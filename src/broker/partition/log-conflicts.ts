@@ -26,6 +26,7 @@ export interface RefusedTruncation {
 export interface LogConflictsOptions {
   readonly nodeId: NodeId
   readonly environment: Pick<BrokerEnvironment, 'log'>
+  /** Whether this broker's logs may be old copies. After an unclean stop, a restored snapshot of the disk looks like a crash. */
   readonly mayBeRolledBack: boolean
   readonly onConflict: () => void
 }
@@ -41,7 +42,7 @@ export class LogConflicts {
   readonly #refusals = new Map<PartitionKey, RefusedTruncation>()
   /** The conflicts that heartbeats report. Each entry lasts until its leader epoch ends. */
   readonly #reports = new Map<PartitionKey, LogConflict>()
-  /** The logs that have shared no ISR with another replica since an unclean start. */
+  /** The unconfirmed logs: those that may be old copies, and have shared no ISR with another replica since an unclean start. */
   readonly #unconfirmed = new Map<PartitionKey, { readonly log: UnconfirmedLog; image: PartitionImage }>()
 
   constructor(options: LogConflictsOptions) {
@@ -91,7 +92,11 @@ export class LogConflicts {
     this.#report(key, refusal.leaderEpoch, nodeId)
   }
 
-  /** Whether this leader must not yet tell the follower to truncate. */
+  /**
+   * Whether this leader holds the follower back, which means that it must not yet tell the follower to truncate. That can happen while the
+   * leader's log is unconfirmed, and the follower's is longer. The conflict is then reported. A follower is overruled, and not held back,
+   * if a recorded decision such as an unclean election has given up its records.
+   */
   holdsBack(key: PartitionKey, leader: PartitionLeader, follower: DivergingFollower): boolean {
     const unconfirmed = this.#unconfirmed.get(key)
     if (unconfirmed === undefined || !this.controllerComparesLogs) return false
@@ -105,7 +110,7 @@ export class LogConflicts {
     return true
   }
 
-  /** The latest follower replaces an earlier one, which may be down by now. */
+  /** Notes a conflict for the next heartbeat. The latest follower replaces an earlier one, which may be down by now. */
   #report(key: PartitionKey, leaderEpoch: LeaderEpoch, replicaId: NodeId): void {
     const isNew = !this.#reports.has(key)
     this.#reports.set(key, { ...partitionOfKey(key), leaderEpoch, replicaId })

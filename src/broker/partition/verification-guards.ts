@@ -1,6 +1,7 @@
 // Tracks which transactions may write to a partition, during one leadership. A batch that is appended after its transaction's
 // marker would open a transaction that no marker ever ends (TX-01). So each transaction needs a *guard* to write. The guard is created
 // before the coordinator is asked, the marker invalidates it, and the append checks it with no await in between (TX-02).
+// A marker is the control batch that commits or aborts a transaction in one partition.
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import type {
@@ -69,7 +70,10 @@ export class VerificationGuards {
     return guard
   }
 
-  /** A version 2 marker has the epoch of the next transaction, whose first write may already be waiting. */
+  /**
+   * Invalidates the guards of the transaction that the marker ends, and of earlier ones. In transaction version 2 (KIP-890), a marker has
+   * the epoch of the next transaction, whose first write may already be waiting, so the guard of that epoch stays.
+   */
   onMarker({ producerId, producerEpoch }: TransactionMarker, version: TransactionVersion): void {
     const endedEpoch = version === 2 ? producerEpoch - 1 : producerEpoch
     this.#remove(producerId, ({ producer }) => producer.producerEpoch <= endedEpoch)

@@ -1,4 +1,12 @@
-// Builds a broker's components for queues, and registers the handlers of their requests.
+// Builds a broker's components for queues, and registers the handlers of their requests. The leader of a partition delivers its jobs to the
+// workers, and the queue's coordinator (`groups`) stores which jobs are finished. One broker can be both.
+//
+// The requests that this file handles itself come from other brokers:
+// - `offerPermits`: a coordinator tells a leader that it can get permits. A permit lets the leader deliver one job of a queue that has a
+//   concurrency limit or a rate limit.
+// - `findSlowestQueues`: a leader asks a coordinator which queue has finished the least of a log, so that retention can wait for it.
+// - `findQueues`: a leader asks a coordinator for the queues of a topic, to remove the error texts of erased jobs from their states.
+// - `expectDeadLetters`: a replica learns that dead letters or job results are coming, and lets them use the disk's reserved space.
 import { findQueues } from '../../formats/protocol/queues/find-queues.ts'
 import { expectDeadLetters, findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
@@ -22,10 +30,18 @@ export function queuesFeature(
     readonly groups: GroupCoordinator
   },
 ): BrokerFeature & {
+  /** Runs the share partitions that this broker leads, and the sessions of their workers. */
   readonly shares: ShareManager
+  /**
+   * Stops the retention of a topic with `retention.wait.for.queues` at its first unfinished job. Its `holds` are the cases in which it
+   * keeps expired records for that.
+   */
   readonly retention: QueueRetention
+  /** Lists and describes the jobs of a share partition. */
   readonly inspector: JobInspector
+  /** Removes the error texts of erased jobs, which may quote their records, from the stored states of queues. */
   readonly jobErrors: JobErrorEraser
+  /** Cancels the jobs of an erased key that a queue has delivered already. */
   readonly erasedJobs: ErasedJobs
 } {
   const shares = new ShareManager({ ...context, ...parts })

@@ -5,6 +5,9 @@
 // Deliveries are normally not stored, so a deposed leader would not notice its successor. Each state write that the coordinator confirms is
 // therefore a short lease, and records go out only within it. A new leader confirms no acknowledgement until the lease of its predecessor
 // has run out. Writes are numbered, so that a session or a fetch can wait for one that began after it arrived.
+//
+// A member is a worker of the queue, and it has a session with each leader that it fetches from. It acquires a record by getting a lock on
+// it, which lasts until it acknowledges the record or the lock expires.
 
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
@@ -103,10 +106,15 @@ export interface SharePartitionHostOptions {
 export type FetchWait = 'coordinator' | 'memory' | 'read'
 
 interface Loaded {
+  /** Each load or reset of the share partition raises it, and the coordinator refuses writes with an older one. */
   readonly stateEpoch: number
   readonly core: SharePartition
   readonly stateWriter: ShareStateWriter
   readonly deadLetters: DeadLetterWriter
+  /**
+   * Applies the queue's pause, order by key, and concurrency and rate limits. Under those limits, each delivery needs a permit from the
+   * coordinator.
+   */
   readonly controls: QueueControls
   /** Resolves when no earlier leader can deliver records any more; to false if the host ends first. */
   readonly predecessorStopped: Promise<boolean>
@@ -123,6 +131,7 @@ export class SharePartitionHost implements PartitionWatcher {
   readonly #reader: ShareLogReader
   readonly #tasks: TaskScope
   readonly #blockage: BlockageTracker
+  /** Encodes the state for each write, either whole or as the difference from the last confirmed one. */
   readonly #patcher = new SnapshotPatcher()
   readonly #dueTimer: WakeTimer
   readonly #unloadTimer: WakeTimer
@@ -286,7 +295,10 @@ export class SharePartitionHost implements PartitionWatcher {
     this.onChange()
   }
 
-  /** Whether the log has a record that the member could acquire. A record that is still loading from the object store does not count. */
+  /**
+   * Whether the log has a record that the member could acquire. A record that is still loading from the object store does not count.
+   * @param filter which records the member takes among those whose previous worker was lost
+   */
   hasRecordsFor(memberId: string, filter?: AbandonedFilter): boolean {
     const core = this.#loaded?.core
     if (core === undefined || this.endError !== null) return false
@@ -627,6 +639,7 @@ export class SharePartitionHost implements PartitionWatcher {
     this.onChange()
   }
 
+  /** Runs after changes of the core: stores its state, writes dead letters, sets the timer, and serves the parked fetches. */
   #applyEffects(): void {
     this.#endUnlessLeading()
     if (this.endError !== null || this.#loaded === null) return

@@ -13,7 +13,7 @@ const NAME = 'standby-point'
 
 const contentSchema = struct({
   atMs: integer(0, Number.MAX_SAFE_INTEGER),
-  /** The history that the point belongs to. */
+  /** The forced recovery after which the point was taken; null if there was none. */
   recoveryId: nullable(text(100)),
   metadataOffset: metadataOffsetSchema,
   partitions: partitionPointsSchema,
@@ -23,6 +23,7 @@ type Directory = Pick<LogDirectory, 'path' | 'fileSystem' | 'recovery' | 'spareB
 
 /** Calls must not overlap. */
 export class PointFile {
+  /** Copies of the logs that the standby had to empty or truncate, although its point needs their records. */
   readonly copies: PointCopies
   readonly #file: AtomicFile
   readonly #directory: Directory
@@ -50,7 +51,7 @@ export class PointFile {
     }
   }
 
-  /** Also removes the copies of logs that `PointGuard` has saved to keep the previous point usable. */
+  /** Stores a new point, and removes the copies of logs that have kept the previous point usable. */
   async write(point: StandbyPoint): Promise<void> {
     const recoveryId = this.#directory.recovery?.recoveryId ?? null
     await this.#file.write({ point: contentSchema.encode({ ...point, recoveryId }) })

@@ -3,6 +3,9 @@
 //
 // A reading is one query of the controllers' clocks. It gives a lower and an upper bound of their time, as offsets from this broker's
 // monotonic clock. The controllers are asked only when a timer needs the time.
+//
+// The clock is in doubt without a recent reading, and while `clockCheck`, which retention uses too, distrusts the wall clock. `timeSkipsOf`
+// returns something only in a test cluster, which can skip time.
 
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
@@ -13,8 +16,8 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 
 const REFRESH_INTERVAL_MS = 1_000
 /**
- * The pause between readings while the clock is distrusted. It starts short, because a broker without any record distrusts its clock only
- * until the first timer is stored.
+ * The pause between readings while the clock is in doubt. It starts short, because a broker without any record doubts its clock only until
+ * the first timer is stored.
  */
 const BACKOFF: Backoff = { baseMs: 20, maxMs: REFRESH_INTERVAL_MS }
 /** The best of the readings of this period counts, so that one slow response makes no timer late. */

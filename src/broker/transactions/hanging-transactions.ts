@@ -26,7 +26,7 @@ interface Suspect extends TopicPartition {
   readonly producerEpoch: number
   readonly firstOffset: Offset
   readonly startedAtMs: number
-  /** Compared by identity: the log replaces it at every batch of the producer. */
+  /** The log's object for the open transaction. It is compared by identity, because the log replaces it at every batch of the producer. */
   readonly entry: object | undefined
 }
 
@@ -97,6 +97,7 @@ export async function abortHangingTransaction(
   return true
 }
 
+/** Returns the transactional id of each suspect, or null where every coordinator has denied having that transaction. */
 async function askCoordinators(
   options: HangingOptions,
   suspects: readonly Suspect[],
@@ -107,7 +108,10 @@ async function askCoordinators(
   throw new VltavaError('COORDINATOR_NOT_AVAILABLE', detail, { definite: true })
 }
 
-/** A new batch may belong to a transaction that began after the coordinators responded, and a marker would abort it too. */
+/**
+ * Whether the producer has appended a batch since it became a suspect. That batch may belong to a transaction that began after the
+ * coordinators responded, and an abort marker would abort it too.
+ */
 function hasGrown(suspect: Suspect): boolean {
   return suspect.role.log.transactions.openTransactionOf(suspect.producerId) !== suspect.entry
 }

@@ -4,6 +4,9 @@
 //
 // Unlike the LogEraser, it does not wait to collect several erasures, because the erasure marker in the source may expire long before the
 // letter. The LogCleaner calls it between compactions.
+//
+// A replay is the copy by which a dead letter is delivered again. A letter's source is the partition of the original record. To probe a log
+// is to sample it for letters.
 import { agingTimeMs } from '../../base/time-skips.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
 import type { RewriteOptions } from '../../io/storage/upkeep/log-compaction.ts'
@@ -66,7 +69,7 @@ interface ReplicaState {
   pausedUntilMs: number
   /** The end of the backoff after a failure, on the monotonic clock. */
   failedUntilMs: number
-  /** When the budget of rewrites is full again, by `agingTimeMs`. */
+  /** When the budget of rewrites is full again, in monotonic time plus the time that a test has skipped. */
   refilledAtMs: number
 }
 
@@ -138,6 +141,10 @@ export class LetterEraser {
     return { copies, holders }
   }
 
+  /**
+   * Whether the replica has a letter of the erasure. A log with letters also counts as `found` if it has records that the search cannot
+   * read: deleted ones that are still on the disk, or those that are only in the object store.
+   */
   async #search(
     partition: Partition,
     erasure: Erasure,
@@ -154,6 +161,10 @@ export class LetterEraser {
     return result === 'none' && hasUnreadRecords ? 'found' : result
   }
 
+  /**
+   * One step for one replica: unless it is pausing, finds out which letters are erased. Then removes them, if the budget of rewrites allows
+   * that, or if the search cannot go on without a removal (`isFull`).
+   */
   async #erase(partition: Partition, sources: LetterSources, run: RoundOptions): Promise<void> {
     const { environment, settings } = this.#options
     const { clock } = environment

@@ -93,6 +93,7 @@ export class LogEraser {
         }
   }
 
+  /** The replicas whose oldest unapplied marker, or whose deleted records, have waited for half of the allowed lag. */
   async findDue(): Promise<DueErasure[]> {
     const { registry, clockCheck, settings, environment } = this.#options
     const waitMs = settings.eraseMaxLagMs / 2
@@ -102,7 +103,7 @@ export class LogEraser {
     for (const partition of Array.from(registry.hostedPartitions)) {
       const { deleted } = this.#trackDeletedRecords(partition, waitMs)
       const markers = partition.keyIndex && (await this.#trackMarkers(partition))
-      // Confirming the clock takes requests, so it waits until it matters.
+      // Find out whether the wall clock can be trusted only once a marker seems due, because that takes requests.
       if (markers !== null && this.#ageMs(markers, clock.wallMs()) >= waitMs) time ??= await clockCheck.now()
       const nowMs = time?.isTrusted ? time.wallMs : 0
       if (markers !== null && this.#ageMs(markers, nowMs) >= waitMs) {
@@ -118,7 +119,7 @@ export class LogEraser {
     return due
   }
 
-  /** Throws as a compaction does. */
+  /** Rewrites the replica's segments without the erased and the deleted records. Throws as a compaction does. */
   async erase(due: DueErasure, resources: CleanerResources): Promise<void> {
     const { partition } = due
     const { log, keyIndex, topicId } = partition
@@ -152,7 +153,10 @@ export class LogEraser {
     return firstTimestampMs < 0 ? seenForMs : Math.max(seenForMs, wallMs - firstTimestampMs)
   }
 
-  /** Keeps the last result after an error. The index and the log report their own damage. */
+  /**
+   * Finds the oldest committed marker that is not applied yet. After an error it keeps the last result, because the index and the log
+   * report their own damage.
+   */
   async #trackMarkers(partition: Partition): Promise<PendingMarkers | null> {
     const { keyIndex, highWatermark } = partition
     const work = this.#pending.get(partition)!

@@ -1,5 +1,6 @@
-// The options and the result of planning a `vltava apply`. To prune is to delete what the cluster has and the file lacks. `vltava apply
-// --json` prints the types `Change` and `Extra` as they are defined here.
+// `vltava apply` makes a cluster's topics, configs, ACLs and quotas match a file. This file has the options and the result of planning
+// that. To prune is to delete what the cluster has and the file lacks. `vltava apply --json` prints the types `Change` and `Extra` as they
+// are defined here.
 import type { Acl } from '../../model/acls.ts'
 import type { QuotaEntity } from '../../model/quotas.ts'
 import type { Problem } from './desired-state.ts'
@@ -20,7 +21,10 @@ export interface PlanOptions {
   /** Topics to delete by name. They may be workers' dead-letter or retry topics, which `--prune topics` never deletes. */
   readonly pruneTopics: readonly string[]
   readonly allowMassDelete: boolean
-  /** An outdated file must not take away replicas that were added since. */
+  /**
+   * Allows lowering a replication factor. That is refused otherwise, because an outdated file must not take away replicas that were added
+   * since.
+   */
   readonly allowFewerReplicas?: boolean
 }
 

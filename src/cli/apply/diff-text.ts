@@ -1,4 +1,5 @@
-// The text that `vltava apply` shows for a plan.
+// The text that `vltava apply` shows for a plan, the changes that would make the cluster match a file. A line begins with `+` for an
+// addition, `~` for a change and `-` for a deletion. Extras are what the cluster has and the file lacks, and what stays.
 import { unreachable } from '../../base/assert.ts'
 import { printableLine } from '../../base/printable.ts'
 import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'

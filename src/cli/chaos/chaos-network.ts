@@ -1,4 +1,5 @@
-// The network of a chaos run: one proxy for each pair of nodes, and one between the clients and each node.
+// The network of `vltava chaos`, which injects faults into a local cluster. All traffic passes through TCP proxies that can block, slow or
+// break it: one for each ordered pair of nodes, and one between the clients and each node.
 import type { LocalNode } from '../local/cluster-file.ts'
 import type { LinkSpeed } from './chaos-pipe.ts'
 import { ChaosProxy, HEALTHY_NETWORK, type NetworkConditions } from './chaos-proxy.ts'
@@ -22,6 +23,7 @@ export interface SlowLinks extends LinkSpeed {
 
 /** A network fault. Several can be active at once, and their effects add up. */
 export interface NetworkFault {
+  /** No bytes get through in these directions. */
   readonly cut?: readonly TrafficDirection[]
   /** New connections in these directions are refused with a TCP reset. */
   readonly refuse?: readonly TcpConnectDirection[]

@@ -1,7 +1,7 @@
-// `vltava migrate switch` finishes a migration once the copy is verified and MirrorMaker has stopped. It prepares the "way back", which is
-// a MirrorMaker that copies later records from Vltava to Kafka. It then commits the groups' exact offsets on the target, and gives the
-// topics their final configs. With --back, it prepares no way back and changes no configs. Every step can be repeated, so a run that fails
-// halfway is simply run again.
+// `vltava migrate switch` finishes a migration from Kafka (the source) to Vltava (the target), once the copy is verified and MirrorMaker
+// has stopped. It prepares the "way back", which is a MirrorMaker that copies later records from Vltava to Kafka. It then commits the
+// groups' exact offsets on the target, and gives the topics their final configs. With --back, it prepares no way back and changes no
+// configs. Every step can be repeated, so a run that fails halfway is simply run again.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { shellQuote } from '../../base/printable.ts'

@@ -213,7 +213,7 @@ async function resolveGroupOffsets(
   return { ...staleFlag(metadata), groupOffsets: offsets }
 }
 
-/** The offsets are absolute, so the commit is safe to retry. */
+/** Commits the planned offsets. They are absolute, so the commit is safe to retry. */
 async function commitOffsets(
   call: Call,
   groupId: string,
@@ -238,7 +238,10 @@ async function commitOffsets(
   })
 }
 
-/** Leaves out the retry topics of workers: rewinding one would deliver its records again, besides their originals. */
+/**
+ * The topics with committed offsets, except the retry topics, which bring replayed dead letters back to the group. Rewinding a retry topic
+ * would deliver its records again, besides their originals.
+ */
 function topicsToReset(group: string, committed: readonly { readonly topic: string }[]): string[] {
   const topics = [...new Set(committed.map(({ topic }) => topic))]
   const retryTopics = new Set(topics.map((topic) => retryTopicName(topic, group)))

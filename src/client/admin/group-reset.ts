@@ -170,7 +170,7 @@ async function planTopicOffsetResets(
     const position = isShiftByTarget(to)
       ? clampToLog(log, (before ?? log.logStartOffset) + to.by)
       : resolveStartOffset(to, log)
-    // Do not clamp: moving a mistyped offset to the end would skip records.
+    // Refuse an offset outside the log instead of clamping it: moving a mistyped offset to the end would skip records.
     if (position !== clampToLog(log, position)) {
       const detail = `Partition ${partition} of topic "${topic}" has positions from ${log.logStartOffset} to ${log.highWatermark}, not ${position}. Nothing was reset; choose another offset, or single partitions.`
       throw new VltavaError('OFFSET_OUT_OF_RANGE', detail)

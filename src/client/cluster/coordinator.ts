@@ -1,4 +1,6 @@
 // Finds the coordinator of one group or transactional id, and sends requests to it.
+// A `Call` is one call of the application, with its deadline and retries. It asks a `Route`, such as this class, which broker gets each
+// attempt. `commitTimes` lengthens the timeout of an attempt (`grownMs`) while coordinators have recently been slow.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
@@ -119,7 +121,7 @@ export class Coordinator implements Route {
     return this.#backoffSleeper.sleep(Math.max(1, retryDelayMs(attempt, settings, environment.random)))
   }
 
-  /** @returns whether the notification announces a new coordinator */
+  /** Takes a broker's notification of new partition leaders. Returns whether it announces a new coordinator. */
   applyMetadataChange(change: MetadataChange): boolean {
     const found = this.#currentCoordinator
     if (found === null) return false

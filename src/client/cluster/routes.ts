@@ -1,5 +1,7 @@
 // A route tells a `Call` which broker gets a request, and is consulted again for each attempt. This file has the routes to any broker, the
 // controller, one given broker and a partition's leader, and the metadata lookups that they need. A `Coordinator` is a route too.
+// A `Call` is one call of the application, with its deadline and retries. An attempt returns its error instead of throwing it if the call
+// is to decide about a retry.
 
 import type { Connection } from '../../io/net/connection.ts'
 import { tlsFailureCause } from '../../io/net/tls.ts'
@@ -47,7 +49,7 @@ export const ANY_BROKER: Route = {
       .catch(toVltavaError),
 }
 
-/** Every broker forwards the controller's APIs to the active controller. */
+/** A route to the active controller, through any broker, which forwards the request. The timeout grows while commits have been slow. */
 export const CONTROLLER: Route = {
   ...ANY_BROKER,
   attempt: (call, use) =>

@@ -109,7 +109,10 @@ export function partitionHealth(state: PartitionState, nowMs: number): Partition
   }
 }
 
-/** A paused partition is not fetched, so what is known about it may be outdated. */
+/**
+ * The open transaction that the partition's position has reached, if any. null for a paused partition: it is not fetched, so what is known
+ * about it may be outdated.
+ */
 function blockingTransaction(
   { fetch, position, isPaused }: PartitionState,
   nowMs: number,

@@ -1,4 +1,8 @@
-// Delivers the batches that the Fetcher has buffered, record by record or whole, round-robin over the topics.
+// The part of a consumer that hands records to the application. It decodes the batches that the Fetcher has buffered, delivers them record
+// by record or whole, round-robin over the topics, and advances each partition's position.
+//
+// With the consumer option `causal`, a record can name records that it depends on, and its partition waits until those are delivered. The
+// CausalBatchSplitter splits a batch where that is needed.
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { recordsCountOf } from '../../formats/record/batch-format.ts'
 import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
@@ -75,6 +79,7 @@ export class RecordDelivery {
     return [...this.#fetcher.topics].some(({ subscription }) => subscription.hasDeliverableBatch)
   }
 
+  /** The next record of the current batch; null at its end, after a seek (which changes the position's `revision`), or while paused. */
   nextRecordInBatch(): ConsumerRecord | null {
     const current = this.#currentBatch
     if (current === null || current.recordCursor === null) return null
@@ -201,7 +206,8 @@ export class RecordDelivery {
   #nextBatch(accepts?: PartitionFilter): CurrentBatch | null {
     const previous = this.#currentBatch?.dequeued.batch.responseBuffer
     this.returnBatchToBuffer()
-    // Only here is the application known to be done with the batch: after a seek, a close or a `break` it may still use it.
+    // Let the previous batch's receive buffer be reused. Only here is the application known to be done with that batch: after a seek, a
+    // close or a `break` it may still use it.
     previous?.recycleIfReleased()
     const { topics } = this.#fetcher
     do {
@@ -290,6 +296,10 @@ export class RecordDelivery {
     this.#fetcher.wake()
   }
 
+  /**
+   * The partition of a record that another depends on; null if this consumer does not read it. `expected` means that the consumer reads the
+   * whole topic, but does not know that partition yet.
+   */
   #findDependencyPartition({ topic: { topicId }, partition }: TokenPosition): DependencyPartition {
     for (const topic of this.#fetcher.topics) {
       if (topic.topicId !== topicId) continue

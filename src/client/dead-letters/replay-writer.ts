@@ -1,6 +1,9 @@
 // The transactions of one replay of dead letters. Each commits the copies of some letters together with the offsets that mark them as done.
 // All replays of a topic share one transactional id. Taking that id ends the transaction of a replay that crashed, and keeps a replay that
 // only seemed dead from committing. So the progress that is read afterwards is final.
+//
+// A replay sends copies of dead letters to a destination topic, so that they are handled again. The `ReplayLock` admits one replay at a
+// time for each dead-letter topic.
 import { deferred } from '../../base/async/deferred.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -50,14 +53,15 @@ export class ReplayWriter {
     this.#options = { transactionalId: topicProgressGroup(topic.name) }
   }
 
-  /** The lock comes first, so that a second replay is refused instead of fencing one that runs. */
+  /** Takes the lock, and then the transactional id. In this order, a second replay is refused instead of fencing one that runs. */
   async open(): Promise<void> {
     await this.#unlessStopped(() => this.#lock.acquire())
     await this.#unlessStopped(() => this.#pool.prepare(this.#options))
   }
 
   /**
-   * Returns null once all is committed, or the error of a refused copy, after which nothing is. Throws any other failure.
+   * Writes the copies and the offsets in one transaction. Returns null once it is committed. If a copy is refused, it commits nothing and
+   * returns that error. Throws any other failure.
    * @param confirm is called once the copies are stored. It refuses them by resolving to an error.
    */
   async commit(

@@ -1,4 +1,9 @@
 // Calls the user's handler for a record, and decides what follows if it throws: a retry, a smaller batch, a dead letter, or failing `run`.
+//
+// This is part of `consumer.run()` in a consumer group, on which the workers of typed topics are built (`isWorker`). A task is a record or
+// a batch, through all of its attempts. With `exactlyOnce`, the records that the handler sends are its output, which the worker collects
+// and later writes in one transaction with the offsets. A codec outage is the failure of a service that a codec needs, such as a schema
+// registry, and says nothing about the record.
 
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -200,6 +205,10 @@ export class HandlerInvoker {
     this.#handleFailure(task, context, cause).then((outcome) => onOutcome(task, outcome), this.#context.fail)
   }
 
+  /**
+   * Decides the outcome of a failed call, and writes the dead letter after the last attempt. A record whose status is no longer `open` gets
+   * neither a retry nor a dead letter.
+   */
   async #handleFailure(
     task: HandlerTask,
     context: WorkerHandlerContext,

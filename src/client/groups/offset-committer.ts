@@ -1,5 +1,8 @@
 // Commits a member's processed offsets. Only one commit is in flight at a time, and each attempt carries the latest offsets, so a
 // retry cannot move an offset backwards (TXN-15).
+//
+// Each `OwnedPartition` has a commit target, the offset that the next commit sends for it. Its phase is `released` once this member of the
+// consumer group has given it up. An error is definite if the commit certainly had no effect.
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -57,7 +60,9 @@ export class OffsetCommitter {
     })
   }
 
-  /** Without `autoCommit` it does nothing, since only the application knows what it has finished. */
+  /**
+   * Starts a commit of the processed offsets. Without `autoCommit` it does nothing, since only the application knows what it has finished.
+   */
   autoCommitNow(): void {
     if (!this.#context.options.autoCommit || this.#isClosed) return
     // Skip partitions being assigned or revoked: `onAssigned` may still seek, and `onRevoked` may still fail.
@@ -89,6 +94,7 @@ export class OffsetCommitter {
     this.#autoCommitTimer?.cancel()
   }
 
+  /** Sets the commit targets to the processed offsets, and starts the commit loop if needed. Returns the partitions that need a commit. */
   #requestCommit(partitions: readonly OwnedPartition[]): readonly OwnedPartition[] {
     for (const owned of partitions) owned.updateCommitTarget()
     const uncommitted = partitions.filter(isUncommitted)

@@ -1,8 +1,9 @@
-// Limits the memory of the unfinished records of one `run`, and throttles partitions that exceed their share.
+// Limits the memory of the unfinished records of one `consumer.run()`, which reads ahead of its handlers. A partition that exceeds its
+// share is throttled, which means that no further records of it are read.
 //
-// Unfinished records get half of `maxBufferedBytes`. Tasks delayed by a retry may stay for hours, so they are counted separately,
-// and active tasks get half of what remains. Once delayed tasks exceed a quarter of the buffer, the partitions with the most
-// delayed bytes are throttled and their newest record is evicted. So retries never block other partitions.
+// Unfinished records get half of `maxBufferedBytes`. Tasks delayed by a retry may stay for hours, so they are counted separately, and
+// active tasks get half of what remains. Once delayed tasks exceed a quarter of the buffer, the partitions with the most delayed bytes are
+// throttled and their newest record is evicted, to be fetched again later. So retries never block other partitions.
 
 import type { PartitionKey } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -143,7 +144,10 @@ export class ReadAheadLimiter {
     if (isThrottled !== owned.isThrottled) this.#assignment.setThrottled(owned, isThrottled)
   }
 
-  /** With `exactlyOnce`: whether the output that waits for the partition's oldest record exceeds the partition's share. */
+  /**
+   * With `exactlyOnce`: whether the partition's held output exceeds its share. That output is what the handlers of finished records have
+   * sent, and it waits in memory until the earlier records are finished too.
+   */
   holdsTooMuchOutput({ heldOutputBytes }: OwnedPartition): boolean {
     return (
       heldOutputBytes > 0 &&

@@ -1,6 +1,9 @@
 // Decides what becomes of a batch after an attempt to send it: the batch is acknowledged, retried, split in two, or failed. A partition can
 // have several batches in flight, and their results are handled in the order of the batches. An attempt is *pipelined* if it started while
 // an earlier batch of its partition was in flight.
+//
+// The `backlog` of a sent batch is the later batches of its partition in the same request, which the leader appends together with it or not
+// at all. An error is definite if the batch was certainly not appended.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
@@ -35,7 +38,10 @@ const SPLITTABLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'INVALID_TIMESTAMP',
 ])
 
-/** A batch of timers mixes target topics, whose ACLs differ, and cancellations, which a full broker still takes. */
+/**
+ * A batch of timers is also split after these errors, which may concern only some of its records. It mixes target topics, whose ACLs
+ * differ, and has cancellations, which a full broker still takes.
+ */
 const SPLITTABLE_TIMER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   ...SPLITTABLE_ERRORS,
   'TOPIC_AUTHORIZATION_FAILED',

@@ -54,6 +54,7 @@ export class TableFeed {
   readonly notifier: ChangeNotifier
   /** The published rows; undefined before the first load. */
   rows: SortedMap<Row> | undefined
+  /** The topic's metadata and the offsets of its partitions, as the leaders last reported them. */
   lastLookup: Lookup | null = null
   /** The error that ended the last pass, until another has loaded. */
   lastError: VltavaError | null = null
@@ -214,6 +215,10 @@ export class TableFeed {
     }
   }
 
+  /**
+   * Applies rows to a published pass, or loads them into a new one. The first key that a load finds outside the partition of its hash
+   * restarts the load, this time remembering the tombstones.
+   */
   #addRows(pass: Pass, decoded: readonly Row[], records: readonly ConsumerRecord[]): void {
     const rows = decoded.filter(
       ({ partition, offset }) => offset >= (pass.logStartOffsets.get(partition) ?? 0),
@@ -270,7 +275,7 @@ export class TableFeed {
   async #checkRegularly(): Promise<void> {
     while (this.stopReason === null) {
       await this.#sleeper.sleep(checkIntervalMs(this.lastLookup!))
-      // The consumer meets the same outage or denial, and reports it.
+      // Ignore a failed check. The consumer meets the same outage or denial, and reports it.
       await this.check().catch((thrown: unknown) => {
         if (!(thrown instanceof VltavaError)) throw thrown
       })

@@ -1,3 +1,5 @@
+// The public methods of a table. A `TableFeed` reads the topic in the background and keeps the rows, and this class reads and waits for
+// them.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { toByteString } from '../../base/byte-string.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'

@@ -8,6 +8,7 @@
 //   committed offset. Native members see no offset, and start at the log start offset.
 //
 // An offset is pending while the transaction that wrote it is open. A partition with a pending offset is unstable.
+// Methods that take `ctx` add the records for the offsets topic to `ctx.records`, and look topics up in `ctx.catalog`.
 import type { PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
 import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
@@ -23,7 +24,10 @@ const NO_PENDING_OFFSETS: readonly PendingOffset[] = []
 export class CommittedOffsets {
   readonly #groupId: string
   readonly #topics: StoredGroup['offsets']
-  /** Maps the name of a deleted topic that the group consumed to the recreated topic's id; null until it is recreated. */
+  /**
+   * Maps the name of a deleted topic that the group consumed to the recreated topic's id; null until it is recreated, which hides its
+   * offsets.
+   */
   readonly #recreatedTopicIds = new Map<TopicName, TopicId | null>()
   /** Created lazily, because most groups use no transactions. */
   #pending: PendingOffsets | null

@@ -36,7 +36,7 @@ export interface PatternSubscriber {
   patternState: PatternState | null
 }
 
-/** `peers` are the other members with the same pattern. */
+/** The matches that neither this member nor a peer is forbidden to describe. `peers` are the other members with the same pattern. */
 export function resolvePattern(
   named: readonly TopicName[],
   { topics, hidden }: PatternMatches,

@@ -1,5 +1,6 @@
 // The checks of Jepsen's Kafka workload (jepsen-io/jepsen, tests/kafka.clj). The simulator, the chaos command and `vltava verify`
 // share them.
+// A history lists what test clients did and observed. The checks look in it for anomalies, such as lost, duplicated or reordered records.
 
 import type { CheckName, ClassifiedAnomaly, EmitAnomaly } from './anomaly.ts'
 import { AnomalyCollector, type AnomalyCounts, type AnomalyToleranceRules } from './anomaly-collector.ts'

@@ -1,5 +1,6 @@
 // The history file format: JSON Lines with a header, then one event per line. Events can be appended as they happen, and a
 // truncated file stays readable.
+// A history lists what test clients did and observed, so that it can be checked for lost, duplicated or reordered records.
 import { assert } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { DecodeError, decodeEvent, showJson } from './event-decode.ts'

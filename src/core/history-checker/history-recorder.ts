@@ -1,3 +1,5 @@
+// Builds a history: the list of what test clients did and observed, which `checkHistory` checks for lost, duplicated or reordered records.
+// Each operation has one event for its start, and at most one for its outcome.
 import { assert } from '../../base/assert.ts'
 import { EventOrderValidator } from './event-order-validator.ts'
 import type { HistoryEvent, HistoryEventType, HistoryOperation } from './history.ts'

@@ -1,3 +1,5 @@
+// A history lists what test clients did and observed. To check it for lost, duplicated or reordered records, this class rebuilds what a
+// partition's log must have been. Jepsen calls that the version order.
 import { assert } from '../../base/assert.ts'
 import type { HistoryValue } from './history.ts'
 

@@ -138,6 +138,7 @@ function indexRecords(batch: Uint8Array, cursor: RecordCursor, target: IndexTarg
     const id = itemIdOf(batch, cursor)
     if (key === null && id === null) continue
     const sizeBytes = recordEnd - recordPosition
+    // The extent says where the record lies within its batch. A record of a compressed batch has none.
     const extent = cursor.bytes === batch ? packExtent(recordPosition, sizeBytes) : NO_EXTENT
     const checksum =
       extent === NO_EXTENT

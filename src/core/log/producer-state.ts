@@ -1,5 +1,8 @@
 // The idempotent producers of one log, each with its last five batches (Kafka: ProducerStateManager). Every replica derives
 // this state from the batches that it writes, so a new leader recognises a retry that the old one has appended (ADR 27).
+//
+// When memory is short, the least recently seen producers are evicted before they expire. The log keeps only a summary of them, and refuses
+// a batch that may be one of their retries. A marker is the control batch that ends a transaction.
 
 import {
   baseOffsetOf,
@@ -236,7 +239,10 @@ export class ProducerState implements EvictableProducerState {
     this.#memoryBudget?.onStateResized(this)
   }
 
-  /** Like `expire`, never removes a producer with an open transaction (TX-23). */
+  /**
+   * Evicts the least recently seen producers, and returns whether it evicted any. Like `expire`, it never removes a producer with an open
+   * transaction (TX-23).
+   */
   evict(): boolean {
     const open = this.#transactions?.open
     const size = this.#producersAsOfLastWrite.size - (open?.size ?? 0)

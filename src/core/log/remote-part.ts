@@ -1,6 +1,9 @@
 // How the part of a partition that is in the object store (its remote log) relates to the log on one replica's disk. The objects normally
 // hold the oldest offsets, and the local log continues them. Everything in the objects was committed, so where the two disagree after an
 // unclean election, the objects win (OBJ-05).
+//
+// A remote log's `range` has the offsets of its objects, and its `manifest` is null if there are none. `source` is set while the partition
+// is being restored from a backup.
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { RemoteLog, RemoteRange } from '../../model/object-storage/remote-log.ts'
 import type { EpochEntry, ReadonlyEpochHistory } from './epoch-history.ts'
@@ -53,6 +56,7 @@ function continuesRange({ logEndOffset, epochs }: LocalPart, range: RemoteRange)
   if (logEndOffset < range.endOffset) return false
   const epoch = epochs.epochAt(range.endOffset - 1)
   if (epoch >= 0) return epoch === range.lastEpoch
-  // The epochs before the local log were lost. Its records may be committed, so only a proof of divergence discards them.
+  // The epochs before the local log were lost. Its records may be committed, so it counts as continuing the objects unless its first epoch
+  // is older than their last, which proves a divergence.
   return (epochs.entries[0]?.epoch ?? range.lastEpoch) >= range.lastEpoch
 }

@@ -1,4 +1,5 @@
-// What a leader checks before it appends a marker, or a batch of a producer that uses transactions. Followers check nothing.
+// What a leader checks before it appends a marker (the control batch that ends a transaction), or a batch of a producer that uses
+// transactions. Followers check nothing.
 import { VltavaError } from '../../model/errors.ts'
 import { OPEN_TRANSACTIONS_PER_PARTITION_MAX } from '../../model/limits.ts'
 import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
@@ -11,7 +12,11 @@ import type { OpenTransaction, TransactionState } from './transaction-state.ts'
  */
 export const OPEN_TRANSACTIONS_GUARANTEED = 100
 
-/** @throws VltavaError INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED */
+/**
+ * Refuses a marker of an earlier transaction, or of a replaced coordinator. `entry` is what the log knows of the producer, and `open` is
+ * the producer's open transaction.
+ * @throws VltavaError INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED
+ */
 export function checkMarker(
   { producerId, producerEpoch, coordinatorEpoch }: TransactionMarker,
   { entry, open }: { readonly entry: ProducerEntry | undefined; readonly open: OpenTransaction | undefined },
@@ -37,7 +42,10 @@ export function checkMarker(
   }
 }
 
-/** @throws VltavaError INVALID_TXN_STATE, POLICY_VIOLATION */
+/**
+ * Refuses a plain batch of a producer whose transaction is open, and a batch that would open a transaction beyond the limits.
+ * @throws VltavaError INVALID_TXN_STATE, POLICY_VIOLATION
+ */
 export function checkDataBatch(
   transactions: TransactionState,
   batch: { readonly producerId: number; readonly isTransactional: boolean },

@@ -1,4 +1,5 @@
-// Pending changes to the users, ACLs and quotas of a metadata image, from log records or snapshot records.
+// Collects changes to the users, ACLs and quotas of a metadata image, from log records or snapshot records. An image is immutable, so
+// `finish` applies them all at once to a copy. A null value stands for a removal.
 import { unreachable } from '../../base/assert.ts'
 import { copyMapWithChanges } from '../../base/sharded-immutable-map.ts'
 import { type Acl, aclKey } from '../../model/acls.ts'

@@ -5,7 +5,7 @@
 // only the chunks that have the job's hash, and the offsets that no chunk covers yet.
 import type { Offset } from '../../model/ids.ts'
 
-/** The objects of a chunk besides its hashes. */
+/** The memory of a chunk besides its hashes. */
 const CHUNK_OVERHEAD_BYTES = 200
 
 interface Chunk {

@@ -43,16 +43,20 @@ export class HeldPermits {
   #usedCount = 0
   #heldSinceMs = 0
   #keepMs = KEEP_MIN_MS
+  /** How long the last report took to be confirmed. */
   #writeMs = 0
   /**
    * From when the partition may ask for permits. It is NEVER after permits went unused, until a fetch shows that a member has a free slot.
    */
   #wantsFromMs = 0
+  /** The last report that was built, until `onGrant` gets its response. */
   #sent: { readonly report: PermitReport; readonly usedCount: number; readonly atMs: number } | null = null
   /** What the coordinator knows; null before the first confirmed report. */
   #known: Omit<PermitReport, 'usedCount'> | null = null
   #expiresAtMs: number
+  /** Whether the last write was so slow that the next report asks for a longer timeout. */
   #isSlow = false
+  /** The spare permits that the coordinator lets this partition keep; 0 near a limit. */
   #sparesMax = 0
   #wantsSpares = false
   #reportAtMs = 0
@@ -144,7 +148,7 @@ export class HeldPermits {
     const report = {
       lockCount,
       unusedCount: this.#count,
-      // An earlier leader may have used all of its permits.
+      // The first report counts every permit as used, because an earlier leader may have used all of its permits.
       usedCount: this.#known === null ? Number.MAX_SAFE_INTEGER : this.#usedCount,
       wantedCount,
       spareCount: isActive ? readyCount - this.#count - wantedCount : 0,
@@ -189,6 +193,7 @@ export class HeldPermits {
     return Math.min(this.#count, demand.readyCount, neededCount(demand) + this.#sparesMax)
   }
 
+  /** When the permits must be given back because none has been used; NEVER if there are none, or some were used. */
   #returnAtMs({ hasLastAttempts }: PermitDemand): number {
     if (this.#count === 0 || this.#usedCount > 0) return NEVER
     return this.#heldSinceMs + (hasLastAttempts ? KEEP_FOR_LAST_ATTEMPT_MS : this.#keepMs)

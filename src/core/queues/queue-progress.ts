@@ -21,7 +21,10 @@ export interface QueueProgress {
 
 const NOT_STARTED: SharePartitionState = { endOffset: 0, ranges: [] }
 
-/** The progress that a leader would find if it loaded the state (JOB-03). */
+/**
+ * The progress that the partition's leader would find if it loaded the queue's stored state (JOB-03). In that state, the records below
+ * `endOffset` are finished, except those in `ranges`.
+ */
 export function progressIn(
   state: ShareState | null,
   log: LogShape & { readonly offsets?: readonly Offset[] | undefined },

@@ -9,6 +9,7 @@ import type { Entry, ProposeResult, VoterChange, VoterChangeRejection, VoterChan
 
 export interface Proposal {
   readonly data: Uint8Array
+  /** Set if the entry changes the voters: all voters from this entry on. */
   readonly voters?: readonly VoterKey[]
 }
 

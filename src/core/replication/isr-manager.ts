@@ -1,4 +1,8 @@
-// Leader-side ISR management: which followers a commit waits for, and which ISR changes to propose (states in isr.ts).
+// Leader-side ISR management: which followers a commit waits for, and which ISR changes to propose to the controller.
+//
+// The state is `committed` while no proposal is open. The maximal ISR is the committed ISR plus the replicas that are proposed for it. A
+// follower's replicated offset is how far it has fsynced the log, or written it if flush.messages is above 1. `synced` is the metadata's
+// note that every ISR member has fsynced all committed records.
 import { assert } from '../../base/assert.ts'
 import type { BrokerEpoch, NodeId, Offset } from '../../model/ids.ts'
 import {

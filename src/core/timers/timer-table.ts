@@ -29,7 +29,7 @@ export interface IndexedTimer extends IdHash, TimerPosition {
 
 export const NO_KEY = 0
 
-/** An open transaction has a later record for the id. */
+/** The timer is held, and so is not published: an open transaction has a later record for its id, which may replace or cancel it. */
 export const HELD = 1
 /** The timer is due, but its target did not take it. */
 export const BLOCKED = 2
@@ -220,7 +220,7 @@ export class TimerTable {
     this.#isStale = true
   }
 
-  /** Leaves an eighth free: doubling would leave all leaves half empty at once, since they fill at the same rate. */
+  /** Reallocates the leaf with an eighth free. Doubling would leave all leaves half empty at once, since they fill at the same rate. */
   #resize(leaf: Leaf): void {
     const words = new Int32Array((leaf.count + Math.max(2, leaf.count >> 3)) * WORDS)
     words.set(leaf.words.subarray(0, leaf.count * WORDS))

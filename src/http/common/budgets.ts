@@ -97,7 +97,7 @@ export class Budget {
     })
   }
 
-  /** A negative amount accounts for memory that is allocated already, so it may exceed the budget. */
+  /** Returns an amount to the budget. A negative amount accounts for memory that is allocated already, so it may exceed the budget. */
   give(amount: number, caller: string): void {
     this.#add(-amount, caller)
     if (amount > 0) this.#serveWaiters()
@@ -165,6 +165,7 @@ export class Reservation {
       this.resize(bytes)
       return part
     })
+    // A number is the size of a part that did not fit, and was dropped.
     if (typeof outcome !== 'number') return outcome
     this.resize(0)
     await this.budget.take(outcome, this.caller, clock)

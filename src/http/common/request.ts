@@ -1,4 +1,5 @@
-// Reads the parameters and headers of a request. Whatever could be read in two ways is refused.
+// Reads the parameters and headers of a request to the HTTP interface for records, keys and streams. Whatever could be read in two ways is
+// refused.
 import { showValue } from '../../client/common/options.ts'
 import type { Budgets, Reservation } from './budgets.ts'
 import { HttpError, type Reply } from './reply.ts'
@@ -11,7 +12,7 @@ export interface Call<Key extends string | null = string> {
   readonly topic: ServedTopic
   /** The key that was authorized; null for the whole topic. */
   readonly key: Key
-  /** Whose share of the budgets the request uses. */
+  /** The user or token that the request counts for in `budgets`, the limits on memory and reads that all callers share. */
   readonly caller: string
   readonly budgets: Budgets
   /** Whether a framework has had the request before the handler. */
@@ -39,7 +40,10 @@ export function badRequest(message: string): HttpError {
   return new HttpError('BAD_REQUEST', message)
 }
 
-/** An empty parameter is usually an unset variable, and must not turn into its default. */
+/**
+ * Returns a query parameter, or null if it is absent. It refuses an empty one, which is usually an unset variable, and must not turn into
+ * the default.
+ */
 export function parameter(url: URL, name: string): string | null {
   if (url.search === '') return null
   const [value = null, ...others] = url.searchParams.getAll(name)
@@ -93,7 +97,7 @@ export function listsTag(condition: string, etag: string | undefined): boolean {
   return condition.split(',').some((tag) => [etag, '*'].includes(tag.trim()))
 }
 
-/** The result is only for checks. It must not be stored, because parsing rounds large numbers (HTTP-07). */
+/** Parses strict UTF-8 JSON. The result is only for checks. It must not be stored, because parsing rounds large numbers (HTTP-07). */
 export function parseJson(bytes: Uint8Array, what: string): unknown {
   try {
     return JSON.parse(STRICT_UTF8.decode(bytes))

@@ -1,5 +1,9 @@
 // The HTTP methods of `/streams/{path}`. They implement Durable Streams, a protocol for append-only streams that readers can resume,
 // without its forks and subscriptions. A stream is stored as the records of one key, its path. The head of a stream is its latest record.
+//
+// In that protocol, a producer is `[id, epoch, sequence]`, by which a repeated append is recognized. The tail is the position after the
+// stream's last data. `store.write` passes the current head to a function, which returns the next record, an error, or `done` if nothing
+// has to be written.
 import { randomId } from '../../base/random.ts'
 import { utcText } from '../../base/utc-text.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -57,7 +61,8 @@ async function append(store: StreamStore, call: Call): Promise<Reply> {
   const wanted = parseAppend(call.request, await readWrite(call))
   const writing = store.write(call.key, (current) => decideAppend(current, wanted))
   const { head, hasAppended } = await writing.catch((thrown: unknown) => {
-    // The official producers take every 409 for a gap, and repeat the request for ever unless its own sequence is the expected one.
+    // Name the request's own sequence as the expected one. The protocol's official clients take every 409 for a gap in their sequence, and
+    // would otherwise repeat the request for ever.
     if (wanted.producer !== null && thrown instanceof HttpError && HTTP_ERRORS[thrown.code] === 409)
       thrown.headers['producer-expected-seq'] ??= String(wanted.producer[2])
     throw thrown
@@ -87,6 +92,7 @@ async function readWrite(call: Call): Promise<Uint8Array> {
   return await readBody(call, () => topic.requireWrite(call.key, 'update'))
 }
 
+/** Refuses a stream that would expire only after the topic's retention has deleted its first records. */
 async function requireRetention(store: StreamStore, { ttl, expiresAt }: CreateRequest): Promise<void> {
   const { topic } = store
   const lifetimeMs =

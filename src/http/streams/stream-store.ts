@@ -127,7 +127,7 @@ export class StreamStore {
     await this.#erase(path, state, record.offset)
   }
 
-  /** If the stream lives on, returns when to look at it again. */
+  /** Erases the stream with this id if it has expired. If the stream lives on, returns the time at which to look at it again. */
   async eraseIfExpired(path: string, id: string): Promise<number | 'erased' | 'absent'> {
     const record = await this.#get(path, EXPIRY_GET_TIMEOUT_MS)
     const head = record && toHead(record)
@@ -173,7 +173,10 @@ export class StreamStore {
     }
   }
 
-  /** Returns null if `head` is not the latest record. A conflict that is not definite is thrown, and never retried (HTTP-02). */
+  /**
+   * Appends the record if `head` is still the latest one, and otherwise returns null. A conflict after which the record may have been
+   * stored all the same is thrown, and never retried (HTTP-02).
+   */
   async #append(
     path: string,
     head: StreamHead | null,
@@ -181,7 +184,7 @@ export class StreamStore {
     timeout: number,
   ): Promise<StreamHead | null> {
     const cacheKey = this.#cacheKey(path)
-    // `json()` consumers of the topic can decode a record without data too.
+    // In a JSON stream, a record without data has the value `[]`, so that `json()` consumers of the topic can decode it too.
     const value =
       data ?? (eventEncodingOf(state.type) === 'json' ? Uint8Array.of(0x5b, 0x5d) : new Uint8Array(0))
     const header = formatState(state)
@@ -257,6 +260,10 @@ function toHead({ headers, value, version, raw, committed }: LatestRecord<Uint8A
   return { state, version, offset, leaderEpoch, timestampMs, committed, nextLead: leadAfter(state, value) }
 }
 
+/**
+ * In a text stream: the bytes at the end of this record that begin a UTF-8 character without completing it. The next record stores them as
+ * its `lead`.
+ */
 function leadAfter({ type, lead = [] }: StreamState, value: Uint8Array): readonly number[] | undefined {
   if (eventEncodingOf(type) !== 'text') return undefined
   const next = incompleteCharacter(concatBytes([Uint8Array.from(lead), value.subarray(-3)]))

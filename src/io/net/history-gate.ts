@@ -20,7 +20,7 @@ export interface PeerHistory extends NodeHistory {
 }
 
 /**
- * Ends the handshake with a node of a later recovery. Resolves to the voters of its cluster if that lists this node as a standby.
+ * Finishes the handshake with a node of a later recovery. Resolves to the voters of its cluster if that lists this node as a standby.
  * Otherwise it resolves to null, or rejects with the refusal.
  */
 export type AskToRejoin = () => Promise<readonly NodeAddress[] | null>
@@ -31,7 +31,10 @@ export interface HistoryGateOptions {
   readonly adopt: (recoveryId: string) => Promise<void>
   /** Must end the node, and keep it from starting again: with other old nodes, it could serve clients a second history. */
   readonly onSuperseded: (refusal: Refusal, askToRejoin: AskToRejoin) => Promise<void> | void
-  /** A node of a later recovery has dialed this one, and has proved the cluster secret. It may be only a copy. */
+  /**
+   * Called when a node of a later recovery has dialed this node, and has proved the cluster secret. That caller may belong to a mere copy
+   * of the cluster, so this node does not stop.
+   */
   readonly onLaterCaller?: (peer: PeerHistory) => void
   /** The voters of this node's cluster; null if it does not list the given node as a standby. Default: null. */
   readonly votersForStandby?: (nodeId: NodeId) => readonly NodeAddress[] | null
@@ -108,8 +111,8 @@ export class HistoryGate {
     const by = { nodeId: peer.nodeId, url: peer.url }
     if (relation === 'superseded')
       await onSuperseded({ recoveryId: peer.recoveryId!, by, reason: error.message }, askToRejoin)
-    // The dialed node is the old one. It can report the recovery only after this node's proof, so send that. Skip a release without
-    // describe-copy, which would not report it, and might admit this node.
+    // The dialed node is the old one. Finish the handshake, because that node can report the recovery only once this node has proved the
+    // cluster secret. Skip a release without describe-copy, which would not report it, and might admit this node.
     else if (compareHistories(peer, own()) === 'superseded' && connection.supports(describeCopy))
       await askToRejoin().catch(() => null)
     throw error

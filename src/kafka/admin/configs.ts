@@ -85,7 +85,8 @@ export async function handleAlterConfigs(
     const resource = resourceKind(entry)
     const changes = toNativeConfigChanges(resource, entry.configs)
     await checkDeadLetterConfig(broker, { resource, name: entry.resourceName, changes }, permissions)
-    // An older controller refuses num.partitions and the topic defaults, so they are reset only if they are set.
+    // Reset every config that the request omits. An older controller refuses num.partitions and the topic defaults, so those are reset only
+    // if they are set.
     const nodeId = entry.resourceName === '' ? null : Number(entry.resourceName)
     const set = resource === 'broker' ? broker.newestImage.brokerConfigs.get(nodeId) : undefined
     for (const name of [...ALTERABLE_CONFIG_NAMES[resource], ...(set?.keys() ?? [])]) {

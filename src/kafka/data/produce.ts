@@ -38,6 +38,7 @@ type Response = ResponseOf<typeof produceApi>
 interface ProduceContext {
   readonly broker: BrokerServices
   readonly call: Call
+  /** Tracks the sequence numbers of this connection's batches, to tell the leader whether a batch follows one that is not appended yet. */
   readonly sequences: PendingSequences
 }
 
@@ -100,7 +101,8 @@ async function produce(context: ProduceContext): Promise<Response | null> {
         sequences.onAppendSucceeded(plan.sequenceKey)
         return { index, baseOffset, logAppendTimeMs, logStartOffset }
       }
-      // The leader evicted this producer's state. A sequence or producer id error would make clients resend or fail for good.
+      // The leader has dropped this producer's state to save memory, and cannot tell whether the batch is a retry. Report an unknown error:
+      // a sequence or producer id error would make clients resend or fail for good.
       if (producerEvicted)
         return { index, ...failedAppendResult(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
       const failure = failedAppendResult(

@@ -96,6 +96,10 @@ export class ConsumerHeartbeats {
     return { topics, hidden, isMatch: this.#topicPatterns.matcher(pattern) }
   }
 
+  /**
+   * The topics that the member has subscribed to by name. After a group is loaded, `matched` is null and `named` also has the former
+   * matches of the member's pattern, so those are filtered out.
+   */
   #namedTopics(member: MemberState | undefined): readonly TopicName[] {
     if (member === undefined) return []
     const { metadata, patternState } = member

@@ -52,6 +52,7 @@ export class SharePartitions {
   readonly hints: LeaderHints
   readonly #broker: BrokerServices
   readonly #call: ShareCall
+  /** The member's session at this broker, which has its locks on the records that it has fetched. */
   readonly #locks: ShareSession
   /** Each topic is checked once, so that a denial is audited once. */
   readonly #denials = new Map<TopicId, WireError | null>()

@@ -34,6 +34,7 @@ export interface AuthenticatorOptions extends Omit<TokensOptions, 'environment' 
   /** The names of the Kafka listeners that offer PLAIN without TLS; null is the unnamed one. */
   readonly cleartextListeners?: readonly (string | null)[]
   readonly audit: AuditLog
+  /** Asks how far the metadata is committed, so that this node can catch up before it refuses a login. */
   readonly fetchCommitOffset: FetchCommitOffset
 }
 

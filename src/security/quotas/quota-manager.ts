@@ -1,5 +1,7 @@
 // Quota enforcement for native and Kafka clients (KIP-219). A request of any size is served while its token bucket is positive.
 // The response's throttle time is how long the bucket needs to become positive again. The next request is delayed until then.
+//
+// This class has what all connections of a node share. An account charges one client's usage to the token buckets of its quotas.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { QuotaBudgets } from '../../core/security/quota-budgets.ts'

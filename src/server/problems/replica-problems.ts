@@ -107,7 +107,8 @@ function lowest({ partitions }: TopicImage, factorOf: (partition: PartitionImage
 }
 
 function tooFewReplicas(shortages: readonly Shortage[]): readonly NodeFinding[] {
-  // A smaller number in the command would replace what the owner asked for.
+  // Suggest a command only where more replicas are possible. If the owner asked for a factor, all of it must be reachable: a smaller number
+  // in the command would replace that request.
   const fixable = shortages.filter(
     ({ topic, actual, expected, reachable }) => reachable >= (isRequested(topic) ? expected : actual + 1),
   )

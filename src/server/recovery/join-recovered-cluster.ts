@@ -67,7 +67,8 @@ async function planJoin(
         'recovery, or from the message with which this node was refused.',
     )
   const wasMember = recovery?.recoveryId === recoveryId && recovery.stage !== 'unfinished'
-  // The leader epochs that a node has written after its own recovery may be above those of a rival one.
+  // A generation counts the recoveries of a cluster. Refuse a node that has already run in another recovery of this generation or a later
+  // one: the leader epochs that it has written there may be above those of the cluster that it would join.
   const writtenGeneration = generationOf(recovery?.recoveryId ?? null) - (recovery?.stage === 'done' ? 0 : 1)
   if (!wasMember && writtenGeneration >= generationOf(recoveryId))
     throw new VltavaError(

@@ -38,6 +38,7 @@ export async function surveyOtherNodes(
   urls.delete(nodeId)
   const nodeIds = [...urls.keys()].sort((a, b) => a - b)
   const addresses = nodeIds.flatMap((id) => (urls.get(id) ? [{ nodeId: id, url: urls.get(id)! }] : []))
+  // A node that a recovered cluster has refused keeps that refusal in a file.
   const refusal = await new SupersededMarker(environment, directory.path).read(
     directory.recovery?.recoveryId ?? null,
   )

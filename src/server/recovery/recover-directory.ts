@@ -7,6 +7,9 @@
 //
 // A crash between two steps is harmless. The node does not start until the last step is done, and the command can be repeated on the old
 // metadata as on the new.
+//
+// An objection is a sign that the recovery would split the cluster or lose more than necessary. The generation of a recovery is its number
+// among the cluster's recoveries.
 import { PointFile } from '../../broker/standby/point-file.ts'
 import { openStoredMetadata, type StoredMetadata } from '../../controller/stored-metadata.ts'
 import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
@@ -129,7 +132,8 @@ export function recoverDirectory(
     const assessment = assessSurvivor(survivor)
     const generation =
       Math.max(generationOf(directory.recovery?.recoveryId ?? null), others.laterGeneration) + 1
-    // An interrupted attempt counts too, because it may have overridden a refusal that is no longer stored.
+    // Count the recoveries that this node's metadata does not know. An interrupted attempt on this node counts too, because it may have
+    // overridden a later recovery's refusal of this node, which is no longer stored.
     const missedRecoveries = generation - 1 - generationOfImage(image)
     const recoveryId = newRecoveryId(environment, clusterId, generation)
     const { directoryId, lastBrokerEpoch } = directory
@@ -184,6 +188,10 @@ interface DescribedSurvivor {
   readonly standby?: StandbyRecovery
 }
 
+/**
+ * The metadata and the logs that the recovered cluster starts with. A standby goes back to its point, unless `latest` is set. Any other
+ * survivor keeps its logs as they are.
+ */
 async function describeSurvivor(
   stopped: StoppedDirectory,
   { image, others }: { readonly image: ClusterImage; readonly others: OtherNodes },

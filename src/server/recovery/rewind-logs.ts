@@ -17,7 +17,10 @@ import { type LeaderEpoch, partitionKey } from '../../model/ids.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'
 import { LOGS_AT_ONCE, type StoppedDirectory } from './stopped-directory.ts'
 
-/** @param image the metadata of the recovered cluster */
+/**
+ * A log whose `point` is null is emptied. If the standby had saved a copy of a log to keep its point usable, that copy is put back first.
+ * @param image the metadata of the recovered cluster
+ */
 export async function rewindLogs(
   stopped: StoppedDirectory,
   image: ClusterImage,
@@ -56,7 +59,8 @@ async function truncateToPoint(
   await log.compaction.forgetLeaderCompactionBeyond(lastStableOffset)
   await log.truncateTo(endOffset)
   if (log.logEndOffset === endOffset) return
-  // A corrupt range or an empty batch spanned the point. Its offsets must not be used again, since groups have passed them.
+  // A corrupt range or an empty batch spanned the point, so the log now ends before it. Fill the gap with an empty batch: those offsets
+  // must not be used again, since groups have passed them.
   const gap = { baseOffset: log.logEndOffset, nextOffset: endOffset, leaderEpoch: lastEpoch }
   await log.appendAsFollower(emptyBatch(gap, environment.cpu)).written
 }

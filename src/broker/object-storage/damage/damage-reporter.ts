@@ -46,7 +46,7 @@ export class DamageReporter {
     )
   }
 
-  /** False until a rolling upgrade has reached every broker. */
+  /** Whether the metadata can record damage. That is false until a rolling upgrade has reached every broker. */
   get canRecord(): boolean {
     const { brokers, metadataVersion } = this.#options.image()
     return (
@@ -69,7 +69,10 @@ export class DamageReporter {
     this.#loop.wake()
   }
 
-  /** Checks the offsets again, against the newest metadata, and resolves once their damage is recorded. */
+  /**
+   * Checks the objects with these offsets against the newest metadata, and resolves once any damage is recorded. It skips a partition that
+   * is being restored, which is one with a `source`.
+   */
   async confirm(target: TopicPartition, ranges: readonly OffsetRange[], readsRecords = true): Promise<void> {
     const { topicId, partition } = target
     for (const within of subtract(ranges, this.knownDamage(target))) {
@@ -85,7 +88,7 @@ export class DamageReporter {
     }
   }
 
-  /** Resolves once this broker's image has the outcome. */
+  /** Sends the report to the controller, and resolves once this broker's image has the outcome. */
   async report(report: DamageReport): Promise<void> {
     const { controllerChannel, settings, whenApplied } = this.#options
     const timeoutMs = settings.controllerRequestTimeoutMs
@@ -97,7 +100,10 @@ export class DamageReporter {
     await whenApplied(metadataOffset, timeoutMs)
   }
 
-  /** Throws unless the store has this cluster's marker. Call it before recording damage: an unmounted directory lacks every object. */
+  /**
+   * Throws unless the store has the marker, an empty object by which brokers recognize their cluster's store. Call it before recording
+   * damage: an unmounted directory lacks every object.
+   */
   async requireOwnStore(): Promise<void> {
     const { stores, image } = this.#options
     const { clusterId, objectStoreId } = image()

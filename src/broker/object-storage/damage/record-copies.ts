@@ -1,6 +1,9 @@
 // Finds the batches of a damaged object wherever they still are: on the leader's disk, on that of another replica, in the intact
 // blocks of the object, or in objects that have lost their index or manifest. Offset and leader epoch identify a batch, so the
 // sources can be mixed, and a replica need not be in sync.
+//
+// This serves the repair of a tiered partition, which uploads those batches again. A data object has the batches, and its index says where
+// they are. A copy is the same batch in any of the sources.
 
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
@@ -47,14 +50,17 @@ type Batches = readonly Uint8Array[]
 
 /** The replica that may commit changes of the remote log. */
 export interface ElectedLeader extends Replica, TopicPartition {
-  /** A `loading` log is behind the objects or diverges from them, and its high watermark is their end. */
+  /**
+   * `loading`: the broker is elected, but does not serve yet, because its log is behind the objects or diverges from them. The high
+   * watermark is then the end of the objects.
+   */
   readonly kind: 'leader' | 'loading'
   readonly leaderEpoch: LeaderEpoch
   readonly highWatermark: Offset
 }
 
 type BatchTest = (offset: Offset, nextOffset: Offset, epoch: LeaderEpoch) => boolean
-/** -1 if it is not known. */
+/** The leader epoch of an offset; -1 if it is not known. */
 type EpochAt = (offset: Offset) => LeaderEpoch
 
 export interface RecordCopiesOptions
@@ -62,7 +68,10 @@ export interface RecordCopiesOptions
   readonly role: ElectedLeader
   readonly reader: RemoteLogReader
   readonly objects: PartitionObjects
-  /** The objects that were unknown at a takeover or a recovery; null if there is no such list. */
+  /**
+   * The objects that the metadata did not know when this cluster took over its part of the store, or went through a forced recovery; null
+   * if there is no such list.
+   */
   readonly keptObjects: () => Promise<{ has(name: string): boolean } | null>
   /** Called with the number of bytes after each read of `survey`. It may throw to cancel. */
   readonly throttle: (bytes: number) => Promise<void>
@@ -142,7 +151,10 @@ export class RecordCopies {
     return { readableFrom: endOffset, aborted: [] }
   }
 
-  /** A loading leader has no markers beyond the objects, but the last index has their outcomes. null if that is lost too. */
+  /**
+   * The aborted transactions that end at or after the offset, from the last object's index; null if that is lost too. A `loading` leader
+   * needs this, because it has no transaction markers beyond the objects.
+   */
   async #abortedAfter(offset: Offset): Promise<readonly AbortedTransaction[] | null> {
     const { role, environment } = this.#options
     if (role.kind === 'leader')
@@ -205,6 +217,10 @@ export class RecordCopies {
     return []
   }
 
+  /**
+   * The data objects that may contain the offset, to be read without their indexes. If the manifest that lists them is lost, they are found
+   * by listing the store.
+   */
   async #unindexedAt(offset: Offset): Promise<UnindexedObjects | null> {
     const { role, objects, environment, image, keptObjects } = this.#options
     const known = this.#unindexed
@@ -228,6 +244,7 @@ export class RecordCopies {
     return this.#unindexed.source
   }
 
+  /** The leading batches of `bytes` that are intact, and have the leader epochs that this partition has at their offsets. */
   async #verified(bytes: Uint8Array, offset: Offset, source: 'replica' | 'object'): Promise<Batches> {
     const { role, environment } = this.#options
     const epochAt = this.#epochAt ?? (await this.#loadEpochs())

@@ -8,6 +8,9 @@
 // 2. Write its object.
 // 3. List the claims. Of two clusters that get here at once, at least one sees the other.
 // 4. Commit that there was no rival.
+//
+// A claim is firm or tentative. A tentative claim allows no deletions in the store, so that another cluster has time to object, and a firm
+// claim follows it. In the metadata, `waitingSince` is set during that wait, and `pending` lists the claims between steps 1 and 4.
 import { randomId } from '../../../base/random.ts'
 import {
   type ClaimConfirmation,
@@ -30,7 +33,7 @@ import type { BrokerContext } from '../../feature/broker-feature.ts'
 
 const REQUEST_TIMEOUT_MS = 20_000
 const TOKEN_BYTES = 12
-/** Some stores take an empty object for a directory. */
+/** The content of a claim's object. It is not empty, because some stores take an empty object for a directory. */
 const PLACEHOLDER = Uint8Array.of(0x0a)
 
 export interface ClaimContext
@@ -68,7 +71,10 @@ export class ClaimChain {
     this.#store = store
   }
 
-  /** Needs the controller only if a claim is unknown to this broker's metadata. */
+  /**
+   * Lists the claims in the store, and finds the rivals among them. Needs the controller only if a claim is unknown to this broker's
+   * metadata.
+   */
   async list(): Promise<ClaimListing> {
     const { image, freshImage, environment } = this.#context
     const atMs = environment.clock.monotonicMs()
@@ -109,7 +115,10 @@ export class ClaimChain {
     return { ...after, rivals, ownership, isClaimMissing: false }
   }
 
-  /** Keeps the last firm claim and all after it. Oldest first, because a bucket's retention period ends in that order. */
+  /**
+   * Deletes the claims before the last firm one, unless deletions wait. It deletes the oldest first, because a bucket's retention period
+   * ends in that order.
+   */
   async deleteOldClaims({ claims }: ClaimListing): Promise<void> {
     const { generation, waitingSince } = ownershipOf(this.#context.image())
     if (waitingSince !== null) return

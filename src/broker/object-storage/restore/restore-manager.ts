@@ -1,4 +1,8 @@
-// A broker's entry point for restores: the request handlers, and the runner that does the work.
+// A broker's entry point for restores from a backup: it handles their requests, and reports their progress and problems. The
+// `RestoreRunner` does this broker's share of each restore.
+//
+// A restore can leave a topic's records in the object store, where they are read "in place". The `HistoryDownloader` brings such records to
+// the replicas once an operator asks for it. A pin is an object that keeps a backup from deletion while a restore reads it.
 import { settledWithin } from '../../../base/async/settled-within.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { type ClusterImage, isBrokerActive } from '../../../core/metadata/cluster-image.ts'
@@ -41,7 +45,7 @@ import { labelOf, RestoreRunner } from './restore-runner.ts'
 import { beginRestore } from './restore-start.ts'
 import { storeProgress } from './topic-progress.ts'
 
-/** Each restore that is starting has the metadata of its backup in memory. */
+/** The most restores that start at once. Each has the metadata of its backup in memory meanwhile. */
 const CONCURRENT_STARTS_MAX = 4
 /** How long a response waits for a broker or a store that it can do without. */
 const OPTIONAL_WAIT_MS = 1_000
@@ -164,6 +168,7 @@ export class RestoreManager {
   }
 }
 
+/** Combines a restore's state in the metadata with the progress and the problems that the brokers report. */
 function describe(image: ClusterImage, restore: RestoreState, all: BrokerReports): RestoreReport {
   const { restoreId, status, sizeBytes } = restore
   if (!isRestoreRunning(restore))

@@ -1,6 +1,10 @@
 // Changes the remote log of one partition (its part in the object store) during one leadership. Every change writes its objects, then its
 // manifest, and then asks the controller to replace the version that it started from. So a crash at any step leaves only garbage (OBJ-03),
 // and of two concurrent changes one fails.
+//
+// The metadata has the remote log's version and its `range`: its offsets, and the manifest that lists its objects. That manifest is null
+// while there are no objects. To commit is to have the controller store a new range. Each object also has the state of the idempotent
+// producers at its end.
 import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import { uploadTimeOf } from '../../../core/object-storage/remote-retention.ts'
@@ -38,6 +42,7 @@ export interface RemoteLogServices extends BrokerContext {
   readonly stores: ObjectStores
   readonly reader: RemoteLogReader
   readonly uploader: LogUploader
+  /** Decides whether this broker may rely on the store. While it has a `problem`, no object is written. */
   readonly probe: Pick<StoreProbe, 'problem' | 'ownership'>
   readonly commit: RemoteLogCommitter
   readonly damage: DamageReporter
@@ -81,7 +86,7 @@ export class RemoteLogWriter {
     return this.#partition.remote?.remoteLog ?? { version: 0, range: emptyRange(0), source: null }
   }
 
-  /** Whether the partition has yet to apply a commit, so that any change would be refused. */
+  /** Whether the controller has reported a newer version than this broker's metadata has, so that any change would be refused. */
   get isStale(): boolean {
     return this.current.version < this.#reportedVersion
   }
@@ -128,7 +133,8 @@ export class RemoteLogWriter {
         ? emptyRange(startOffset)
         : await updateRange(this.#beginWrite(version), range, { startOffset }).catch((error: unknown) => {
             if (!isDamage(error)) throw error
-            // A deletion is the way out of lost history, so it must work without the manifests. The repair drops the objects.
+            // If a manifest is damaged, commit only the new start offset, and leave dropping the objects to the repair. Deleting records is
+            // how an operator gets rid of lost objects, so it must work without the manifests.
             this.#services.damage.suspect(this.#role, startOffset)
             return { ...range, startOffset }
           })
@@ -252,7 +258,8 @@ export class RemoteLogWriter {
   async #producerStateAtEnd(objects: PartitionObjects, range: RemoteRange): Promise<Uint8Array | null> {
     const { reader, environment } = this.#services
     const { topicId, partition, log } = this.#role
-    // Compaction may have removed the marker of a transaction that is open there, which would then stay open for ever.
+    // Start without a state if there is no object yet, or if compaction may have removed the marker of a transaction that is open at the
+    // end of the objects. That transaction would otherwise stay open for ever.
     if (range.manifest === null || range.endOffset < log.compaction.removedBelow) return null
     const last = await reader.objectAt(objects, range, range.endOffset - 1)
     try {

@@ -1,3 +1,6 @@
+// The admin client's calls for restores from a backup. The brokers do the work, and these calls start it and poll its progress. Restored
+// records are "in place" if they are read from the object store, without a copy on the replicas. A pin is an object that keeps a backup
+// from deletion while a restore reads it.
 import { operand } from '../../../base/printable.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
 import {
@@ -32,7 +35,10 @@ import {
 
 const POLL_MIN_MS = 50
 const POLL_MAX_MS = 1_000
-/** A wrong URL or key looks like an outage, and should not take the whole timeout to be reported. */
+/**
+ * How long a start is retried while the object store fails. A wrong URL or key looks like an outage, and should not take the whole timeout
+ * to be reported.
+ */
 const STORE_RETRY_MS = 5_000
 /** These errors mean that the restore was not started. Any other error may concern only one poll, while the broker goes on starting it. */
 const START_REFUSALS: readonly ErrorName[] = [
@@ -228,6 +234,7 @@ export function incompleteRestoreError({
   )
 }
 
+/** Repeats the request to start a restore until the broker returns the restore's id. A null result means that it is still starting. */
 function requestRestore(call: Call, request: RequestOf<typeof startRestore>): Promise<string> {
   let storeWait: Call | undefined
   // The polls stay with one broker, which has the checks in progress, and waits before it responds without a result.

@@ -1,5 +1,11 @@
-// Looks up, lists, retries and purges jobs at the leaders of their partitions. A leader that does not respond fails the call, because the
-// stored state alone would show its active jobs as waiting.
+// The client's side of `admin.queues.status`, `jobs`, `retry` and `purge`. To retry a job is to end its backoff, so that its next attempt
+// can start at once. To purge is to cancel all waiting jobs.
+//
+// The leader of a job's partition knows the job's current state, so these functions send their requests there. If a leader does not
+// respond, the call fails. The state that the queue's coordinator stores is no substitute, because it shows running jobs as waiting.
+//
+// A `Call` is one call of the application, with its deadline and retries. A job's address is its topic, partition and offset, which the
+// receipt of its send has too. A scope is a queue, which may be narrowed to one topic or partition.
 
 import type { ResponseOf } from '../../../formats/protocol/api.ts'
 import {
@@ -66,6 +72,7 @@ export function requireReceipt(receipt: unknown): JobAddress {
   )
 }
 
+/** Describes one job. Throws OFFSET_OUT_OF_RANGE if the receipt's topic id or timestamp shows that the offset now has another record. */
 export async function fetchJob(call: Call, queue: string, address: JobAddress): Promise<QueueJob> {
   const { topic, partition, offset, timestampMs = null } = address
   const otherRecordError = (why: string): VltavaError =>
@@ -87,13 +94,17 @@ export async function fetchJob(call: Call, queue: string, address: JobAddress): 
   return toQueueJob({ topic, partition }, job, members)
 }
 
-/** A receipt that went through JSON has no token. */
+/**
+ * The id of the topic that the job was sent to, from the address or else from the receipt's token. null if it has neither, as after a
+ * receipt went through JSON.
+ */
 export function topicIdOf(address: JobAddress & { readonly topicId?: TopicId }): TopicId | null {
   if (address.topicId !== undefined) return address.topicId
   const token = 'token' in address ? address.token : null
   return typeof token === 'string' ? (parseToken(token)[0]?.topic.topicId ?? null) : null
 }
 
+/** Lists one page of the jobs in a state, sorted by topic, partition and offset. It fetches one job more, whose address becomes `next`. */
 export async function fetchJobs(call: Call, query: JobQuery): Promise<JobList> {
   const { queue, state, limit, from } = query
   const { partitions, members, warnings } = await resolveScope(call, query, 'queues.jobs')
@@ -103,7 +114,7 @@ export async function fetchJobs(call: Call, query: JobQuery): Promise<JobList> {
     return order < 0 ? [] : [{ ...one, offset: order === 0 ? from.offset : 0 }]
   })
   const jobs: QueueJob[] = []
-  // The first partition of a backlog fills the page alone. Where jobs are rare, more and more partitions are asked at once.
+  // Ask one partition first, and then twice as many at once in each round. With a backlog, the first partition fills the page alone.
   for (
     let width = 1;
     pending.length > 0 && jobs.length <= limit;
@@ -136,6 +147,7 @@ export async function fetchJobs(call: Call, query: JobQuery): Promise<JobList> {
   }
 }
 
+/** Ends the backoff of one job, or of all jobs in the scope if `job` is null. */
 export async function retryJobs(call: Call, scope: JobScope, job: JobAddress | null): Promise<RetriedJobs> {
   const { queue } = scope
   const retry = async (partition: TopicPartition, offset: Offset | null): Promise<number> =>
@@ -155,10 +167,12 @@ export async function retryJobs(call: Call, scope: JobScope, job: JobAddress | n
   return { retried: await sumOver(partitions, 'retried', (partition) => retry(partition, null)), warnings }
 }
 
+/** Cancels the waiting jobs of the scope, and with `includesBackoff` also those that wait for their next attempt. Running jobs go on. */
 export async function purgeJobs(call: Call, scope: JobScope, includesBackoff: boolean): Promise<PurgedJobs> {
   const { partitions, warnings } = await resolveScope(call, scope, 'queues.purge')
   const purge = async (partition: TopicPartition): Promise<number> => {
-    // With a fixed end, a request that arrives late cancels no job that was sent after the call.
+    // Look up the partition's end first, and cancel only below it. A request that arrives late then cancels no job that was sent after the
+    // call.
     const queries = new Map([[partition.partition, { type: 'latest' } as const]])
     const offsets = await fetchOffsets(call, partition.topic, {
       queriesFor: () => queries,
@@ -189,6 +203,7 @@ export function atJobLeader<Result>(
   })
 }
 
+/** Runs `change` for every partition, and adds up the counts. If some fail, it still runs the others, and then throws the first error. */
 async function sumOver(
   partitions: readonly TopicPartition[],
   verb: string,
@@ -215,6 +230,7 @@ async function sumOver(
   )
 }
 
+/** Asks the queue's coordinator for the partitions of the scope and for the queue's workers (`members`). */
 async function resolveScope(
   call: Call,
   { queue, topic, partition }: JobScope,
@@ -225,7 +241,7 @@ async function resolveScope(
   const { topics, members, hidesTopics } = (await fetchQueue(call, queue)).response
   const chosen = topics.filter((one) => topic === null || one.topic === topic)
   if (topic !== null && chosen.length === 0) {
-    // The broker refuses a topic that ACLs hide.
+    // If ACLs hide the requested topic, this lookup throws the authorization error.
     if (hidesTopics) await fetchTopic(call, topic)
     throw foreignTopicError(queue, topic)
   }
@@ -240,6 +256,7 @@ async function resolveScope(
   return { partitions, members, warnings }
 }
 
+/** Sends a request about a share partition to its leader, and rewords the errors for the user. */
 async function atLeader<Result>(
   call: Call,
   queue: string,
@@ -256,7 +273,7 @@ async function atLeader<Result>(
   } catch (thrown) {
     const error = unlessCallEnded(thrown)
     if (error.code === 'UNSUPPORTED_VERSION') throw olderNodeError('Showing or retrying jobs')
-    // A leader reports a missing queue and a topic that is not the queue's alike.
+    // A leader gives this error both for a missing queue and for a topic that the queue does not read. Ask the coordinator which it is.
     if (error.code === 'GROUP_ID_NOT_FOUND') {
       const { topics } = (await fetchQueue(call, queue)).response
       if (!topics.some((one) => one.topic === topic)) throw foreignTopicError(queue, topic)
@@ -291,7 +308,7 @@ function foreignTopicError(queue: string, topic: string): VltavaError {
   })
 }
 
-/** Whether the first worker of the queue, or of that topic in it, has yet to join. */
+/** Whether the error means that the queue does not exist, or does not read the topic. That is so until the first such worker has joined. */
 export function isQueueMissing({ code, cause }: VltavaError): boolean {
   return (
     code === 'GROUP_ID_NOT_FOUND' || (cause instanceof VltavaError && cause.code === 'GROUP_ID_NOT_FOUND')

@@ -3,6 +3,8 @@
 // a fetch open for it. A job can also end without a result, so the wait polls the job's queue at the same time.
 // A worker stores the result before it acknowledges the job. If the job has an id, the wait therefore also waits for the job's end, so that
 // the caller can send that id again. An id is "plain" if it was sent without `unique` and without a delay.
+// With `unique`, an id is taken only until its job has ended, and the result is then marked `until-finished`. A replay is the copy by which
+// a job's dead letter is delivered again.
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import { JOB_HEADER } from '../../../model/keys.ts'
@@ -60,6 +62,7 @@ interface Found {
 
 type ReadResult = (options: { readonly follow: boolean }) => Promise<Found | null>
 
+/** `topic.resultKey()`: the key under which the job's result is stored. */
 export async function findResultKey(request: JobRequest): Promise<string> {
   const job = delayedJobId(request) ?? requireJob(request.job, request.topic, 'resultKey')
   const given = request.options as OptionsInput<typeof RESULT_KEY_OPTIONS>
@@ -84,6 +87,7 @@ async function untilPublished(wait: JobWait, job: JobId): Promise<JobAddress> {
   return status.receipt
 }
 
+/** `topic.result()`: resolves to the result as soon as it is read, and the job's id, if any, has had time to become free. */
 export async function waitForResult(request: JobRequest): Promise<unknown> {
   const named = requireJob(request.job, request.topic, 'result')
   const given = request.options as OptionsInput<typeof RESULT_OPTIONS>
@@ -141,6 +145,7 @@ function untilIdIsFree(wait: JobWait, job: JobAddress): Promise<true | VltavaErr
   return poll(wait, step, { isImminent: true })
 }
 
+/** `job.result()`: waits until the job has ended, and then returns its result, or throws why there is none. */
 export async function waitForJob(
   request: Pick<JobRequest, 'client' | 'topic'>,
   resolveJob: () => Promise<JobQuery['job']>,

@@ -2,6 +2,8 @@
 // the result on the condition that the key is unchanged. All rounds share one id, so at most one of them is stored.
 // The get need not be linearizable, because the condition catches a stale value. But if the function throws or returns UNCHANGED, nothing
 // is appended. Only then is the value confirmed by a linearizable get (KEY-23).
+//
+// An error is definite if the append certainly had no effect. After a conflict that is not definite, the round's outcome is unknown.
 import { deferred } from '../../../base/async/deferred.ts'
 import { isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { toByteString } from '../../../base/byte-string.ts'
@@ -100,8 +102,8 @@ export class KeyUpdate {
   }
 
   /**
-   * Waits in the topic's WriteLine for the earlier writes of the key. Later writes must not wait for the update, because its function may
-   * make such writes and await them.
+   * Encodes the key, and waits for the client's earlier writes of that key. Later writes must not wait for the update, because its function
+   * may make such writes and await them.
    */
   #passLine(
     givenKey: unknown,
@@ -114,6 +116,10 @@ export class KeyUpdate {
     )
   }
 
+  /**
+   * Runs rounds until one is stored, or the attempts or the time are used up. `isConfirmed` means that `current` comes from a linearizable
+   * get.
+   */
   async #runRounds(key: Uint8Array): Promise<UpdateResult> {
     const { keys, context } = this.#topic.client
     const { clock, random } = context.environment
@@ -149,7 +155,7 @@ export class KeyUpdate {
     }
   }
 
-  /** A leader of an older release cannot confirm a value, so its plain get has to do. */
+  /** Gets the key's record linearizably. A leader of an older release cannot do that, so its plain get has to do. */
   async #readLatest(key: Uint8Array): Promise<FoundRecord | null> {
     try {
       return await this.#topic.lookUp(key, { linearizable: true }, this.#item.limits)
@@ -160,7 +166,7 @@ export class KeyUpdate {
     }
   }
 
-  /** Returns null for UNCHANGED. */
+  /** Calls the caller's function, and encodes its result as a conditional append. Returns null if the function returns UNCHANGED. */
   async #prepareItem(key: Uint8Array, found: FoundRecord | null): Promise<AppendItem | null> {
     const topic = this.#topic
     const change = this.#change
@@ -171,7 +177,8 @@ export class KeyUpdate {
     if (next === UNCHANGED) return null
     const record = await this.#wait(value.encode(next), 'the codec')
     const condition = toCondition({ ifVersion: current?.version ?? null })
-    // The broker looks for a generated id only where this condition could have stored it.
+    // After a round with an unknown outcome, send the id as if the caller had chosen it. The broker looks for a generated id only where the
+    // current condition could have stored it, and would miss the earlier round's record.
     const isIdGenerated = this.#item.isIdGenerated && !this.#hasUnknownRound
     return topic.toItem([{ ...record, key }], { ...this.#item, condition, isIdGenerated }, this.#span)
   }

@@ -44,9 +44,11 @@ const UNLIMITED = Number.POSITIVE_INFINITY
 /** What the pool knows about one partition: its last report, and the permits granted in response. */
 interface Account {
   lockCount: number
+  /** The permits that the leader keeps. */
   unusedCount: number
   wantedCount: number
   priority: number
+  /** Whether the leader's writes are so slow that its permits need a longer time to expire. */
   isSlow: boolean
   reportedAtMs: number
   /** When the partition last reported that it holds or wants permits. */
@@ -90,6 +92,10 @@ export class PermitPool {
     }
   }
 
+  /**
+   * Takes one leader's report, and decides how many permits it gets. It first frees the permits of the leaders that have been silent for
+   * too long. The tokens of the permits that this leader gives back go into the bucket again.
+   */
   report(
     key: PartitionKey,
     report: PermitReport,

@@ -3,6 +3,9 @@
 // A change of the effective min.insync.replicas always bumps the partition epoch, because an AlterPartition response may overtake
 // the metadata. A leader that combined that response with the old minimum could commit with too few replicas, while the
 // controller already keeps the removed ones in the ELR. The same applies to flush.messages and the `synced` (fsynced) flag.
+//
+// A partition is `synced` if every ISR member has fsynced all committed records. `overrides` are the configs that are set on the topic, and
+// `configs` also have the cluster's defaults.
 import { printableLine } from '../../../base/printable.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { KEY_INDEX } from '../../../model/keys.ts'
@@ -42,6 +45,10 @@ export interface AlterTopicConfigs {
   readonly validateOnly: boolean
 }
 
+/**
+ * Returns the metadata records for the change. A request to add the key index is not applied yet: it starts a check of the topic's keys
+ * (`keyCheck`). The rules are enforced on the `eventual` configs, which the topic has once that check has passed.
+ */
 export function decideAlterTopicConfigs(
   context: DecisionContext,
   request: AlterTopicConfigs,
@@ -76,7 +83,10 @@ export function decideAlterTopicConfigs(
   ])
 }
 
-/** Part of the batch that turns tiering off, so that turning it on again cannot leave a gap after the objects (OBJ-21). */
+/**
+ * Empties the remote log of each partition. This is part of the batch that turns tiering off, so that turning it on again cannot leave a
+ * gap after the objects (OBJ-21).
+ */
 function dropObjects({ topicId, partitions }: TopicImage): MetadataRecord[] {
   return partitions.flatMap(({ partition, remoteLog }): MetadataRecord[] => {
     if (remoteLog === undefined || remoteLog.range.manifest === null) return []

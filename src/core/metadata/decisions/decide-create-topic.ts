@@ -1,4 +1,5 @@
-// A new topic's random id and placement are stored in its records, so applying them is deterministic (RAFT-33).
+// The active controller's decision to create a topic: it checks the request, places the replicas, and returns the metadata records. The
+// topic's random id and its placement are stored in those records, so applying them is deterministic (RAFT-33).
 
 import { toBase64Url } from '../../../base/bytes.ts'
 import type { Random } from '../../../base/random.ts'
@@ -56,6 +57,7 @@ export interface TopicCreated extends MetadataChangeResponse {
 
 export interface PlacementContext extends DecisionContext {
   readonly random: Random
+  /** The brokers that have not registered, but may still be starting. */
   readonly expectedBrokers?: BrokersExpectedToRegister
 }
 
@@ -89,7 +91,8 @@ export function createWithoutNameCheck(
   const observersCount = request.observers ?? 0
   const configs = overridesOfNewTopic(image, checkTopicConfigs(request.configs))
   const defaults = defaultsForTopic(topicDefaultsOf(image), name)
-  // The factor of an internal topic comes from a broker setting, which stays in force and may be raised later.
+  // A chosen factor is recorded as the owner's request. That of an internal topic is not: it comes from a broker setting, which stays in
+  // force and may be raised later.
   const isChosen = (request.replicationFactor !== null || Boolean(assignments)) && !isCoordinatorTopic(name)
   const factor = request.replicationFactor ?? defaultReplicationFactor(defaults)
   const wanted = {
@@ -151,7 +154,10 @@ export function partitionCreatedRecord(
   }
 }
 
-/** Throws the retriable BROKER_FENCED while the required brokers may still be starting. */
+/**
+ * Returns the requested or default replication factor, if there are enough brokers for it. Throws the retriable BROKER_FENCED while the
+ * required brokers may still be starting.
+ */
 export function checkedReplicationFactor(
   { image, expectedBrokers = NO_BROKERS_EXPECTED }: Pick<PlacementContext, 'image' | 'expectedBrokers'>,
   request: { readonly replicationFactor: number | null; readonly observersCount: number },

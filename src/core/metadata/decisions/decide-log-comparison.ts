@@ -4,6 +4,10 @@
 //
 // These elections accept no loss, so they permit no replica to discard a committed record. A pending comparison needs no record of its own:
 // a partition awaits one while it has no leader although an ELR member could lead.
+//
+// An ELR member is intact unless crash recovery has cut off the end of its log (`droppedTails`). A replica is distrusted once another log,
+// the witness, proves that it lacks committed records. A log's `refusedLeader` is the last leader, if that replica has found that the
+// leader lacks such records.
 import { type LeaderEpoch, type NodeId, type Offset, partitionKey } from '../../../model/ids.ts'
 import type { LogConflict } from '../../../model/log-conflict.ts'
 import { LOG_COMPARISON_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
@@ -32,6 +36,7 @@ import {
 import { electFromElr } from '../truncated-log-ends.ts'
 import { causeOf, type DecisionContext } from './decision.ts'
 
+/** With this, a change of a partition elects no leader. */
 const NOBODY: BrokerEligibility = { serves: () => false, mayLead: () => false }
 
 /**
@@ -148,6 +153,7 @@ export function electByComparison(
   return winner === undefined ? changePartition(change) : electAsOnlyIsrMember(change, winner.brokerId)
 }
 
+/** The intact ELR member that could lead now, leaving out the distrusted ones; null if there is none. */
 function intactElrLeader(
   image: ClusterImage,
   { replicas, elr, droppedTails: tails }: PartitionImage,

@@ -6,6 +6,9 @@
 //    regions only between these two steps, and the former nodes keep their logs.
 // 3. The targets get votes, and then the former nodes lose theirs.
 // 4. The former nodes become standbys.
+//
+// A synchronous replica is one that is no observer. A cordoned broker gets no new replicas. Auto-join is how the active controller gives a
+// new controller a vote without an operator. `observerId` is the id of the active controller itself.
 import type { NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
 import { MOVE_WAIT_MAX_CHARACTERS, type MoveProgress } from '../../../model/standby/move-progress.ts'

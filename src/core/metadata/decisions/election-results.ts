@@ -1,4 +1,5 @@
-// The results that all elections on request have in common.
+// Builds the response and the metadata records of an election that an operator has requested, preferred or unclean. Each partition gets
+// either an error, or a record that changes its leader. A null record means that nothing has to change.
 import type { LeaderEpoch, MetadataOffset, NodeId, PartitionIndex } from '../../../model/ids.ts'
 import type { PartitionImage } from '../cluster-image.ts'
 import type { PartitionChanged, TopicAndPartitionImage } from '../partition-change.ts'

@@ -4,6 +4,9 @@
 // source.
 //
 // Two brokers may run the same restore, and either may repeat a request. So a change that does not apply does nothing.
+//
+// A partition's remote log has a `range`, the offsets that are in objects, whose `manifest` is null if there are no objects. A restore's
+// `topic` is null if it restores the whole cluster. A restore ends as `complete` or `incomplete`.
 import { unreachable } from '../../../base/assert.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId, TopicId } from '../../../model/ids.ts'
@@ -41,7 +44,7 @@ import { restoreStepRecords, wasTiered } from './restore-step.ts'
 
 type ChangeOf<Type> = Extract<RestoreChange, { readonly type: Type }>
 
-/** A partition whose history is still in a backup. */
+/** A partition whose restored records are still in a backup. */
 export interface RestoringPartition {
   readonly topic: TopicImage
   readonly partition: PartitionImage
@@ -93,8 +96,9 @@ export function needsBackup(image: ClusterImage, { restoreId, status }: RestoreS
 }
 
 /**
- * The replicas that lack downloaded records. A partition stops using the backup once its in-sync replicas have them, so that a
- * broker that is down holds up neither retention nor backups. The restore is complete only when the others have caught up.
+ * The replicas that may lack downloaded records: those outside the ISR of a partition that was restored (it has a `restoredEpoch`) and has
+ * no objects, as after a download. A partition stops using the backup once its in-sync replicas have the records, so that a broker that is
+ * down holds up neither retention nor backups. The restore is complete only when the others have caught up.
  */
 export function awaitedReplicas(
   image: ClusterImage,
@@ -115,7 +119,10 @@ export function awaitedReplicas(
     )
 }
 
-/** A restore never replaces anything (OBJ-26). `topic` is null for the whole cluster. */
+/**
+ * Throws if the topic exists. For the whole cluster (`topic` is null), throws if any topic exists or a restore is running. A restore never
+ * replaces anything (OBJ-26).
+ */
 export function checkRestoreTarget(image: ClusterImage, topic: { readonly name: string } | null): void {
   if (topic !== null) {
     checkNameNotBeingRestored(image.restores, checkTopicName(topic.name))
@@ -139,12 +146,16 @@ export function checkRestoreTarget(image: ClusterImage, topic: { readonly name: 
     )
 }
 
-/** For messages, whose length is limited. */
+/** The first three names, and the number of the others. It is for messages, whose length is limited. */
 export function nameList(names: readonly string[]): string {
   const shown = names.toSorted().slice(0, 3).join(', ')
   return names.length > 3 ? `${shown} and ${names.length - 3} more` : shown
 }
 
+/**
+ * Records a new restore, with warnings about what this cluster cannot restore in full. `download-if-fits` and the progress of a single
+ * topic's `groups` need every node to be upgraded. Until then, the restore is stored without them.
+ */
 function begin(
   { image, nextOffset, expectedBrokers, authorizer, nodesBelowVersion }: PlacementContext & AccessContext,
   { restore, replicaCount, lastProducerIdBlock, hasAcls }: ChangeOf<'begin'>,
@@ -179,7 +190,7 @@ function begin(
     { type: 'restore-changed', restore: withWarnings(outdated.length > 0 ? compatible : restore, warnings) },
   ]
   if (restore.topic !== null) return records
-  // Producers of the original cluster may come back with their ids (OBJ-24).
+  // Start new producer ids above those of the original cluster, whose producers may come back with their ids (OBJ-24).
   const base = Math.max(lastProducerIdBlock, image.producerIdBase + nextOffset)
   return [...records, { type: 'producer-id-base-raised', base: Math.min(base, PRODUCER_ID_BASE_MAX) }]
 }
@@ -194,6 +205,10 @@ function evictOldestRestore({ restores }: ClusterImage): MetadataRecord[] {
   )
 }
 
+/**
+ * Adds the metadata of the next step, and ignores a step that is repeated or out of order. With `download-if-fits`, topics that were not
+ * tiered are downloaded if the brokers' disks have space. Otherwise their records are left in place, in the object store.
+ */
 function applyStep(
   context: PlacementContext,
   restore: RestoreState,
@@ -261,7 +276,10 @@ function finishPartitions(
   return [...records, { type: 'restore-changed', restore: { ...restore, finishedPartitionCount } }]
 }
 
-/** Topics may have new records by now, so deleting them is left to the operator. Internal topics cannot be deleted. */
+/**
+ * Ends the restore, but refuses while an ordinary topic still needs the backup. Such a topic may have new records by now, so deleting it is
+ * left to the operator. Internal topics cannot be deleted, so their unfinished partitions give up the backup's records instead.
+ */
 function cancel(image: ClusterImage, restore: RestoreState): MetadataRecord[] {
   const unfinished = restoringPartitions(image, restore.restoreId)
   const names = new Set(unfinished.map(({ topic }) => topic.name).filter((name) => !isCoordinatorTopic(name)))
@@ -276,6 +294,7 @@ function cancel(image: ClusterImage, restore: RestoreState): MetadataRecord[] {
   ]
 }
 
+/** Ends the restore. It is `complete` if all steps ran and all partitions finished, unless `lacksReplicas` is set. */
 function endRecord(restore: RestoreState, { lacksReplicas = false } = {}): MetadataRecord {
   const isWhole =
     !lacksReplicas &&

@@ -1,5 +1,8 @@
 // Chooses the replicas and the leader that each partition has after a move of the cluster (ADR 116). The first step of a move
 // writes this choice into the partitions, and planning again then gives the same result. So nothing else has to remember it.
+//
+// A move takes the whole cluster from its former nodes to the targets, which are usually in another region. A synchronous replica is one
+// that is no observer, and a cordoned broker is one that gets no new replicas.
 import { operand } from '../../../base/printable.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
@@ -84,6 +87,10 @@ function factorAfterMove(
   return Math.min(targets.length, Math.max(current, expectedReplicationFactor(image, topic, internalFactors)))
 }
 
+/**
+ * Chooses one partition's replicas among the targets. It keeps the synchronous replicas that are there already, and adds further ones from
+ * the targets with room (`free`) and from those that are observers of the partition.
+ */
 function place(placement: Placement, { topic, partition, factor }: SizedPartition): MovedPartition {
   const { image, targets, loads, isFirstStep, topology } = placement
   const limits = isCoordinatorTopic(topic.name) ? undefined : placement.replicasMax

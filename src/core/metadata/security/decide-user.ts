@@ -1,3 +1,5 @@
+// The active controller's decision to create, change or delete a user. A user is a name with at most one SCRAM credential for each
+// mechanism, and a change that leaves no credential deletes the user.
 import { equalBytes } from '../../../base/bytes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { USERS_MAX } from '../../../model/limits.ts'
@@ -14,6 +16,7 @@ import { checkNotLastAdministrator } from './lock-out.ts'
 
 export interface UserChange {
   readonly name: string
+  /** `create` needs a new name, and `replace` an existing user. `merge` takes either, and keeps the credentials that it does not name. */
   readonly mode: 'create' | 'replace' | 'merge'
   readonly credentials: readonly ScramCredential[]
   readonly removed: readonly ScramMechanism[]

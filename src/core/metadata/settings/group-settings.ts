@@ -1,4 +1,5 @@
-// The sizes of consumer groups, and the bounds of group configs; part of the table in node-settings.ts.
+// The node settings for the sizes of consumer groups, and for the bounds of group configs; part of the table in node-settings.ts.
+// `fallback` is a setting's default, and `usedAs` is the field through which the code reads it.
 import { INT32_MAX } from '../../../model/id-schemas.ts'
 import { MEMBERS_PER_GROUP_MAX } from '../../../model/limits.ts'
 

@@ -1,4 +1,6 @@
 // Decides when the active segment is full or old enough, and rolls it. No call may overlap with a write to the log.
+// Small appends reach the segment later than the journal, so a roll first writes and fsyncs them. `agingTimeMs` is monotonic time plus the
+// time that a test has skipped.
 import type { Clock } from '../../../base/clock.ts'
 import { agingTimeMs } from '../../../base/time-skips.ts'
 import { segmentRollBytes } from '../../../core/log/segment-size.ts'

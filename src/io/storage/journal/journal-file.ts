@@ -20,6 +20,7 @@ interface JournalFileOptions {
   readonly path: string
   readonly cpu: ChecksumsAndCodecs
   readonly ringSectors: number
+  /** Disk space that was set aside. It is released if a write finds the disk full. */
   readonly reserve: DiskReserve
 }
 

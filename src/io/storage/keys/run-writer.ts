@@ -1,5 +1,8 @@
 // Writes a run of a key index: an immutable file of entries, sorted by the hash of the key. Its entries come from the index's tail (the
 // newest entries, in memory), or from a merge of other runs. The file gets its final name only when it is complete.
+//
+// The file has a header block, and then blocks of entries. Each entry is a few 32-bit words. The header has fences: samples of the sorted
+// hashes, which tell a search where to begin.
 import { compareEntries, copyEntry, ENTRY_WORDS, offsetAt } from '../../../core/keys/key-entry.ts'
 import {
   BLOCK_ENTRIES,
@@ -24,7 +27,7 @@ import { type FileHandle, joinPath } from '../files/file-system.ts'
 import { type RunContext, RunFile, SCAN_BLOCKS } from './run-file.ts'
 
 const WRITE_BLOCKS = 128
-/** One large fsync would stall those of the logs. */
+/** A run is fsynced after this many blocks, because one large fsync would stall those of the logs. */
 const BLOCKS_PER_SYNC = 16 * WRITE_BLOCKS
 
 /** Writes the sorted entries of a tail. It needs no fsync: if a power loss damages the run, little of the log has to be read again. */
@@ -45,7 +48,10 @@ export function writeSortedRun(
   )
 }
 
-/** Leaves out the entries below the log start. A result larger than a tail is fsynced, because it may cover the whole log. */
+/**
+ * Merges consecutive runs into one, without the entries below the log start. A result larger than a tail is fsynced, because it may cover
+ * the whole log.
+ */
 export function mergeRuns(
   context: RunContext,
   runs: readonly RunFile[],

@@ -1,5 +1,8 @@
 // Loads a log from its directory (Kafka: LogLoader): finishes operations that a crash interrupted, recovers the active segment,
 // and reconciles the state files with the segments.
+//
+// Two flags about the log's end are stored with its corrupt ranges. `tailDropped`: recovery has cut off the end after an unclean stop.
+// `endLost`: after such a stop, the active segment was corrupt up to the end of its file.
 
 import type { Log } from '../../../base/log.ts'
 import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'

@@ -8,6 +8,8 @@
 // Aborted batches are dropped, and committed ones become plain batches. A marker then expires like a tombstone (ADR 58).
 //
 // An erasure is the same rewrite with another filter, and also runs on logs that are not compacted (ADR 100).
+//
+// A plain "marker" is the control batch that ends a transaction, and not an erasure marker.
 import { AbortedBatches } from '../../../core/log/aborted-batches.ts'
 import { type CompactionLevel, removedBelowForAppend } from '../../../core/log/compaction-mixing.ts'
 import {
@@ -197,7 +199,7 @@ export class LogCompaction {
     )
   }
 
-  /** The change is durable once this resolves. */
+  /** Stores how far the leader's log is compacted. The change is durable once this resolves. */
   async recordLeaderCompaction({ compactedBelow, removedBelow = 0 }: LeaderCompaction): Promise<void> {
     const { writer, compactionState } = this.#options
     await writer.runBetweenWrites(() =>
@@ -205,7 +207,10 @@ export class LogCompaction {
     )
   }
 
-  /** Call before a standby truncates to its point, which would otherwise empty the log. */
+  /**
+   * Lowers `compactedBelow` and `removedBelow` to the offset. Call before a standby truncates to its point, because a truncation below
+   * `compactedBelow` empties the log.
+   */
   async forgetLeaderCompactionBeyond(offset: Offset): Promise<void> {
     const { writer, compactionState } = this.#options
     await writer.runBetweenWrites(() => compactionState.limitTo(offset))

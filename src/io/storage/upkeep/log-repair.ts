@@ -30,7 +30,7 @@ interface LogRepairOptions extends Pick<LogComponents, 'localLog' | 'derived'> {
   readonly corruptionTracker: LogCorruptionTracker
 }
 
-/** The offsets of `CompactionLevel` default to 0. */
+/** `CompactionLevel` says how far the other replica has compacted its log and removed tombstones. Its offsets default to 0. */
 export interface RepairBatches extends Partial<CompactionLevel> {
   /** Batches from the other replica; those beyond the corrupt range are ignored. */
   readonly bytes: Uint8Array
@@ -214,7 +214,10 @@ export class LogRepair {
     )
   }
 
-  /** @throws VltavaError CORRUPT_MESSAGE if the fetched batches are invalid. */
+  /**
+   * Fetches and validates the next batches of the range, and records them in the log's producer, transaction and compaction state.
+   * @throws VltavaError CORRUPT_MESSAGE if they are invalid, or do not fit how far this log is compacted.
+   */
   async #fetchReplacement({ range, source }: RepairPlan, offset: Offset): Promise<ReplacementBatches> {
     const { compactionState, derived, writer, corruptionTracker, transactions } = this.#options
     // Replicas serve nothing below the log start offset, so fetch from there; they return the whole batch that contains it.
