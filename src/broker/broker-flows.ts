@@ -22,6 +22,7 @@ export interface BrokerServices
   readonly image: ClusterImage
   /** The newest metadata image; briefly ahead of `image` while partitions change their roles. */
   readonly newestImage: ClusterImage
+  /** Delays Kafka's Metadata responses during a failover, until the new leader is known. */
   readonly metadataDelay: FailoverMetadataDelay
   readonly produce: ProduceHandler
   readonly fetch: ConsumerFetch

@@ -37,7 +37,9 @@ import type { ReplicaAdjuster } from './replica-adjuster.ts'
 export interface BrokerHandlersOptions {
   readonly nodeId: NodeId
   readonly controller: Controller
+  /** Brings topics to their replication factor in the background. It learns of damaged logs from the heartbeats. */
   readonly replicaAdjuster: Pick<ReplicaAdjuster, 'onHeartbeat'>
+  /** The setting `auto.finalize`: whether the metadata version is raised without an operator once every node is upgraded. */
   readonly autoFinalize: string
   readonly log: Log
 }
@@ -46,6 +48,7 @@ type IsrRequest = RequestOf<typeof alterPartition>
 
 export class BrokerHandlers {
   readonly #options: BrokerHandlersOptions
+  /** Writes the topic defaults on which the configurations of all brokers agree to the metadata. */
   readonly #staticDefaults: StaticDefaultsAdopter
   readonly #lastIsrRequests = new Map<NodeId, Pick<IsrRequest, 'brokerEpoch' | 'sequence'>>()
 
@@ -75,6 +78,11 @@ export class BrokerHandlers {
     return { body: response }
   }
 
+  /**
+   * Renews the broker's session, and commits what its report changes, such as its fencing. The same batch enables the journal or finalizes
+   * an upgrade, if that is due. A broker that reports `logConflicts` (a leader lacks records of another replica) learns whether this
+   * controller acts on them. A standby gets the controller's clock, by which its next report is dated.
+   */
   async brokerHeartbeat({ body, connection }: Call<typeof brokerHeartbeat>): Reply<typeof brokerHeartbeat> {
     const { controller } = this.#options
     const identity = peerIdentity(connection)

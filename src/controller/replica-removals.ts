@@ -184,10 +184,12 @@ export class ReplicaRemovals {
   async #compareWith(keptId: NodeId, check: Check): Promise<string | null> {
     const { image, request } = check
     const partition = partitionOf(image, request)!
+    // A new replica need not read its records again, because it verified them as it copied them.
     const readsRecords = !addingReplicas(partition).includes(keptId)
     const kept: KeptLog | null = await this.#poll(keptId, check, (connection) =>
       connection.request(verifyReplica, { ...request, readsRecords }, REQUEST_TIMEOUT),
     )
+    // The broker's release cannot verify a log, so only damage that is already known counts.
     if (kept === null)
       return this.#options.replicaAdjuster.isKnownDamaged(keptId, request)
         ? `The log is damaged on broker ${keptId}.`

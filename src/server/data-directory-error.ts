@@ -102,6 +102,7 @@ function obstacleOf(found: FoundPath, path: string): FoundPath {
   return isAccessible && found.stats.isFile() ? (nearestVisible(dirname(path)) ?? found) : found
 }
 
+/** `obstacle` is the path that denies access, and `runner` the user that runs this process. Returns the cause and a remedy. */
 function permissionProblem(obstacle: FoundPath, directory: string, runner: Runner): string {
   const { path, stats } = obstacle
   const { ids } = runner

@@ -46,7 +46,7 @@ function makeAuthenticator(
     environment,
     secret,
     checkJwt: provider === null ? null : createJwtCheck(provider, environment),
-    // A controller-only node serves no clients, so it authenticates against its local metadata without catching up.
+    // The offset up to which the authenticator catches up with the metadata. A controller-only node serves no clients, so it does not wait.
     fetchCommitOffset: async (timeoutMs) =>
       (await broker()?.services.forward(describeQuorum, { timeoutMs }))?.committedOffset ?? 0,
   })

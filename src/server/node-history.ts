@@ -47,6 +47,7 @@ export interface NodeHistoryOptions extends Omit<InquiryOptions, 'own' | 'secret
 }
 
 export class NodeHistory {
+  /** Compares the histories of two nodes in their handshake. */
   readonly gate: HistoryGate
   readonly #options: NodeHistoryOptions
   readonly #marker: SupersededMarker
@@ -94,7 +95,8 @@ export class NodeHistory {
   }
 
   /**
-   * Call before the node listens. A node that was refused asks again, because it may have been made a standby since.
+   * Refuses to start on a superseded directory. Call before the node listens. A node that was refused asks the others again first, because
+   * it may have been made a standby since.
    * @throws VltavaError INVALID_REQUEST if a recovery of the directory was interrupted, INCONSISTENT_CLUSTER_ID if it was superseded
    */
   async checkDirectory(): Promise<void> {
@@ -113,13 +115,14 @@ export class NodeHistory {
   }
 
   /**
-   * Call before the controller takes part in an election. No broker serves without an elected controller.
+   * Asks the standbys whether one of them was recovered. Call before the controller takes part in an election: no broker serves without an
+   * elected controller.
    * @throws VltavaError INCONSISTENT_CLUSTER_ID if a standby belongs to a later recovery
    */
   askStandbys(storedLog: StoredLog): Promise<void> {
     const { nodeId: ownId, configuredPeers } = this.#options
     const standbys = storedStandbysOf(storedLog)
-    // The metadata of a standby may be old, and the recovery may have been made on a voter.
+    // A node that is a standby itself also asks the voters: its metadata may be old, and the recovery may have been made on a voter.
     if (!standbys.some(({ nodeId }) => nodeId === ownId)) return this.#ask(standbys, null)
     const image = storedLog.loadedSnapshot?.image
     const voters = image === undefined ? [] : voterAddressesOf(image, configuredPeers)

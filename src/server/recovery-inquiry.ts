@@ -12,6 +12,7 @@ import type { Environment } from './node-environment.ts'
 
 export interface InquiryOptions {
   readonly environment: Environment
+  /** This node's id, its cluster's id, and the last forced recovery that it belongs to. */
   readonly own: PeerHistory
   readonly incarnationId: IncarnationId
   readonly secret: Uint8Array
@@ -40,6 +41,7 @@ async function ask(
     // An inquiry adopts no recovery. A node that has no history yet chooses one later, once it runs.
     adopt: () => Promise.resolve(),
     onSuperseded: async (refusal, askToRejoin) => {
+      // The refusal counts even if the question about rejoining fails.
       answer = { ...refusal, voters: null }
       answer = { ...refusal, voters: await askToRejoin() }
     },

@@ -27,7 +27,7 @@ export interface RetryPolicy<E> {
 export interface Task<E> {
   /** A metric label, so it must come from a fixed set. */
   readonly name: string
-  /** What happens if the work throws. `fatal` ends the process. */
+  /** What happens if the work throws: `fatal` ends the process, and a policy retries the work. */
   readonly onError: 'fatal' | RetryPolicy<E>
   /** Marks a loop that removes data by its age. It also runs when a test skips time. */
   readonly isCleanup?: true
@@ -97,7 +97,7 @@ export class TaskScope {
     return resource
   }
 
-  /** Listens until this scope stops. Does nothing outside of a test cluster. */
+  /** A test cluster can skip time instead of waiting. This listens to those skips until this scope stops, and does nothing elsewhere. */
   listenToSkips(listener: SkipListener): void {
     const skips = timeSkipsOf(this.#environment.clock)
     if (skips !== undefined) this.own(skips.listen(listener))

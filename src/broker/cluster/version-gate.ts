@@ -30,6 +30,7 @@ export interface GatedFeature {
   readonly api: typeof enableShareGroups
 }
 
+/** Schedules, and a queue's order by key, limits and jitter, share one metadata version. `name` says which of them the caller needs. */
 export function jobControl(name: string): GatedFeature {
   return {
     name,
@@ -49,6 +50,7 @@ export const INDEXED_TOPICS: GatedFeature = {
 export class VersionGate {
   readonly #options: VersionGateOptions
   readonly #feature: GatedFeature
+  /** Set once the controller has enabled the feature, which this broker's image may not show yet. */
   #isConfirmed = false
   #opening: Promise<void> | null = null
 
@@ -62,7 +64,10 @@ export class VersionGate {
     return this.#isConfirmed || metadataVersion >= this.#feature.metadataVersion
   }
 
-  /** @throws VltavaError UNSUPPORTED_VERSION, COORDINATOR_NOT_AVAILABLE */
+  /**
+   * Asks the controller to enable the feature. Concurrent calls share one request.
+   * @throws VltavaError UNSUPPORTED_VERSION, COORDINATOR_NOT_AVAILABLE
+   */
   open(): Promise<void> {
     this.#opening ??= this.#enable().finally(() => {
       this.#opening = null

@@ -84,6 +84,7 @@ export class ShardWriter<R> {
   readonly #overlapTimer: WakeTimer
   /** From when the next append may overlap the writes in flight; null while an append is scheduled or in progress. */
   #overlapAtMs: number | null = Number.POSITIVE_INFINITY
+  /** Why an append has failed, or a write is overdue. `requireWritable` throws it until the next commit clears it. */
   #writesBlockedReason: string | null = null
 
   constructor(options: ShardWriterOptions<R>) {
@@ -129,7 +130,7 @@ export class ShardWriter<R> {
     this.#addBatches(write, records, { producerId, producerEpoch, isTransactional: true })
   }
 
-  /** `keys` are those whose state the marker changes. The caller must know that the log accepts it. */
+  /** Writes the marker that ends a transaction. `keys` are those whose state it changes. The caller must know that the log accepts it. */
   writeMarker(keys: Iterable<string>, marker: TransactionMarker, version: TransactionVersion): void {
     const write = this.#beginBatch([...keys, marker.producerId])
     write.batchedRecordCount++
@@ -195,6 +196,7 @@ export class ShardWriter<R> {
     return this.#options.role.hasEnded || this.#isStopped
   }
 
+  /** Readies the pending write for a batch of a transaction. The plain records before it are batched first, which keeps the order. */
   #beginBatch(keys: readonly WriteKey[]): BufferedWrite<R> {
     const write = this.#pendingWrite ?? this.#newBufferedWrite()
     this.#batchPlainRecords(write)

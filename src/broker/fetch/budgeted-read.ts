@@ -1,3 +1,5 @@
+// A broker limits the memory that the batches of its unsent responses take (`ResponseMemoryBudget`). This file applies that limit to a
+// single read that is no fetch: it reserves memory first, and releases it once the response is sent.
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {

@@ -14,7 +14,9 @@ export interface FetchRequest {
   readonly session: { readonly id: number; readonly epoch: number } | null
   readonly forgotten: readonly TopicPartition[]
   readonly keys?: readonly Uint8Array[] | undefined
-  /** Whether a session may delay a new high watermark, where `canDelayHighWatermark` agrees. Default false. */
+  /**
+   * Whether a fetch session may wait briefly before it reports a new high watermark, where `canDelayHighWatermark` agrees. Default false.
+   */
   readonly allowsLateHighWatermarks?: boolean
   /** Whether a session reports every listed partition in this response, even once `maxBytes` is reached. Default false. */
   readonly reportsAllPartitions?: boolean
@@ -60,7 +62,7 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
     data: PartitionData,
     position: Position,
   ): (Position & { readonly fetchOffset: Offset }) | null
-  /** Replaces `toPartitionResponse`. */
+  /** Builds the partition's part of the response, in place of the default `toPartitionResponse`. */
   toResponse?(data: PartitionData, position: Position): PartitionResponse
   /** Sends new high watermarks to the client without completing its long-polling fetch. */
   sendHighWatermarks?(updates: readonly HighWatermarkUpdate<Position>[], connection: Connection): void

@@ -1,5 +1,6 @@
-// The coordinator keeps a history of each group and queue for the console's charts: an hour of its lag and throughput, as a series of
-// steps. This file decides which groups have a history, within the memory budget `group_history`. It has no I/O and no timers.
+// The coordinator keeps a history of each group and queue for the console's charts: an hour of its lag and throughput, as a series of time
+// steps (`GroupSeries`). This file decides which groups have a history, within the memory budget `group_history`. It has no I/O and no
+// timers. The size of a history depends on the group's *extent*: its topics, and the number of its partitions.
 import type { Clock } from '../../base/clock.ts'
 import type { TopicName } from '../../model/ids.ts'
 import { LAG_SCAN_PARTITIONS_MAX } from '../../model/limits.ts'
@@ -68,7 +69,7 @@ export class GroupHistories {
     return this.#series.get(groupId) ?? this.#admit(groupId, extent)
   }
 
-  /** A queue's first write begins its history, so that its first attempts are counted too. */
+  /** Counts a write of a queue's state. The first one begins the queue's history, so that its first attempts are counted too. */
   onWrite(groupId: string, write: CountedWrite, topic: TopicName): void {
     const series =
       this.#series.get(groupId) ??
@@ -90,7 +91,7 @@ export class GroupHistories {
     this.#series.delete(groupId)
   }
 
-  /** Call after steps have ended, because a series then drops its outdated topics. */
+  /** Adds up the memory of the histories again. Call after time steps have ended, because a series then drops its outdated topics. */
   recount(): void {
     this.#usedBytes = 0
     for (const { sizeBytes } of this.#series.values()) this.#usedBytes += sizeBytes

@@ -44,6 +44,7 @@ function addMemberHandlers(router: AuthorizingRouter, groups: GroupCoordinator):
   router.handle(queueHeartbeat, async ({ body, connection }, permissions) => {
     if (!memberConnections.has(connection))
       memberConnections.set(connection, { onClose: (callback) => connection.onClose(callback) })
+    // `joinedAt` is the position in the coordinator's log at which the member joined. A forced recovery may have cut off its subscription.
     const isUndone = body.joinedAt && mayBeUndone(body.joinedAt, groups.positionOf(body.groupId))
     const response = await shareGroups.queueHeartbeat(
       body.groupId,
@@ -86,6 +87,7 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
   router.handle(resetQueue, async ({ body }, permissions) => {
     groups.refuseConsumerGroup(body.groupId)
     const caller = { protocol: 'native', permissions } as const
+    // A provisional reset changes no offset. It only adds the topics to the queue, so that their jobs can be cancelled.
     if (body.isProvisional) await shareGroups.addProvisionalTopics(body.groupId, body.partitions, caller)
     else await shareGroups.reset(body.groupId, body.partitions, caller)
     return { body: {} }

@@ -1,6 +1,7 @@
 // Serves a read that is filtered by key, when it starts before the end of the log. It finds the records of the keys one bounded step at a
-// time: through the key index if the topic has one, else by a scan. The matches are added to the read's `FilteredPage` as cuts, which here
-// means copies of batches with only the matching records.
+// time: through the key index if the topic has one, else by a scan. The read's *page* (`FilteredPage`) collects the result, and its
+// `nextOffset` is how far the search has come. Matches are added to it as cuts, which here means copies of batches with only the matching
+// records.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { AbortedBatches } from '../../core/log/aborted-batches.ts'
@@ -55,6 +56,7 @@ interface ScanStep extends KeyScan {
   /** Below `candidatesEnd`, only these offsets can match. Descending, so that passed ones are popped. */
   candidates: Offset[]
   candidatesEnd: Offset
+  /** The offset of each erased key's last erasure marker. The key's records before it do not match. */
   erasures?: Erasures
 }
 
@@ -79,6 +81,7 @@ export class KeyScanner {
     return partition.keyIndex === null ? this.#read(step, bytesLeft) : this.#lookUp(step, partition.keyIndex)
   }
 
+  /** Reads only the offsets that the key index has for the keys. It scans instead if the index cannot answer for the start of the step. */
   async #lookUp(step: ScanStep, index: KeyIndex): Promise<void> {
     const { replica, filter, page, endOffset } = step
     const startOffset = page.nextOffset
@@ -118,6 +121,7 @@ export class KeyScanner {
     return Promise.resolve(read).then((result) => this.#queue.run(() => this.#filterInTurn(step, result)))
   }
 
+  /** Filters the batches of one read. The queue runs one such call at a time. */
   async #filterInTurn(step: ScanStep, read: ReadResult): Promise<void> {
     const { environment, counters, readBuffers } = this.#services
     if (this.#bytesSinceYield >= SCAN_STEP_MAX_BYTES) {

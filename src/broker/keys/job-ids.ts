@@ -36,6 +36,7 @@ export interface JobItem {
   readonly id: Uint8Array
   /** null for a plain id. */
   readonly sendId: Uint8Array | null
+  /** What the key index has: `original` is the latest record with the id, and `own` is one that an earlier attempt of this send stored. */
   search: ItemSearch | null
 }
 
@@ -44,7 +45,9 @@ export class JobIds {
   readonly #services: JobIdServices
   readonly #role: LeaderRole
   readonly #deadlineMs: number
+  /** What all append requests for this partition share. */
   readonly #shared: PartitionJobs
+  /** The additions of timers that were in flight at any time during this request, by key and id. `findTimers` may have missed them. */
   readonly #overlapping: Map<string, Promise<TimerResult>>
   readonly #timers = new Map<JobItem, JobTimer>()
   readonly #finished = new Set<Offset>()
@@ -100,6 +103,7 @@ export class JobIds {
       return
     if (shared.empty === null || nowMs >= shared.empty.untilMs)
       shared.empty = { partitions: new Set(), untilMs: nowMs + EMPTY_TIMERS_TRUST_MS }
+    // An item with a `freeBelow` is a due timer that is being published, so it is not compared with the timers.
     const items = all.filter(({ request }) => request.job?.freeBelow === null)
     const results = await requestJobTimers(
       this.#services,
@@ -192,7 +196,10 @@ export class JobIds {
     return added?.then((result) => toResult(item, result, freeBelow)) ?? null
   }
 
-  /** No queue delivers an erased job, but its state lists the job as unfinished until a worker gets that far. */
+  /**
+   * Counts the job that has the item's id as finished if it is erased. No queue delivers such a job, but a queue's state lists it as
+   * unfinished until a worker gets that far.
+   */
   async #finishIfErased({ request: { key }, search }: JobItem): Promise<void> {
     const role = this.#role
     const { offset } = search!.original!
@@ -200,7 +207,7 @@ export class JobIds {
     if (!index || offset >= index.unerasedFrom) return
     const marker = await index.latestErasure(key, { startOffset: offset + 1, endOffset: index.coveredBelow })
     if (marker === null) return
-    // The marker may still be truncated, but an earlier leader may also have confirmed it.
+    // An uncommitted erasure marker decides nothing: it may still be truncated, but an earlier leader may also have acknowledged it.
     if (marker >= role.highWatermark)
       throw new VltavaError('KEY_INDEX_LOADING', 'The erasure of the key awaits its commit; try again.')
     this.#finished.add(offset)

@@ -47,6 +47,7 @@ export class FollowerLogChanges {
   readonly #log: PartitionLog
   readonly #replica: ReadableFollower
   #comparedFromOffset: Offset = 0
+  /** The leader could not compare the records below this offset, and they may be uncommitted. Not even a standby's point keeps them. */
   #doubtfulBelow: Offset = 0
   #localStartLoader: LocalStartLoader | null = null
   #hasGap: boolean
@@ -78,7 +79,7 @@ export class FollowerLogChanges {
     return this.#hasGap
   }
 
-  /** The leader's log start offset when the leader confirmed this log. The leader could not compare the records below it. */
+  /** The leader's log start offset when it found that this log matches its own. It could not compare the records below that offset. */
   get comparedFromOffset(): Offset {
     return this.#comparedFromOffset
   }
@@ -102,7 +103,7 @@ export class FollowerLogChanges {
     return this.#truncatedRecordCount
   }
 
-  /** Call when the leader has accepted the fetch position of a log that it had not confirmed, before the state machine sees that. */
+  /** Call when the leader accepts the fetch position of a log that was not known to match its own, before the state machine sees that. */
   onCompared(leaderLogStartOffset: Offset): void {
     const { stateMachine, pointGuard, key } = this.#options
     const log = { leaderLogStartOffset, highWatermark: stateMachine.highWatermark }

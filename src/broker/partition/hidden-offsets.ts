@@ -46,17 +46,23 @@ export class ScanQueue {
   }
 }
 
-/** Every aborted record precedes a marker, so a log without transactions is never scanned. Only local markers are known. */
+/**
+ * False if no scan is needed: every aborted record precedes a marker, and the last marker lies before the offset. The markers of records
+ * that are only in the object store are unknown, so those records are scanned.
+ */
 export function mayHideOffsetsFrom({ log }: Pick<Replica, 'log'>, offset: Offset): boolean {
   return offset <= log.transactions.lastMarkerOffset || hasOnlyRemoteFrom(log, offset)
 }
 
-/** In a log that is not compacted, only erasures and accepted losses leave gaps. */
+/** Whether erased records may have left gaps from the offset on. Without compaction, only erasures and accepted losses leave gaps. */
 export function mayHaveErasedFrom({ log }: Pick<Replica, 'log'>, offset: Offset): boolean {
   return offset < log.compaction.compactedBelow && !log.compaction.isEnabled
 }
 
-/** @throws VltavaError as `Replica.read` does */
+/**
+ * Counts the hidden offsets from `fromOffset` to `endOffset`, as far as the budget lasts.
+ * @throws VltavaError as `Replica.read` does
+ */
 export async function scanHiddenOffsets(replica: Replica, scan: HiddenScan): Promise<HiddenOffsets> {
   const { isolation, fromOffset, endOffset, waitsForStore, maxBytesWithRecord = scan.maxBytes } = scan
   const found = { count: 0, runStartOffset: fromOffset, runEndOffset: fromOffset, readBytes: 0 }

@@ -1,5 +1,8 @@
-// Opens and deletes the logs in a broker's data directory, and tracks which exist and which are offline. The registry decides
-// when, and never runs two operations on one partition at once.
+// Opens and deletes the logs in a broker's data directory, and tracks which exist and which are offline. `PartitionRegistry` decides when,
+// and never runs two operations on one partition at once.
+//
+// A log that may have the last copy of some records is not deleted but *set aside*: its directory is kept for the operator. On a standby,
+// `pointGuard` is told before a log loses records that the standby's point needs.
 
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'
@@ -73,6 +76,7 @@ export class LocalLogs {
     return this.#unhealthyLogs(({ log, hasGap }) => log.health.corruptRanges.length > 0 || hasGap)
   }
 
+  /** Marks a log as damaged that lacks the records between the end of its objects in the store and its local start. */
   reportGap(partition: Partition, topic: TopicImage): void {
     const { environment, onCorruption } = this.#options
     const { log, topicId } = partition
@@ -217,8 +221,9 @@ export class LocalLogs {
       await this.#options.pointGuard.beforeDiscard(key, 0, 'this node is no longer a standby')
     if (this.#unsortedLogs.has(key)) return await this.#setAside(key)
     const { savedTails } = directory.topicDirectories
+    // Set if this replica has refused a leader that lacked committed records, or failed to save such records before a truncation.
     const conflictEpoch = conflicts.refusals.get(key)?.leaderEpoch ?? savedTails.failed.get(key)
-    // A reassignment decides to move records, not to give up those that the new replicas lack.
+    // Such a log is set aside: a reassignment decides to move records, not to give up those that the new replicas lack.
     if (topic !== null && conflictEpoch !== undefined) {
       await directory.closePartition(target)
       const path = await directory.setPartitionAside(target, `conflict-${conflictEpoch}`)
@@ -266,8 +271,9 @@ export class LocalLogs {
 }
 
 /**
- * Timers hold the values of delayed records, and the state of a queue holds error texts. Only compaction removes those of an erased
- * key, so it must begin as early as an erasure does. The getters follow a change of the broker's setting.
+ * Shortens the compaction lags of the timer and offsets topics. Timers hold the values of delayed records, and the state of a queue holds
+ * error texts. Only compaction removes those of an erased key, so it must begin as early as an erasure does. The getters follow a change of
+ * the broker's setting.
  */
 function withErasureLag(
   configured: LogSettings,

@@ -22,7 +22,9 @@ export class LocalStartLoader {
     this.#options = options
   }
 
-  /** Returns a start from which the leader can serve, or null while there is none yet. */
+  /**
+   * Returns the loaded state if the leader has the records from its border on. Otherwise it returns null, and starts a load if one is due.
+   */
   poll(leaderLocalStartOffset: Offset): LocalStart | null {
     const { environment, tasks, log } = this.#options
     const loaded = this.#loaded
@@ -43,12 +45,13 @@ export class LocalStartLoader {
     return null
   }
 
+  /** Loads the state at the first border from `offset` on, or at the newest border for null. `history` reads the partition's objects. */
   async #load(offset: Offset | null, run: TaskRun): Promise<void> {
     const { environment, log, history } = this.#options
     this.#isLoading = true
     try {
       await history().beforeDiscard(log)
-      // `beforeDiscard` reads the objects of the whole log, so the range may have moved on meanwhile.
+      // `beforeDiscard` throws if the store has damaged objects of this log's records. It reads them all, so the range may have moved on.
       const range = log.remoteRange
       if (range === null) return
       const border = offset !== null && offset > range.startOffset ? offset : range.endOffset

@@ -17,6 +17,7 @@ import { RemoteAlignment, type RemoteAlignmentOptions } from './remote-alignment
 
 export interface RemoteTargetState {
   readonly remoteLog: RemoteLog
+  /** Reads the partition's objects. */
   readonly history: () => PartitionHistory
   /** Requests another `Partition.update`, because the log is now ready to lead. */
   readonly onPrepared: () => void
@@ -35,7 +36,7 @@ export class RemoteReplica {
   readonly #host: Host
   readonly #services: Services
   #target: RemoteTargetState
-  /** The background work of the current role; null until the role needs any. */
+  /** The current role's background work that brings the local log in line with the objects; null until the role needs any. */
   #alignment: RemoteAlignment | null = null
 
   constructor(host: Host, target: RemoteTargetState, services: Services) {
@@ -59,6 +60,7 @@ export class RemoteReplica {
     return this.#alignment?.preparationProblem ?? null
   }
 
+  /** The offset below which the objects can stand in for the local records, so that those may be deleted; 0 without a role or objects. */
   get localDeletableBelow(): Offset {
     const { key, log, leader, follower } = this.#host
     const role = leader ?? follower

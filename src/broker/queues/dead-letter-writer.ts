@@ -38,8 +38,10 @@ export interface DeadLetterWriterOptions extends BrokerContext {
   readonly warnings: RateLimitedLog
   readonly id: SharePartitionId
   readonly role: LeaderRole
+  /** The share partition's state, which knows the records that wait for a dead letter. */
   readonly core: SharePartition
   readonly reader: ShareLogReader
+  /** Stores that state at the group's coordinator. `confirm` forces a write even if nothing has changed. */
   readonly stateWriter: ShareStateWriter
   readonly onWritten: () => void
 }
@@ -176,6 +178,7 @@ export class DeadLetterWriter {
   }
 }
 
+/** Whether a missing record was erased: the topic is not compacted, and it has a key index or holds replayed dead letters. */
 function losesRecordsOnlyToErasures({ log, limits }: LeaderRole): boolean {
   return (
     !log.settings.cleanupCompacts &&

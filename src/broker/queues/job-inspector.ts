@@ -1,4 +1,6 @@
-// Lists and describes the jobs of a share partition that this broker leads, whether or not a worker runs.
+// Lists and describes the jobs of a share partition that this broker leads, whether or not a worker runs. The state of a job comes from a
+// *view* of the share partition, as *spans*: ranges of offsets whose jobs are in the same state. Its timestamp and a preview of its content
+// come from a scan of the log.
 
 import { type JobSpan, jobAt, jobSpans, outlivesRecord } from '../../core/queues/job-spans.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -37,6 +39,7 @@ export class JobInspector {
     return this.admit(() => this.#describe(request, showsContent))
   }
 
+  /** Serves a request, unless too many are in flight. */
   async admit<Result>(serve: () => Promise<Result>): Promise<Result> {
     if (this.#requestCount >= REQUESTS_IN_FLIGHT_MAX)
       throw new VltavaError(
@@ -59,6 +62,7 @@ export class JobInspector {
     const { role, readableEndOffset } = view
     const heldBackOffset = role.bounds[view.isolation] < role.highWatermark ? readableEndOffset : null
     const ranges = [...jobSpans(view.current, view, fromOffset)].filter((span) => span.state === state)
+    // Jobs that are running or await their dead letter *outlive* their record: they are listed even if the log has lost it.
     const isolation = outlivesRecord(state) ? 'highWatermark' : view.isolation
     const { records, nextOffset } = await this.scan(role, { ranges, limit, isolation, showsContent })
     const jobs: Job[] = []
@@ -82,7 +86,7 @@ export class JobInspector {
       )
     const found = jobAt(view.current, view, offset)
     if (found === 'deleted' || found === 'uncommitted') return { ...NO_DETAILS, offset, state: found }
-    // Until it is stored, a failover would deliver a finished job again.
+    // Store the state before reporting the job as finished. Until then, a failover would deliver the job again.
     if (found === 'finished' && jobAt(view.stored(), view, offset) !== 'finished') {
       const error = await loaded?.stateWriter.confirm()
       if (error) throw new VltavaError('COORDINATOR_NOT_AVAILABLE', error.message)

@@ -1,5 +1,6 @@
-// The share partitions that this broker leads, and the sessions of their members
-// (docs/adr/0060-a-leader-hands-out-records-and-the-coordinator-stores-them.md).
+// Keeps the share partitions that this broker leads, and the sessions of the queues' members (ADR 60). A *host* (`SharePartitionHost`) runs
+// one share partition: it loads the state from the group's coordinator, hands out records, and stores the changes there. A *session*
+// (`MemberSession`) is one member at this broker. Hosts and sessions are created on first use.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { totalBytes } from '../../base/bytes.ts'
@@ -57,7 +58,10 @@ export class ShareManager implements ShareSessions {
   readonly #context: ShareContext
   readonly #sessions = new Map<string, MemberSession>()
   readonly #hosts = new Map<string, SharePartitionHost>()
-  /** By group, while it has a loaded partition. */
+  /**
+   * Lets the partitions of a queue store their states together, by delaying writes that are not urgent. By group, while it has a loaded
+   * partition.
+   */
   readonly #sharedWrites = new Map<string, SharedWrites>()
   #lockCount = 0
   #isShuttingDown = false
@@ -93,6 +97,7 @@ export class ShareManager implements ShareSessions {
     return this.#context.readBudget
   }
 
+  /** Returns the member's session on this connection. A new session replaces the one that the member had on another connection. */
   open({ groupId, memberId }: ShareMember, connection: FetchConnection): MemberSession {
     const { environment, budget, settings, registry } = this.#options
     const key = memberKey(groupId, memberId)
@@ -138,13 +143,14 @@ export class ShareManager implements ShareSessions {
     }
   }
 
+  /** Why partitions of the queue deliver none of their waiting records. */
   blockagesOf(groupId: string): PartitionBlockage[] {
     return [...this.#hosts.values()].flatMap((host) =>
       host.id.groupId === groupId ? (host.blockage ?? []) : [],
     )
   }
 
-  /** Does nothing unless this broker leads the partition. Without sessions, it is unloaded once its dead letters are written. */
+  /** Loads a share partition, if this broker leads its partition. Without sessions, it is unloaded once its dead letters are written. */
   load({ groupId, topicId, partition }: SharePartitionId): void {
     const leader = this.#options.registry.find(partitionKey(topicId, partition))?.leader ?? null
     if (leader !== null && !this.#options.tasks.isStopped) this.#hostOf(groupId, { topicId, partition })
@@ -164,6 +170,7 @@ export class ShareManager implements ShareSessions {
     this.#sharedWrites.get(groupId)?.startDelayed()
   }
 
+  /** A permit is the coordinator's permission to deliver one job of a queue that has a concurrency limit or a rate limit. */
   onPermitsOffered(id: SharePartitionId): void {
     this.findHost(id)?.controls?.onPermitsOffered()
   }
@@ -172,6 +179,10 @@ export class ShareManager implements ShareSessions {
     for (const host of this.#hosts.values()) host.controls?.onImage()
   }
 
+  /**
+   * Stores the delayed writes. If deliveries are stored, it also stores that those in progress do not count, so that the stop costs no job
+   * an attempt.
+   */
   async storeBeforeShutdown(): Promise<void> {
     this.#isShuttingDown = true
     const uncounted = [...this.#hosts.values()].flatMap((host) => host.stopPersistingDeliveries() ?? [])

@@ -1,4 +1,6 @@
-// A leader's log as its queues see it: without the erased records that the cleaner has yet to remove (ADR 117).
+// A leader's log as its queues see it: without the erased records that the cleaner has yet to remove (ADR 117). After each read, it asks
+// the key index for later erasure markers of the keys that were read, and drops the records that those cover. A marker is *pending* until
+// the cleaner has removed its records, and *applied* from then on.
 import { erasableKeys, withoutErasedRecords } from '../../core/queues/erased-records.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -40,6 +42,7 @@ export class UnerasedLog implements Pick<Replica, 'log' | 'hasEnded' | 'read'> {
     const read = this.#role.read(request)
     const filter = (result: ReadResult): UnerasedRead | Promise<UnerasedRead> => {
       const index = this.#hosted?.keyIndex
+      // No record from `unerasedFrom` on is erased, so such a read needs no filter.
       return !index || request.offset >= index.unerasedFrom
         ? { ...result, checkedBelow: this.log.logEndOffset }
         : this.#filter(result, index, { fromOffset: request.offset, erasedBelow })

@@ -52,6 +52,10 @@ export class ClientAddresses {
     })
   }
 
+  /**
+   * The node's URL on the caller's listener; null if it has none. If this node only guessed its own, the caller gets the URL that it
+   * dialed.
+   */
   #urlOf(nodeId: NodeId): string | null {
     const listener = this.#listener
     if (listener === undefined) return null

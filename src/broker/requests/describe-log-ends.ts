@@ -8,6 +8,7 @@ import { type LogReport, REPORTED_EPOCHS_MAX } from '../../model/unclean-electio
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
+/** The controller must ask again: this broker has yet to apply the metadata, to open the log, or to stop writing to it. */
 const PENDING = { isPending: true, log: null } as const
 
 export function handleDescribeLogEnds(
@@ -25,7 +26,7 @@ export function handleDescribeLogEnds(
       if (hosted !== null) {
         if (!hosted.isWithoutRoleIn(leaderEpoch)) return PENDING
         const refusal = registry.conflicts.refusals.get(key)
-        // An earlier leader may have caught up since.
+        // Name the last leader if this replica found that it lacks committed records. An earlier leader may have caught up since.
         const refusedLeader = refusal?.leaderEpoch === leaderEpoch - 1 ? refusal.leaderId : undefined
         return { isPending: false, log: { ...reportOf(hosted), refusedLeader } }
       }
@@ -43,7 +44,7 @@ function reportOf({ log, highWatermark, remote }: Partition): LogReport {
     logStartOffset,
     logEndOffset,
     highWatermark,
-    // A leader that wrote nothing has begun an epoch too, which says nothing about its records.
+    // Epochs without records are left out: a leader that wrote nothing has begun an epoch too.
     epochs: log.epochs.entries
       .filter(({ startOffset }) => startOffset < logEndOffset)
       .slice(-REPORTED_EPOCHS_MAX),

@@ -48,6 +48,10 @@ export class DescribeReplicasHandler {
     return remoteRange !== null || (topic !== undefined && isTiered(topic.configs))
   }
 
+  /**
+   * A topic that is not tiered has objects after a restore. Its records are then `left` in the store, `kept` there on request, or
+   * `downloading`.
+   */
   #inPlace({ topicId, partition }: PartitionLog): Pick<Tiers, 'inPlace'> {
     const topic = this.#registry.appliedImage.topics.get(topicId)
     if (topic === undefined || isTiered(topic.configs)) return {}

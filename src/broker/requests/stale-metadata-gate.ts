@@ -50,6 +50,7 @@ export class StaleMetadataGate {
     )
   }
 
+  /** Whether this broker's lease has expired for a partition of the topic, which may then have a leader that this broker does not know. */
   #isInDoubt(name: string, { topics, topicIds }: ClusterImage): boolean {
     const topic = topics.get(topicIds.get(name) ?? '')
     if (topic === undefined) return false

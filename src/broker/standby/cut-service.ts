@@ -18,7 +18,7 @@ const OMIT_NOTHING: OutagePolicy = { noteUnavailable: () => false, noteAvailable
 export class CutService {
   readonly #context: BrokerContext
   readonly #cutter: ClusterCutter
-  /** A standby that has given up on a request may start another. */
+  /** A standby repeats its request until the cut is ready. Each has room for two calls, since it may give up on one and start another. */
   readonly #calls: PolledCalls<Response>
   #latest: Promise<unknown> = Promise.resolve()
   /** The cut that begins after the one in progress. All requests that arrive until then share it. */
@@ -30,6 +30,7 @@ export class CutService {
     this.#calls = new PolledCalls(context, 'standby-cut', 2 * STANDBYS_MAX)
   }
 
+  /** `delayMs` is how long after the first request the cut began. It is null while the cut is not ready. */
   async handle(request: RequestOf<typeof takeStandbyCut>): Promise<Response> {
     const result = await this.#calls.poll(request, async () => {
       const arrivedAtMs = this.#context.environment.clock.monotonicMs()
@@ -59,7 +60,7 @@ export class CutService {
 function toPartitionPoint(target: CutPartition, imageBefore: ClusterImage): PartitionPoint {
   const { topicId, partition, leaderEpoch, cut } = target
   const remoteLog = partitionOf(imageBefore, target)?.remoteLog
-  // A backup starts after damaged objects. A standby has the same objects as the cluster, with their damage.
+  // The cut omits damaged objects, for the sake of backups. A standby has the same objects as the cluster, so it starts before them.
   const logStartOffset = cut.omitted?.startOffset ?? cut.logStartOffset
   return {
     topicId,

@@ -33,7 +33,10 @@ export interface PublishedJobs {
   readonly failed: WriteResult[]
 }
 
-/** Throws if the timer topic fails; a target's failure is a result. */
+/**
+ * Runs the three steps. Each of `writes` holds the due timers of one target partition, and `log` is their partition of the timer topic. It
+ * throws if the timer topic fails; a target's failure is a result.
+ */
 export async function publishJobs(
   context: BrokerContext,
   log: TimerLog,

@@ -22,7 +22,7 @@ export interface ScheduleUpsertOptions extends Pick<BrokerContext, 'image' | 'fr
 export type FirstRuns = ReadonlyMap<number, ScheduleProgress | Refusal>
 
 /**
- * The schedules that are replaced must not run until the batch is appended.
+ * Plans the first run of each upsert in a batch. The caller must keep the replaced schedules from running until the batch is appended.
  * @throws VltavaError NOT_ENOUGH_REPLICAS, which producers retry
  */
 export async function planFirstRuns(
@@ -48,6 +48,7 @@ export async function planFirstRuns(
     const run = await calculator.calculate(schedule, cache, (nextTime) =>
       planUpsert(nextTime, index.findSchedule(topicId, id), nowMs),
     )
+    // A string says why the schedule is invalid.
     if (typeof run === 'string') return new Map([[recordIndex, invalid(run)]])
     runs.set(recordIndex, run)
   }

@@ -13,7 +13,7 @@ import type { Offset } from '../../model/ids.ts'
 const RECORDS_AFTER_MARKER_MAX = 4_096
 
 /**
- * Resolves to null if the markers that are due have no such record.
+ * Returns the aborted records that follow an erasure marker of their key, for the markers that `isDue` accepts; null if there are none.
  * @throws VltavaError if the index or the log cannot be read just now
  */
 export async function findAbortedCopies(

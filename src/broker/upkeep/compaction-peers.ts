@@ -65,7 +65,7 @@ export class CompactionPeers {
     return isCurrent ? poll.cleanedByAllBelow : 0
   }
 
-  /** @param nowMs the wall time; null while it is not trusted. */
+  /** Asks the other brokers about the partitions that wait for them. `nowMs` is the wall time, or null while that is not trusted. */
   async poll(nowMs: number | null): Promise<void> {
     const { registry, identity } = this.#options
     const polls = new Map<PartitionKey, PartitionPoll>()
@@ -96,6 +96,7 @@ export class CompactionPeers {
     this.#lastPolls = new Map()
   }
 
+  /** Responds to another broker's poll, and asks the logs here to compact as far as that broker wants. */
   handle({ partitions }: Request): ResponseOf<typeof compactionProgress> {
     const cleanedBelow = partitions.map(({ topicId, partition, leaderEpoch, wantedBelow }) => {
       const hosted = this.#options.registry.find(partitionKey(topicId, partition))

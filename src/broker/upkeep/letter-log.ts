@@ -34,7 +34,7 @@ const REQUESTS_IN_FLIGHT_MAX = 8
 
 export interface Erasure extends Source {
   readonly key: Uint8Array
-  /** The offset of the marker. */
+  /** The offset of the erasure marker in the source. */
   readonly offset: Offset
 }
 
@@ -98,6 +98,7 @@ export class LetterLog {
   #position: ScanPosition
   /** The sources of the letters below the position. */
   readonly #sources = new Map<string, CheckedSource>()
+  /** Set if `#sources` is full and lacks a source. New markers there would go unnoticed, so each check scans again. */
   #hasUnlistedSources = false
   #isCutShort = false
   /**

@@ -1,5 +1,6 @@
-// Lets an operator give up corrupt records that no repair can bring back. Only the leader does so. Followers with the
-// same damage then repair it from the leader.
+// Lets an operator give up corrupt records that no repair can bring back. The operator first lists the corrupt ranges, and then accepts
+// their loss. The leader checks that no other replica has the records, and removes the ranges from its log. Followers with the same damage
+// then repair it from the leader. "Erase" means that removal here, and not the erasure of a key.
 import { operand } from '../../base/printable.ts'
 import { type ClusterImage, hostsOf, isStandbyNode, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -48,7 +49,7 @@ export function addRecordLossHandlers(
   })
   router.handle(acceptRecordLoss, async ({ body }) => {
     await repairer.betweenRepairs(() => acceptLoss(options, body))
-    // The repair task would count as failing until the end of its backoff.
+    // Wake the repair task, which would otherwise count as failing until the end of its backoff.
     repairer.wake()
     return { body: {} }
   })

@@ -1,4 +1,5 @@
-// Reads an apply file, and finds every problem that can be found without a cluster.
+// Reads the YAML file of `vltava apply`, which declares the desired topics, groups, ACLs, quotas and broker settings. It finds every
+// problem that can be found without a cluster. `reader.report` collects a problem and returns null, so reading goes on after one.
 
 import { withPlainNumbers } from '../../client/common/config-units.ts'
 import { checkGroupConfigValue, GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'

@@ -131,7 +131,7 @@ async function fetchAt(
   throw new VltavaError('OFFSET_NOT_AVAILABLE', `${cluster.name} failed to ${action}: it sent no records.`)
 }
 
-/** A retry may append the batch twice. */
+/** Appends the batch with acks=all. A retry may append it twice. */
 export function appendBatch(cluster: KafkaCluster, where: TopicPartition, batch: Uint8Array): Promise<void> {
   const { topic, partition } = where
   return cluster.retrying(async () => {

@@ -159,6 +159,7 @@ function asText(item: DumpItem): string {
   }
 }
 
+/** A *fence* is a journal entry that voids the earlier entries of one log. */
 function journalEntryAsText({ sequence, entry, isVoid }: JournalEntryItem): string {
   const start = `sector ${sequence}  ${entry.key}`
   if (entry.kind === 'fence') return `${start}  fence: its earlier entries are void`

@@ -165,6 +165,7 @@ export function requireNodeIds(nodeIds: readonly NodeId[], countMax: number, met
   }
 }
 
+/** Gives the controller `CONTROLLER_WAIT_MS` to respond, and then resolves to the first response of a node that may be a standby. */
 async function askStandbys(call: Call): Promise<ResponseOf<typeof describeStandbys>> {
   const { anyBroker, environment } = call.context
   const { promise, resolve } = deferred<void>()

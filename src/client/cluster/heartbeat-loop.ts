@@ -16,6 +16,7 @@ import { Coordinator } from './coordinator.ts'
 /** How long `close` tries to leave the group. Failing that, the coordinator removes the member by itself. */
 export const LEAVE_TIMEOUT_MS = 2_000
 
+/** The part that differs between consumer groups and share groups: it builds the requests, and acts on their results. */
 export interface HeartbeatSender<Response> {
   /** The timeout for finding the coordinator, and the least one for a heartbeat. */
   readonly timeoutMs: () => number
@@ -39,6 +40,7 @@ export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: numb
   readonly #sleeper: InterruptibleSleep
   /** Whether to send the next heartbeat as soon as the one in flight completes, without waiting for the heartbeat interval. */
   #isDue = false
+  /** The connection of the last heartbeat; null before the first. If it closes, the next heartbeat goes out at once. */
   #watched: { readonly connection: Connection; readonly stop: () => void } | null = null
   #running: Promise<void> = Promise.resolve()
 

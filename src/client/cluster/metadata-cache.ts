@@ -46,6 +46,7 @@ export class MetadataCache {
   /** The last failure, if it was an authentication error. `retain` clears it, so that a new caller tries again. */
   #authError: VltavaError | null = null
   readonly #freezeDetector: ProcessFreezeDetector
+  /** When the first refresh began, less `frozenMs` at that time. Adding the current `frozenMs` skips the pauses of the process since. */
   #bootstrapStartExcludingPausesMs: number | null = null
   #isClosed = false
 

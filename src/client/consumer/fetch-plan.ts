@@ -119,7 +119,10 @@ export function nextFetchByteLimit(buffer: {
   return freeBytes < Math.min(maxPartitionBytes, shareBytes) ? null : Math.min(freeBytes, maxBytes)
 }
 
-/** Causal ordering needs records of all partitions at once, so fetches use half of the buffer and each partition a share. */
+/**
+ * With `causal`, a record waits for the records of other partitions that it depends on. The buffer must then have room for all partitions
+ * at once, so fetches use half of it, and each partition a share.
+ */
 export function causalFetchLimits(
   options: Pick<FetchOptions, 'causal' | 'maxBufferedBytes' | 'maxPartitionBytes'>,
   { brokersCount, partitionsCount }: { readonly brokersCount: number; readonly partitionsCount: number },

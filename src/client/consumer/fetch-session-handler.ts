@@ -45,6 +45,7 @@ export class FetchSessionHandler {
   readonly brokerId: NodeId
   readonly connection: Connection
   readonly pollBackoff = new PollBackoff()
+  /** Runs the session's protocol: it knows what the broker has been told, and builds the incremental requests. */
   readonly #sessionReader: FetchSessionReader<PendingFetch>
   readonly #pendingFetches = new Map<PartitionKey, PendingFetch>()
   readonly #pendingCountByTopic = new Map<TopicId, number>()
@@ -200,6 +201,7 @@ export class FetchSessionHandler {
     )
   }
 
+  /** Forgets and returns the partition requests that a failed fetch has ended. With a session, those are all pending requests. */
   handleFailure(request: SessionRequest<PendingFetch>): readonly PendingFetch[] {
     // If a sessionless fetch failed, keep the partitions that a newer fetch has requested, or they would never get a response.
     const lost =

@@ -11,7 +11,7 @@ import { isFetchErrorFinal, isOutOfRangeFinal } from './fetch-error-rules.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
-/** Whether the consumer is known to have been in its group at some time after this one, by the monotonic clock. */
+/** Whether the consumer is known to have been a member of its group at some time after `sinceMs`, by the monotonic clock. */
 export type ConfirmMembership = (sinceMs: number) => boolean
 
 type ErrorHandlerOptions = FetchOptions & {
@@ -86,6 +86,7 @@ export class PartitionErrorHandler {
     this.#refreshLeader(state)
   }
 
+  /** Retries while the error may come from a deposed leader. Then it resets the position, or fails the partition, by `autoOffsetReset`. */
   handleOffsetOutOfRange(
     state: PartitionState,
     response: { readonly error: VltavaError; readonly logStartOffset: Offset },
@@ -113,8 +114,9 @@ export class PartitionErrorHandler {
   }
 
   /**
-   * An unclean election or a restored disk has lost records that were already consumed (REP-13). Continuing would miss the
-   * records written in their place. `end` is the leader's highest epoch up to `lastFetchedEpoch`, with its end offset.
+   * Goes back to where the leader's log diverges from the consumed records; with `autoOffsetReset` `none`, it fails the partition. An
+   * unclean election or a restored disk has lost those records (REP-13), and continuing would miss the ones written in their place. `end`
+   * is the leader's highest epoch up to `lastFetchedEpoch`, with its end offset.
    */
   handleLogDivergence(state: PartitionState, end: EpochEnd): void {
     const { partition, position } = state

@@ -70,7 +70,7 @@ interface ConsecutiveFetchErrors {
   readonly reportedAtMs: number
 }
 
-/** Its times are monotonic. */
+/** An open transaction that holds back the partition's last stable offset. Its times are monotonic. */
 interface TrackedTransaction {
   transactionalId: string | null
   readonly producerId: number
@@ -125,6 +125,7 @@ class PartitionFetchStatus {
   }
 }
 
+/** With the option `causal`: the record at `offset` waits until the record that it depends on, in another partition, has been delivered. */
 export interface CausalDependencyWait {
   readonly topic: string
   readonly offset: Offset
@@ -185,7 +186,7 @@ export class PartitionState {
     return phase === 'locating' || (phase === 'fetching' && !this.#isPaused)
   }
 
-  /** Makes the next plan and the next fetch look at this partition. Neither scans all partitions. */
+  /** Makes the next planning of requests, and the next fetch of the session, look at this partition. Neither scans all partitions. */
   markChanged(): void {
     this.#planQueue?.add(this)
     this.sessionWatch?.changed.add(this.sessionWatch.key)

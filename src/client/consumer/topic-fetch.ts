@@ -102,6 +102,10 @@ export class TopicFetch {
     return this.#topicView !== null
   }
 
+  /**
+   * Decides which partitions need a request, and at which broker. Returns null while the topic cannot be read, as before its metadata
+   * arrives.
+   */
   plan(nowMs: number, metadataUpdated: boolean): Pick<FetchPlan, 'byBroker' | 'earliestRetryAtMs'> | null {
     const previousView = this.#topicView
     this.#topicView = this.#resolveTopic(nowMs)

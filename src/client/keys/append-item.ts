@@ -37,6 +37,7 @@ export interface AppendItem extends KeyCall, ItemOptions {
   readonly partition: PartitionIndex | undefined
   readonly dependsOn: readonly TokenPosition[] | null
   readonly batch: Uint8Array
+  /** Where the last attempt went; null before the first. */
   lastTarget: Target | null
 }
 
@@ -119,10 +120,15 @@ export function toAppendItem(
   }
 }
 
+/**
+ * A delayed job, or one whose id is unique only until it is finished, gets a random *send id*. That tells its retry from another send of
+ * its id.
+ */
 export function needsSendId({ job }: ItemOptions): boolean {
   return job !== undefined && (job.isUntilFinished || job.delay !== null)
 }
 
+/** Items of a topic with the same *order key* are sent in order. Items without one may be sent in any order. */
 export function orderKeyOf(key: Uint8Array): string {
   return `k${toByteString(key)}`
 }

@@ -1,8 +1,8 @@
-// Holds a producer's batches per partition, in order, until they are acknowledged; no I/O. `RecordAppender` appends records, and
-// the sender drains batches and reports their outcomes.
+// Holds a producer's batches per partition, in order, until they are acknowledged; no I/O. `RecordAppender` appends records, and the sender
+// drains batches and reports their outcomes. An *attempt* is one send of one batch, and a *sealed* batch takes no more records.
 //
-// A partition has up to five batches in flight, or one request if the leader cannot verify their order (ADR 28). Records
-// accumulate in the last batch meanwhile, so batches grow with the load.
+// A partition has up to five batches in flight, or one request if the leader cannot verify their order (ADR 28). Records accumulate in the
+// last batch meanwhile, so batches grow with the load.
 import { assert } from '../../base/assert.ts'
 import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -339,7 +339,10 @@ function lastBatchSize({ batches, lastBatchBytes }: PartitionQueue): number {
   return batches.at(-1)?.sizeBytes ?? lastBatchBytes
 }
 
-/** After a failure only the first batch is sent, because the leader would reject the following ones along with it. */
+/**
+ * Whether the partition may send another batch. While one is in flight, that needs sequence numbers by which the leader can check their
+ * order. After a failure only the first batch is sent, because the leader would reject the following ones along with it.
+ */
 function maySend({ batches, attempts, sequence, retryState }: PartitionQueue): boolean {
   if (attempts.length >= Math.min(batches.length, BATCHES_IN_FLIGHT_MAX)) return false
   if (attempts.length === 0) return true

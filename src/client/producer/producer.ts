@@ -64,8 +64,10 @@ export class Producer {
   readonly #accumulator: Accumulator
   readonly #appender: RecordAppender
   readonly #sender: Sender
+  /** The calls that wait for buffer space, in order. */
   readonly #bufferWaiters: BufferWaiters
   readonly #onClosed: (producer: Producer) => void
+  /** The sends that typed topics have accepted but not passed to this producer yet, as while an asynchronous codec encodes them. */
   readonly #accepted = new AcceptedWrites()
   #closing: Promise<void> | null = null
   /**
@@ -235,6 +237,7 @@ export class Producer {
     }
   }
 
+  /** Why no record is accepted, if so: the producer is closed, or in Cloudflare Workers the client belongs to another request. */
   #refusal(): VltavaError | null | undefined {
     return this.#isClosed ? closedError('producer') : this.#context.environment.crossRequestError?.()
   }

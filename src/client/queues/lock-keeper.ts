@@ -1,5 +1,8 @@
-// Keeps the record locks that a queue consumer holds on one connection. A lock expires unless it is renewed, and the broker then delivers
-// its records again. The keeper renews each lock until its records are acknowledged, and aborts the handlers of a lock that is lost.
+// Keeps the record locks that a queue consumer holds on one connection. A lock covers the records that one fetch acquired in one partition,
+// and a *delivery* is one of those records. A lock expires unless it is renewed, and the broker then delivers its records again. The keeper
+// renews each lock until its records are acknowledged, and aborts the handlers of a lock that is lost.
+//
+// A lock that may have expired is *in doubt*: no handler starts on its records until a renewal has settled that.
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -68,7 +71,7 @@ export class LockKeeper {
     if (--delivery.lock.heldCount === 0) this.#locks.delete(delivery.lock)
   }
 
-  /** Returns whether one of the locks has any of the jobs. */
+  /** Cancels the deliveries of these jobs. Returns whether one of the locks has any of them. */
   cancel(jobs: CancelledJobs): boolean {
     for (const lock of this.#locks) if (cancelDeliveries(lock, jobs)) return true
     return false
@@ -104,6 +107,9 @@ export class LockKeeper {
     if (this.#locks.size > 0) this.#context.wakeAt(this.#dueMs)
   }
 
+  /**
+   * Gives up the locks in partitions that the broker no longer leads. Those in a partition with a new leader epoch become due for renewal.
+   */
   checkLeaders(brokerId: NodeId, nowMs: number): void {
     for (const lock of this.#locks) {
       const { topic, partition, leader, leaderEpoch } = lock.partition
@@ -184,7 +190,10 @@ export class LockKeeper {
     this.#lose(lock.deliveries, error)
   }
 
-  /** A verdict that was reached in time is still sent: the broker decides whether it counts. */
+  /**
+   * Aborts and reports the deliveries that have no outcome yet. An outcome that was reached in time is still sent: the broker decides
+   * whether it counts.
+   */
   #lose(deliveries: readonly Delivery[], error: VltavaError): void {
     for (const delivery of deliveries) {
       if (delivery.status !== 'open') continue

@@ -1,6 +1,6 @@
-// A queue consumer's share session at one broker. It turns the records that a fetch has acquired into deliveries, renews their locks
-// (`LockKeeper`), and sends their acknowledgements (`Acknowledger`). The locks belong to one connection, so the session ends with that
-// connection.
+// A queue consumer's share session at one broker. It turns the records that a fetch has acquired into *deliveries*, one for each record
+// that a handler is to run on. It renews their locks (`LockKeeper`), and sends their acknowledgements (`Acknowledger`). The locks belong to
+// one connection, so the session ends with that connection.
 
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
@@ -24,6 +24,7 @@ export interface ShareSessionParts {
   readonly connection: Connection
   readonly member: QueueMember
   readonly losses: LockLosses
+  /** The cancellations of jobs that have arrived before the fetch response with the job. */
   readonly earlyCancellations: EarlyCancellations
 }
 
@@ -84,7 +85,8 @@ export class ShareSession {
       heldCount: 0,
       unconfirmedCount: 0,
       leaderEpoch: partition.leaderEpoch,
-      // A lock of an earlier epoch has ended, and the leader would not report a cancellation to its member.
+      // While a lock is in doubt, no handler starts until a renewal has succeeded. A lock of an earlier leader epoch has ended, and the
+      // leader would not report a cancellation to its member.
       isInDoubt: isLate || isOvertaken,
       expiresAtMs: (isLate ? nowMs : sentAtMs) + durationMs,
       renewAtMs: isOvertaken ? nowMs : Math.max(nowMs, sentAtMs + durationMs / RENEWALS_PER_LOCK),
@@ -97,7 +99,7 @@ export class ShareSession {
     return lock.deliveries
   }
 
-  /** Returns whether the session holds any of the jobs. */
+  /** Cancels the deliveries of these jobs. Returns whether the session holds any of them. */
   cancel(jobs: CancelledJobs): boolean {
     return this.#locks.cancel(jobs)
   }

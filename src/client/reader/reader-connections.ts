@@ -1,4 +1,5 @@
-// The reader's connection pool: one connection per broker address. Its callers back off between attempts.
+// The connection pool of the `Reader`, the small read-only client for browsers: one connection per broker address. Its callers back off
+// between attempts.
 
 import { hello } from '../../formats/protocol/hello.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

@@ -1,4 +1,6 @@
-// Sends one `read` request to one replica and checks the response against the caller's consistency token.
+// Sends one `read` request to one replica, and checks the response against the caller's consistency token. A token is a set of log
+// positions, such as those of the caller's own writes, that the replica must have committed before it responds. A position can never be
+// reached if its record was `lost` in an election, or is `unwritten`.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { read } from '../../formats/protocol/fetch.ts'
@@ -34,6 +36,7 @@ export interface ReplicaReadRequest {
 export interface ReplicaReadResponse {
   /** The consistency token's positions that the replica has reached. */
   readonly reachedTokenPositions: readonly TokenPosition[]
+  /** The replica's high watermark. */
   readonly committed: TokenPosition
   readonly leaderEpoch: LeaderEpoch
   readonly firstOffset: Offset
@@ -41,8 +44,8 @@ export interface ReplicaReadResponse {
 }
 
 /**
- * Reads from one replica. If the consistency token names a log position that can never be reached, the read fails once and that
- * position is dropped, so that the session's later reads succeed.
+ * Reads from one replica. If the consistency token names a log position that can never be reached, the read fails once and that position is
+ * dropped from `tokenPositions`, so that the caller's later reads succeed.
  * @throws VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, or the request's error
  */
 export async function readReplica(
@@ -65,7 +68,7 @@ export async function readReplica(
   const { topicId } = topic
   const { leaderEpoch } = topic.partitions[partition]!
   const after = tokenPositions.forPartition(topicId, partition)
-  // An aborted read must stop here: below, it would drop a lost position from the session without anyone seeing the error.
+  // An aborted read must stop here. Otherwise the code below would drop a lost position from the token without anyone seeing the error.
   const { body, payload } = await abort.step(() =>
     connection.request(
       read,

@@ -142,6 +142,7 @@ export class Group {
     )
   }
 
+  /** A heartbeat of the consumer protocol. */
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
     this.requireNotShare('INCONSISTENT_GROUP_PROTOCOL')
     if (this.#classicGroup !== null && this.#classicGroup.size > 0)
@@ -151,6 +152,7 @@ export class Group {
     return result
   }
 
+  /** A JoinGroup of the classic protocol. */
   join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
     this.requireNotShare('INCONSISTENT_GROUP_PROTOCOL')
     if (this.#consumerMembership.size > 0)
@@ -202,7 +204,7 @@ export class Group {
     throw new VltavaError(code, detail)
   }
 
-  /** If the name is free, it becomes a share group, unless the operation throws. */
+  /** Runs an operation on the share group. If the name is free, it becomes a share group, unless the operation throws. */
   applyToShareGroup<T>(
     code: WrongKindErrorName,
     ctx: CoordinatorContext,
@@ -222,7 +224,10 @@ export class Group {
     return this.#classicGroup
   }
 
-  /** Throws if the sender may not commit at all. */
+  /**
+   * Checks and stores each offset, and throws if the sender may not commit at all. A partition is *unstable* while an open transaction has
+   * a pending offset for it.
+   */
   commit(request: OffsetCommitRequest, ends: LogEndsByPartition, ctx: CoordinatorContext): CommitResults {
     this.requireNotShare('GROUP_ID_NOT_FOUND')
     const mayCommit = this.#mayCommitPredicate(request, ctx)
@@ -232,7 +237,8 @@ export class Group {
     const checked = positions.map((entry) => {
       const info = ctx.catalog.byId(entry.topicId)
       const topic = info?.name ?? ''
-      // A starting offset would override a pending one, and the transaction's input would be processed again.
+      // A starting offset is skipped if there is a committed or a pending one. Overriding a pending one would process the transaction's
+      // input again.
       if (initial && (this.offsets.hasTopic(topic) || this.offsets.isUnstable(topic, entry.partition)))
         return null
       let error = validateOffset(entry, info, mayCommit, ends)
@@ -412,6 +418,7 @@ export class Group {
     return new VltavaError('INCONSISTENT_GROUP_PROTOCOL', detail)
   }
 
+  /** Checks the sender of a commit, and returns a test of whether it may commit an offset of a partition. */
   #mayCommitPredicate(
     { member, initial, producerId }: OffsetCommitRequest,
     ctx: CoordinatorContext,

@@ -1,8 +1,11 @@
 // A share group (KIP-932), or queue, as its coordinator keeps it: its members, its topics, and the stored states of its share partitions.
-// It never expires, because a group that began anew would repeat or skip jobs.
+// It never expires, because a group that began anew would repeat or skip jobs. Operations add the records to store to their context, `ctx`.
 //
 // The coordinator delivers no jobs. The leader of each partition does, and stores its state here (ADR 60): it calls `load` first, which
 // begins a state epoch and so fences all earlier writers, and then `write` as the state changes.
+//
+// A topic's *policy* is the settings in effect for it, from the workers' options and the group's configs. A *retry topic* is the topic
+// through which replayed dead letters reach only this group.
 
 import { operand } from '../../base/printable.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -95,6 +98,7 @@ export class ShareGroup {
   readonly members: ShareMembership
   readonly #topics: ShareTopics
   readonly #states: ShareStates
+  /** How far an earlier group of this name had come in its retry topics. */
   readonly #retryProgress: RetryProgress
 
   /** The group takes ownership of `stored`, and mutates it. */
@@ -122,6 +126,7 @@ export class ShareGroup {
     return [...this.#topics.all.keys()]
   }
 
+  /** Whether only the cancellation of a job has named the topic so far, and no subscription or reset. */
   isProvisional(topic: TopicName): true | undefined {
     return this.#topics.all.get(topic)?.isProvisional
   }
@@ -141,7 +146,7 @@ export class ShareGroup {
     const rack = request.rack ?? known?.rack ?? null
     const metadata = { protocol: 'kafka', clientId, host, rack, topics } as const
     if (known === undefined || !isSameTopicList(known.topics, topics)) {
-      // Kafka's defaults would hand aborted records to the native workers, and end their backoff.
+      // A topic with native workers keeps its defaults. Kafka's would hand aborted records to those workers, and end their backoff.
       const native = this.members.subscribedTopics((_, { protocol }) => protocol === 'native')
       const subscriptions = addedTopics(known, topics)
         .filter((topic) => topicNameValidationError(topic) === null)
@@ -234,6 +239,9 @@ export class ShareGroup {
     }
   }
 
+  /**
+   * Stores a partition's state. If the queue has a concurrency or rate limit, the result also grants *permits*, each to deliver one job.
+   */
   write(request: ShareStateWrite, config: QueueConfig, ctx: CoordinatorContext): ShareWriteResult {
     const name = ctx.catalog.byId(request.topicId)?.name ?? ''
     const topic = this.#topics.all.get(name)
@@ -272,6 +280,7 @@ export class ShareGroup {
     this.#topics.apply(changes, ctx)
   }
 
+  /** The resets whose start offset is not yet stored with a leader epoch of its log. `stampReset` adds that epoch. */
   resetsWithoutEpoch(): UnstampedReset[] {
     return this.#states.resetsWithoutEpoch()
   }

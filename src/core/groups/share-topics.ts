@@ -75,12 +75,17 @@ export class ShareTopics {
     return this.#topics.size * HEAP_BYTES_PER_SHARE_TOPIC
   }
 
-  /** The limits that workers have set, of which every topic has a copy; null without topics. */
+  /** The queue's concurrency and rate limits as workers have set them, of which every topic has a copy; null without topics. */
   get limits(): QueueLimits | null {
     const [first] = this.#topics.values()
     return first === undefined ? null : overrideLimits(first.options, {})
   }
 
+  /**
+   * The changes for a member's new subscriptions. Its options replace those of the subscribed topics, and its limits those of all topics.
+   * If an operator has *pinned* the queue's options, existing ones stay. The first subscription of a topic sets its *start rule*, which
+   * says where it begins.
+   */
   subscriptionChanges(
     subscriptions: readonly TopicSubscription[],
     caller: ShareCaller,
@@ -104,6 +109,7 @@ export class ShareTopics {
           topicId: info?.topicId ?? null,
           partitionCount: info?.partitions.length ?? 0,
           start: from ?? configuredQueueStart(caller.protocol, caller.config, wallMs),
+          // The forced recoveries before this subscription. One that a recovery has undone counts as made before that recovery.
           recoveryCount: (catalog.recoveryCount ?? 0) - Number(isUndone === true) || undefined,
         },
       }
@@ -112,7 +118,7 @@ export class ShareTopics {
     return changes
   }
 
-  /** Adds topics that no member has subscribed to. */
+  /** Adds topics that no member has subscribed to. A *provisional* topic is one that only the cancellation of a job has named. */
   additionChanges(
     names: Iterable<TopicName>,
     added: Pick<ShareTopic, 'protocol' | 'isProvisional'>,

@@ -33,6 +33,7 @@ export interface RunDescription extends OffsetRange {
   readonly leaderEpoch: LeaderEpoch
   /** How far the log was compacted when the run's oldest entries were made. */
   readonly cleanedBelow: Offset
+  /** The seed of the hash function with which the entries were made. */
   readonly seed: readonly number[]
 }
 

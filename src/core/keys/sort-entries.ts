@@ -8,7 +8,7 @@ import { compareEntries, copyEntry, ENTRY_WORDS } from './key-entry.ts'
  */
 const INSERTION_DISTANCE_MAX = 32
 
-/** Returns a sorted copy of the first entries. */
+/** Returns a sorted copy of the first `count` entries. Each takes `ENTRY_WORDS` words, and begins with its hash. */
 export function sortEntries(words: Int32Array, count: number): Int32Array {
   const shift = Math.clz32(count | 1)
   const bounds = bucketStarts(words, count, shift)

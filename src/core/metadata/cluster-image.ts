@@ -258,6 +258,7 @@ export function choreBrokerOf(image: Pick<ClusterImage, 'brokers'>): NodeId | nu
   return ids.length === 0 ? null : Math.min(...ids)
 }
 
+/** Whether this node is the one that runs the cluster-wide tasks; see `choreBrokerOf`. */
 export function isChoreBroker(image: Pick<ClusterImage, 'brokers'>, nodeId: NodeId): boolean {
   return choreBrokerOf(image) === nodeId
 }

@@ -1,4 +1,6 @@
-// Compares the logs that the replicas of a leaderless partition have reported (ADR 67).
+// Compares the logs that the replicas of a leaderless partition have reported, so that the controller can elect the best one and tell what
+// the others would lose (ADR 67). A *survey* is the reports that the controller has collected. A log is *behind its objects* if it ends
+// before the partition's records in the object store, or contradicts them. As leader, it would be loaded from the store.
 import {
   type BrokerEpoch,
   type IncarnationId,
@@ -15,7 +17,7 @@ import type { TopicAndPartitionImage } from './partition-change.ts'
 
 export interface BrokerLogReports {
   readonly brokerEpoch: BrokerEpoch
-  /** Whether the broker's release lacks the request. */
+  /** Whether the broker's release is too old to report its logs. */
   readonly isTooOld: boolean
   /** `log` is null if it is too corrupt to open. */
   readonly logs: ReadonlyMap<
@@ -99,7 +101,10 @@ export function lastEpochOf({ epochs, logStartOffset, logEndOffset }: LogReport)
   return logEndOffset > logStartOffset ? (epochs.at(-1)?.epoch ?? -1) : -1
 }
 
-/** Positive if `a` is more recent: by last leader epoch, then by length. The objects of a tiered log outrank both (OBJ-05). */
+/**
+ * Positive if `a` is more recent: by last leader epoch, then by length. Before both, a log that is behind its objects loses to one that is
+ * not (OBJ-05).
+ */
 export function compareLogs(a: LogReport, b: LogReport): number {
   return (
     Number(b.isBehindObjects) - Number(a.isBehindObjects) ||

@@ -18,7 +18,10 @@ export interface WriterTag {
   readonly leaderEpoch: LeaderEpoch
   /** The version of the remote log that the commit will create. No other version may introduce the object. */
   readonly version: number | 'backup'
-  /** Replaces the first digits of the name's random part. A parsed name lacks it, because a name does not show whether it has one. */
+  /**
+   * The random id of the leadership that writes the object. It replaces the first digits of the name's random part. A parsed name lacks it,
+   * because a name does not show whether it has one.
+   */
   readonly writerId?: number
 }
 

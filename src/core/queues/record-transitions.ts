@@ -38,6 +38,7 @@ export function failed(range: RecordRange, reason: FailureReason, policy: QueueP
 
 export interface ReleaseTime {
   readonly nowMs: number
+  /** Whether to leave out the rounding of the due time to `BACKOFF_STEPS`. */
   readonly isExact?: boolean
 }
 

@@ -1,4 +1,8 @@
-// The leader's outgoing messages. Appends are built in `RaftNode.ready`, so entries proposed between two calls are batched.
+// The Raft leader's outgoing messages. Appends are built in `RaftNode.ready`, so entries proposed between two calls are batched.
+//
+// The leader's `Progress` for each follower is in one of three states. In `probe`, it looks for the last entry that both logs share, one
+// append at a time. In `replicate`, it sends appends without waiting, up to a window. In `snapshot`, it sends a snapshot chunk by chunk. A
+// progress is `paused` while it must wait for a response.
 import type { Progress } from './progress.ts'
 import type { RaftState } from './raft-state.ts'
 

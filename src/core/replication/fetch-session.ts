@@ -7,14 +7,14 @@ import { type Offset, PartitionMap, type TopicPartition } from '../../model/ids.
 export interface SentOffsets {
   readonly highWatermark: Offset
   readonly logStartOffset: Offset
-  /** Absent after a notification to a follower, which derives its own. */
+  /** Absent if the high watermark was last sent in a notification to a follower, which derives its own last stable offset. */
   readonly lastStableOffset?: Offset
 }
 
 export interface SessionPartition<S> {
   readonly target: TopicPartition
   readonly request: S
-  /** Whether a response has included the partition since a request last listed it. One must, even if nothing has changed. */
+  /** Whether a response has included the partition since a request last listed it. Until then the next response must, even without news. */
   readonly hasResponse: boolean
   /** The offsets last sent to the fetcher; null until a response was sent under the current partition leader. */
   readonly lastSent: SentOffsets | null

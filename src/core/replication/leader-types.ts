@@ -47,6 +47,7 @@ export interface FollowerFetch extends FetchRequest {
   readonly nowMs: number
 }
 
+/** The records at the start of the log that no follower needs, because they are deleted or in the object store. */
 export interface UnneededRecords {
   /** The start of the leader's local log. It can be ahead of `logStartMoved` while a deletion is in progress. */
   readonly deletedBelow: Offset

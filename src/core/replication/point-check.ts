@@ -13,7 +13,7 @@ export interface LogRange {
 export interface StandbyLog extends LogRange {
   /** The partition's leader epoch in the standby's metadata, which is no older than the cut. */
   readonly leaderEpoch: LeaderEpoch
-  /** From this offset on, the current leader has confirmed the log; null while it has not, or during a truncation. */
+  /** From this offset on, the current leader has found this log to match its own; null while it has not, or during a truncation. */
   readonly comparedFromOffset: Offset | null
   readonly flushedOffset: Offset
   /** How far this log, or any leader from which it has batches, was compacted. */
@@ -36,7 +36,8 @@ export function checkPoint(point: PartitionPoint, log: StandbyLog): PointCheck {
     const reason = missing > 0 ? `has ${missing} offsets left to copy` : 'has no response from its leader'
     return { state: 'waiting', reason }
   }
-  // Such a compaction may have dropped a record for one beyond the cut, or applied the outcome of a transaction that was open there.
+  // A compaction beyond the cut may have dropped a record for a later one, or applied the outcome of a transaction that was open at the
+  // cut.
   if (log.compactedBelow > lastStableOffset) return impossible('was compacted before it was copied')
   if (Math.max(log.localLogStartOffset, comparedFromOffset) > startOffset)
     return impossible('had records deleted before they were copied')
@@ -44,7 +45,7 @@ export function checkPoint(point: PartitionPoint, log: StandbyLog): PointCheck {
   return { state: log.flushedOffset < endOffset ? 'unflushed' : 'reached' }
 }
 
-/** Two logs with a record of the same leader epoch at the same offset are equal up to there. */
+/** Whether the log has the cut's last record. Two logs with a record of the same leader epoch at the same offset are equal up to there. */
 export function endsAsPoint({ endOffset, lastEpoch }: PartitionPoint, log: LogRange): boolean {
   if (log.logEndOffset < endOffset) return false
   return (

@@ -51,6 +51,8 @@ export async function readBody(
   }
   await admit(announcedBytes)
   if (bodyUsed) throw consumedError()
+  // A *mounted* handler runs inside the user's own server, whose other code may have read a part of the body, or whose adapter may cut it
+  // short.
   const findHarm = call.isMounted && announcedBytes === 0 ? watchBody(call.request) : null
   const body = await receive(call, admit)
   const harm = body.length < announcedBytes ? 'consumed' : findHarm?.(body)
@@ -58,6 +60,7 @@ export async function readBody(
   return body
 }
 
+/** Collects the parts of the body, and reserves memory for each. Once the request is refused, the rest is discarded. */
 function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
   const { request, memory, budgets, isMounted } = call
   const { clock } = call.topic.context.environment

@@ -70,6 +70,7 @@ export class PacedBody implements StreamedBody {
     else this.resume()
   }
 
+  /** The server calls it when its sink takes data again. */
   resume(): void {
     if (this.#stallTimer === null) return
     this.#stallTimer.cancel()

@@ -154,6 +154,7 @@ export class StreamExpiry {
     try {
       const outcome = await this.#store.eraseIfExpired(path, id)
       if (outcome === 'erased') this.erasedCount++
+      // A number means that the stream lives on, and says when to look at it again.
       if (typeof outcome !== 'number') return
       // With a slow clock, the expiry can already have passed for the broker that fires the timer.
       const isAhead = outcome > job.timestampMs + RECHECK_DELAY_MIN_MS

@@ -112,7 +112,10 @@ export class ControlMessageHandler implements LivenessSignals {
     return message
   }
 
-  /** Handles a ping, a pong, a progress report or a chunk announcement. Throws a VltavaError if it is malformed. */
+  /**
+   * Handles a ping (a request), a chunk announcement (one-way), a pong (a response with the ping's correlation id) or a progress report (a
+   * response with the id 0). Throws a VltavaError if it is malformed.
+   */
   handle({ kind, correlationId, errorCode, body }: Frame): void {
     if (kind === FRAME_KIND.request) {
       this.#sendsChunks = decodeWire(pingSchema, body).wantsChunks

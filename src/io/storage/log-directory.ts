@@ -266,7 +266,7 @@ export class LogDirectory {
     return this.#options.settings.journal.fileBytes > 0
   }
 
-  /** Whether a journal file exists that is not in use, so that no checkpoint wipes it. */
+  /** Whether a journal file exists that is not in use, so that `checkpointJournal` does not wipe it. */
   get hasUnusedJournal(): boolean {
     return this.#files.meta.hasJournal && !this.#journalManager.journal.isStarted
   }
@@ -279,6 +279,7 @@ export class LogDirectory {
     return this.#files.meta.clusterId
   }
 
+  /** The last forced recovery that this directory belongs to, and how far it has come here; undefined if there was none. */
   get recovery(): DirectoryRecovery | undefined {
     return this.#files.meta.recovery
   }
@@ -301,7 +302,10 @@ export class LogDirectory {
     return this.#files.isNewDisk
   }
 
-  /** Whether the previous run stopped cleanly before other replicas had confirmed the logs of an unclean start. */
+  /**
+   * After an unclean start, a log may be an old copy. It is *unconfirmed* until it is in the ISR together with another replica. This says
+   * whether the previous run stopped cleanly while it had such logs.
+   */
   get hadUnconfirmedLogs(): boolean {
     return this.#files.hadUnconfirmedLogs
   }
@@ -311,7 +315,7 @@ export class LogDirectory {
     return this.#diskSpace.space
   }
 
-  /** The free space above the reserve; null if it is unknown. */
+  /** How much can be appended before the disk counts as full; null if it is unknown. */
   get spareBytes(): number | null {
     return this.#diskSpace.spareBytes
   }

@@ -46,6 +46,10 @@ export class NativeAuthentication implements ClientAdmission {
     }
   }
 
+  /**
+   * Creates the login session, unless the client stays anonymous. `logsIn` says that SASL follows; otherwise the client is authenticated
+   * now.
+   */
   checkHello(connection: Connection, logsIn: boolean): void {
     const hasCertificate = (connection.tls?.expiresAtMs ?? connection.tls?.subject ?? null) !== null
     if (!logsIn && !this.needsLogin && !hasCertificate) return
@@ -75,6 +79,7 @@ export class NativeAuthentication implements ClientAdmission {
       throw new VltavaError('INVALID_REQUEST', detail)
     }
     const creator = this.#sessions.get(connection)?.grant
+    // Only a client that has logged in, and is not limited to the scopes of a token, may create tokens.
     if (creator?.login.scopes === null) return this.#authenticator.tokens.create(creator, body)
     const { login } = connection
     const denied = { api: createToken.name, operation: 'create', resource: 'token', resourceName: '' }

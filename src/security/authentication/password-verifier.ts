@@ -29,6 +29,7 @@ export interface PasswordVerifierOptions {
   readonly metadata: MetadataCache
   /** The cluster secret, from which all nodes derive the same fake credential for an unknown user. */
   readonly secret: Uint8Array
+  /** Brings this node's metadata up to date. */
   readonly catchUp: () => Promise<void>
 }
 
@@ -104,6 +105,7 @@ export class PasswordVerifier {
     )
   }
 
+  /** The error for a wrong password. If newer metadata has another credential for the user, the client is told to try again instead. */
   async #loginFailureError(
     user: string,
     mechanisms: readonly ScramMechanism[],

@@ -1,3 +1,5 @@
+// The metrics of a node's memory budgets. A budget is the share of the node's memory limit that one kind of structure may use
+// (model/memory-budgets.ts).
 import {
   hostedReplicasMax,
   MEMORY_BYTES_PER_ITEM,

@@ -41,6 +41,7 @@ export async function planRecoveryToPoint(
     if (!point.copies.has(keyOf(log)))
       requirePoint(log, (at) => log.localLogStartOffset <= at.startOffset && endsAsPoint(at, log))
   })
+  // A log with a copy is described as if the copy were put back. One without an `endOffset` is unreadable, and stays so.
   const logs = found.map((log) => {
     if (!point.copies.has(keyOf(log)) || log.endOffset === null) return log
     const { startOffset, endOffset } = points.get(keyOf(log))!

@@ -84,6 +84,7 @@ export class PrefixOwnership implements StoreGate {
    * starts from an earlier disk snapshot could not tell that it is outdated.
    */
   #changedAtGeneration = -1
+  /** The wait of deletions: the generation since which they wait, and when this broker began to count the time. */
   #wait: { readonly since: number; readonly startedAtMs: number } | null = null
 
   constructor(options: PrefixOwnershipOptions) {
@@ -153,7 +154,7 @@ export class PrefixOwnership implements StoreGate {
 
   /**
    * Makes a new claim if this broker has never made one, if the wait of deletions is over, or if this broker has changed the store since
-   * the last claim. If the claim fails with an error, the cluster stays the owner.
+   * the last claim. Otherwise it only reports rivals, or deletes old claims. If the claim fails with an error, the cluster stays the owner.
    */
   async renew(inspection: Inspection): Promise<void> {
     const { listing, plan } = inspection
@@ -169,7 +170,10 @@ export class PrefixOwnership implements StoreGate {
     else if (after.atMs <= this.#claimedAtMs) await this.#chain.deleteOldClaims(after).catch(ignoreStoreError)
   }
 
-  /** @throws VltavaError REMOTE_STORAGE_UNAVAILABLE if another cluster claims at the same moment */
+  /**
+   * Claims the prefix on an operator's order, whoever owns it. `unknownObjects` is what becomes of objects that the metadata does not name.
+   * @throws VltavaError REMOTE_STORAGE_UNAVAILABLE if another cluster claims at the same moment
+   */
   async takeOver(unknownObjects: 'keep' | 'delete'): Promise<void> {
     const { site, image, environment } = this.#options
     const request: ClaimRequest = { kind: 'takeover', site: await site(), unknownObjects }
@@ -185,8 +189,10 @@ export class PrefixOwnership implements StoreGate {
     this.#accept(after)
   }
 
+  /** Throws unless this cluster may write or delete the key now. */
   async admit(request: 'put' | 'delete', key: string): Promise<void> {
-    // A deletion mark ends a backup, while the removal of a pin destroys nothing.
+    // Writing a deletion mark ends a backup, so it counts as a deletion. Removing a pin, which only protects a backup during a restore,
+    // does not.
     const isDeletion = request === 'put' ? key.endsWith(`/${DELETION_MARK_NAME}`) : !key.includes('/pins/')
     const operation = isDeletion ? 'delete' : 'put'
     const isOwnKey = this.#isOwnKey(key)
@@ -229,6 +235,10 @@ export class PrefixOwnership implements StoreGate {
     throw this.#error("this cluster's claim is no longer the latest. Another cluster may have taken over.")
   }
 
+  /**
+   * Compares the brokers' sites with those in the claims. `restarted`: the same directory, location and boot. `moved`: the same directory
+   * elsewhere or after a reboot. `replaced`: another directory at the same location. `copy`: neither is the same. The best match counts.
+   */
   async #match({ ownership, claims }: ClaimListing): Promise<SiteMatch> {
     const { nodeId, site, peerSites, image } = this.#options
     const isUnused = claims.length === 0 && !isStorePinned(image())

@@ -38,6 +38,7 @@ export interface ObjectCollectorOptions
     readonly remote: Pick<BrokerSettings['remote'], 'cleanupIntervalMs' | 'deleteDelayMs'>
   }
   readonly stores: { readonly own: ObjectStore | null }
+  /** The check of the object store. Nothing is collected while it reports a problem. */
   readonly probe: { readonly problem: string | null }
   /** Default: COLLECTOR_BATCH_KEYS. */
   readonly batchKeys?: number
@@ -46,6 +47,7 @@ export interface ObjectCollectorOptions
 interface Pass {
   readonly store: ObjectStore
   readonly clusterId: ClusterId
+  /** Names the stored list of the objects to spare (step 3); null if there are none to spare. */
   readonly keepId: string | null
   deletedObjects: number
   refusedObjects: number
@@ -100,6 +102,7 @@ export class ObjectCollector {
     )
   }
 
+  /** The *chore broker* is the one broker that collects. It deletes nothing while the cluster's ownership of the store is tentative. */
   get #mayCollect(): boolean {
     const { probe, image, nodeId } = this.#options
     if (ownershipOf(image()).waitingSince !== null) return false
@@ -179,7 +182,10 @@ export class ObjectCollector {
     return kept
   }
 
-  /** Waits instead of giving up, or backups on the same schedule as the collector would starve it. */
+  /**
+   * Waits until no backup runs, and returns fresh metadata; null once this broker may not collect. If it gave up instead of waiting,
+   * backups on the same schedule as the collector would starve it.
+   */
   async #imageWithoutRunningBackup(): Promise<ClusterImage | null> {
     while (this.#mayCollect) {
       const image = await this.#options.freshImage()

@@ -1,5 +1,8 @@
-// The calls by key of a typed topic: `append`, `get`, and sends with an id. This class checks their arguments and runs the codecs. It
-// passes writes to the key client through the topic's WriteLine, which keeps them in the order of the calls.
+// The calls by key of a typed topic: `append`, `get`, and sends with an id. This class checks their arguments and runs the codecs. Each
+// write becomes an *item*, one encoded batch with an id and at most one condition, which the key client sends.
+//
+// Writes pass through the topic's `WriteLine`, which keeps them in the order of the calls although a codec may be async. The line calls the
+// key client the engine `appends`; its other engine is the producer. While the line is *clear*, a write may go straight to its engine.
 import {
   allMaybeAsync,
   isPromiseLike,

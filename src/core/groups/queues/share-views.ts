@@ -1,4 +1,5 @@
-// What a coordinator reports about a share group when it is described.
+// What a coordinator reports about a share group (a queue) when it is described. The leader of each partition *loads* the partition's state
+// from the coordinator, and then *writes* it back as it changes. Each load, and each reset by an operator, raises the *state epoch*.
 import type { LeaderEpoch, PartitionIndex, TopicId, TopicName } from '../../../model/ids.ts'
 import type { QueuePolicy, QueuePolicyConflict, QueueStart } from '../../../model/queues/queue-policy.ts'
 import type { ShareSummary } from '../../../model/queues/share-state.ts'
@@ -50,5 +51,6 @@ export interface ShareGroupView<Partition = SharePartitionView> {
   readonly members: readonly ShareMemberView[]
   /** The existing topics that the group has ever subscribed to or been reset in. */
   readonly topics: readonly ShareTopicView<Partition>[]
+  /** The options that members ask for, and that the queue does not use. */
   readonly conflicts: readonly QueuePolicyConflict[]
 }

@@ -40,7 +40,10 @@ export interface ElectLeaders {
 
 const NO_SURVEY: LogSurvey = { reports: new Map(), isRunning: () => false }
 
-/** @param survey the logs of the replicas, without which an unclean election finds no leader */
+/**
+ * Decides an operator's election for each of the partitions.
+ * @param survey the logs as the replicas have reported them, without which an unclean election finds no leader
+ */
 export function decideElectLeaders(
   context: DecisionContext,
   request: ElectLeaders,

@@ -39,6 +39,8 @@ export function recordsOfOperatorsChoice(context: DecisionContext, after: TopicI
   const before = image.topics.get(after.topicId)!
   const previous = before.replication ?? { requested: null, target: null }
   let { requested, target } = previous
+  // A partition's *settled* factor is the one that it has once its reassignment ends. `fewest` is the lowest of all partitions, and
+  // `lowest` the lowest to which the operator has just chosen to reduce one.
   let fewest = Number.POSITIVE_INFINITY
   let lowest = Number.POSITIVE_INFINITY
   for (const partition of after.partitions) {
@@ -59,7 +61,7 @@ export function recordsOfOperatorsChoice(context: DecisionContext, after: TopicI
   if (Number.isFinite(lowest)) requested = target === null ? Math.min(lowest, requested ?? lowest) : requested
   else if (requested !== null && target === null) requested = Math.max(requested, fewest)
   if (requested === previous.requested && target === previous.target) return []
-  // While older nodes are in the cluster nothing grows by itself, and the reassignment must stay possible.
+  // Older nodes cannot read the record, so the reassignment goes ahead without it. While they remain, no factor grows by itself.
   if (context.nodesBelowVersion(REPLICATION_FACTOR_METADATA_VERSION).length > 0) return []
   const cause = causeOf(context, 'operator', `an operator reassigned partitions of ${after.name}`)
   return [

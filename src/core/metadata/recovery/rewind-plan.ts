@@ -53,7 +53,8 @@ export function planRewind(image: ClusterImage, point: StandbyPoint, logs: reado
     const at = points.get(keyOf(target)) ?? null
     const log = logsByKey.get(keyOf(target))
     const { remoteLog, ...withoutObjects } = current
-    // Objects carry the outcomes of their transactions, so they must end at the last stable offset.
+    // Tiered objects that end after the point's last stable offset are given up for those of the point, because objects carry the outcomes
+    // of their transactions.
     const isAhead =
       remoteLog !== undefined && (at === null || remoteLog.range.endOffset > at.lastStableOffset)
     const discardedOffsets = Math.max(0, (log?.endOffset ?? 0) - (at?.endOffset ?? log?.startOffset ?? 0))
@@ -88,6 +89,7 @@ export function planRewind(image: ClusterImage, point: StandbyPoint, logs: reado
   }
 }
 
+/** Whether the partition was restored from a backup. */
 function isRestored({ remoteLog }: PartitionImage): boolean {
   return remoteLog !== undefined && (remoteLog.source !== null || remoteLog.restoredEpoch !== undefined)
 }

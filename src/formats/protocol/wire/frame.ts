@@ -7,7 +7,8 @@
 // instead. Each side numbers its own requests; a response echoes the correlation id, and a one-way message has 0. Integers have
 // at most 32 bits. Readers ignore unknown trailing header fields.
 //
-// A fetch that grants a window may get several responses of kind 3, and then one of kind 1 with a nil body (ADR 105).
+// A fetch can allow the broker to send further responses without a request, up to a number of bytes. It may then get several responses of
+// kind 3, and then one of kind 1 with a nil body (ADR 105).
 import { viewOf } from '../../../base/bytes.ts'
 import type { Wire } from '../../../base/schema.ts'
 import { VltavaError } from '../../../model/errors.ts'

@@ -20,7 +20,10 @@ const COALESCED_RUN_MAX_BYTES = 64 * 1024
  */
 export type CorkMode = 'turn' | 'microtask'
 
-/** How sent WebSocket frames are masked. A server never masks. */
+/**
+ * How sent WebSocket frames are masked. A server never masks. A client must, but a key of zeros leaves the bytes as they are, which saves a
+ * copy.
+ */
 export type Masking = 'none' | 'zero-key' | 'random-key'
 
 export class WsFrameWriter {

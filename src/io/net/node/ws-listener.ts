@@ -80,6 +80,8 @@ class WsListener implements Listener {
       ...WS_OPTIONS,
       noServer: true,
       clientTracking: false,
+      // A client can send its first message, the *early hello*, as a subprotocol of the upgrade request. The chosen subprotocol confirms
+      // that.
       handleProtocols: (_, request) =>
         earlyHelloIn(offeredSubprotocols(request)) === undefined ? SUBPROTOCOL : EARLY_HELLO_SUBPROTOCOL,
     })
@@ -111,7 +113,7 @@ class WsListener implements Listener {
       if (rejection !== null)
         response.writeHead(rejection.status, { Connection: 'close' }).end(`${rejection.problem}\n`)
       else if (barePrefix !== null && request.headers['sec-websocket-key'] === undefined)
-        // The console's relative links need the trailing slash.
+        // The path is just a proxy's prefix. Redirect to it with a trailing slash, which the console's relative links need.
         response.writeHead(302, { Location: `${barePrefix}/`, Connection: 'close' }).end()
       else serveHttp({ request, response, tls, handler: options.httpHandler, log: this.#log, outputBuffers })
     })
@@ -150,7 +152,10 @@ class WsListener implements Listener {
     return this.#fullyClosedDeferred.promise
   }
 
-  /** Replaces the HTTP server's 'connection' handler, because that server must itself listen or its timeouts stop working. */
+  /**
+   * Puts the TLS handshake in front of the HTTP server's 'connection' handlers. That server must itself listen, or its timeouts stop
+   * working.
+   */
   #terminateTls(tls: ListenerTls): TlsTerminator {
     const server = this.#server
     const handlers = server.listeners('connection')

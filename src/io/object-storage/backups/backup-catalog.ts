@@ -81,7 +81,7 @@ export class BackupCatalog {
   }
 
   /**
-   * Never falls back to an older backup in place of an unreadable one.
+   * The latest backup that matches. It never falls back to an older backup in place of an unreadable one.
    * @throws VltavaError BACKUP_NOT_FOUND; INVALID_REQUEST if several clusters match; the error of an unreadable manifest
    */
   async find(selector: BackupSelector = {}): Promise<BackupManifest> {

@@ -35,7 +35,10 @@ export interface RangeChange {
   readonly startOffset?: Offset
 }
 
-/** @throws VltavaError INVALID_REQUEST if the objects do not continue the range, and the errors of the store. */
+/**
+ * Appends objects to a range and moves its start. Whenever the root ends with `fanOut` entries of one level, they move into a new manifest.
+ * @throws VltavaError INVALID_REQUEST if the objects do not continue the range, and the errors of the store.
+ */
 export async function updateRange(
   context: ManifestContext,
   range: RemoteRange,

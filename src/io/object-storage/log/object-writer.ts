@@ -24,7 +24,9 @@ import type { PartitionObjects } from './partition-objects.ts'
 import { loadIndexObject } from './range-files.ts'
 
 export interface WriteContext {
+  /** Where the partition's objects are in the store. */
   readonly objects: PartitionObjects
+  /** What each object's name says about its writer: the leader epoch, and the version of the remote log that will include the object. */
   readonly tag: WriterTag
   readonly environment: { readonly cpu: ChecksumsAndCodecs; readonly clock: Clock; readonly random: Random }
 }
@@ -180,6 +182,7 @@ function streamedBody(
   }
 }
 
+/** Reads the object's batches from the source, and yields them as *runs*: buffers of consecutive whole batches. */
 async function* readRuns(
   { environment }: Pick<WriteContext, 'environment'>,
   source: BatchSource,

@@ -1,5 +1,6 @@
-// One HTTP request to an S3 store and its response. The exchange reports its progress to the call's timeout, and ends when the call is
-// aborted. Signing and retries are in s3-store.ts.
+// One HTTP request to an S3 store and its response. The exchange belongs to a call of the store (`WatchedCall`): it restarts the call's
+// timeout whenever it makes progress, and ends when the call is aborted. `RangeReads` may read the body of a range past Node's HTTP parser.
+// Signing and retries are in s3-store.ts.
 import {
   type ClientRequest,
   request as httpRequest,

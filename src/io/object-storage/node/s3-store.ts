@@ -115,6 +115,7 @@ export class S3Store implements ObjectStore {
   readonly #readCa: (() => Promise<string>) | null
   readonly #agent: HttpAgent
   readonly #rangeReads: RangeReads
+  /** Runs each attempt with a timeout that its progress restarts. `run` resolves to the attempt's `value` or its `failure`. */
   readonly #calls: WatchedCalls
   readonly #checksums: Md5Checksums
   readonly #backoff: InterruptibleSleep
@@ -221,7 +222,7 @@ export class S3Store implements ObjectStore {
 
   async #md5Of(body: Uint8Array | StreamedBody, call: WatchedCall): Promise<string> {
     let md5 = 'pieces' in body ? (body.checksum ?? null) : null
-    // If the thread fails, the second pass uses the event loop.
+    // A large body is hashed on another thread. If that fails, a second pass uses the event loop.
     for (let usesThread = bodyBytes(body) > OBJECT_BUFFER_MAX_BYTES; md5 === null; usesThread = false) {
       const checksum = usesThread ? this.startChecksum() : md5OnEventLoop()
       try {

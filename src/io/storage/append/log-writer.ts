@@ -32,7 +32,9 @@ import type { TransactionsFlag } from './transactions-flag.ts'
 export interface LogComponents {
   readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
+  /** The state that each replica computes from its batches, such as that of idempotent producers. */
   readonly derived: LogDerivedStateManager
+  /** Keeps the latest batches in memory for readers. */
   readonly tailCache: TailCache
   readonly flusher: Flusher
   readonly failure: StorageFailure
@@ -46,6 +48,7 @@ interface LogWriterOptions extends LogComponents {
   readonly clock: Clock
   readonly diskSpace: DiskSpaceLimit
   readonly observer: LogObserver
+  /** A file that must be durable before the log's first transactional batch is written. */
   readonly transactionsFlag: TransactionsFlag
   readonly onQueuedAppendsRejected: () => void
 }
@@ -152,7 +155,11 @@ export class LogWriter {
     )
   }
 
-  /** Appends at `endOffsetWithQueued`, and resolves once that is written. If it fails, so do all appends behind it. */
+  /**
+   * Appends at `endOffsetWithQueued`, and resolves once that is written. If it fails, so do all appends behind it. The append must queue if
+   * earlier work is queued, or if a leader epoch, the transactions flag or a new segment must be written first.
+   * @param mode what the caller waits for. With `replicate-first`, a journaled batch is readable before it is written.
+   */
   append(append: Append, mode: AppendMode): Promise<void> {
     const { bytes, endOffset, newEpochs } = append
     const isAckedOnWrite = mode === 'ack-on-write' || this.#settings.flushMessages > 1

@@ -235,6 +235,10 @@ export class JournalManager {
     await this.#flagLogs([...logDirectories.values()], { endLost: true })
   }
 
+  /**
+   * Stores a flag in each log's directory, of which the controller later learns. `endLost`: corruption destroyed the end of the log.
+   * `tailDropped`: recovery truncated bytes that may have been acknowledged.
+   */
   #flagLogs(directories: readonly string[], flags: Partial<StoredCorruption>): Promise<void> {
     const { fileSystem, cpu, log } = this.#options
     return forEachConcurrently(directories, LOGS_FLAGGED_IN_PARALLEL, async (directory) => {

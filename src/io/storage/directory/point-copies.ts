@@ -65,7 +65,7 @@ export class PointCopies {
   }
 
   /**
-   * Durably copies a log from the tail's offset on.
+   * Durably copies `tail.log` from `tail.offset` on.
    * @returns false if the copy was cancelled, the log is corrupt, or the copy does not fit on the disk
    */
   async save(pointAtMs: number, tail: Tail): Promise<boolean> {

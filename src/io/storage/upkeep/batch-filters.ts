@@ -37,7 +37,7 @@ export function compactionFilter(
         filter.markUnreadableBatch()
         return asNonTransactional(batch, cpu)
       case 'records': {
-        // A newer value must not replace an erasure marker that a replica has yet to fetch.
+        // Keep an erasure marker until it has expired, even if its key has a newer value, because a replica may have yet to fetch it.
         if (isErasureMarker(batch, 0) && filter.keepsExpiring(baseOffsetOf(batch, 0))) return batch
         const kept = filterRecords(batch, { cpu, decompressed, keeps: (record) => filter.keeps(record) })
         return kept === null ? null : asNonTransactional(kept, cpu)

@@ -1,4 +1,5 @@
-// Copies the retained records of adjacent segments into a new segment, which LocalLog then swaps in.
+// For compaction and erasure: copies the records of adjacent segments that a filter retains into a new segment, which LocalLog then swaps
+// in.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { baseSequenceOf } from '../../../formats/record/batch-format.ts'
 import { sequenceOf } from '../../../formats/record/batch-sequence.ts'
@@ -25,6 +26,7 @@ const REWRITTEN_SEGMENT_MAX_BYTES = 2 ** 32 - 1
 
 interface SegmentRewriteOptions {
   readonly context: SegmentContext
+  /** `dependsOn` says whether a batch's header is needed to rebuild the state of the log's producers. */
   readonly producerState: Pick<LogDerivedState, 'dependsOn'>
   readonly oldSegments: readonly LogSegment[]
   readonly filter: BatchFilter
