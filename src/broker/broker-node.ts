@@ -75,8 +75,8 @@ export class BrokerNode {
   }
 
   /**
-   * The broker epoch for the clean-shutdown marker. null while the state of the logs is unknown: the previous shutdown was
-   * unclean, and this run has not opened all logs yet.
+   * The broker epoch for the clean-shutdown marker, the file that tells the next run that this run stopped cleanly. It is null while the
+   * state of the logs is unknown: the previous shutdown was unclean, and this run has not opened all logs yet.
    */
   get cleanBrokerEpoch(): number | null {
     const wasCleanShutdown = this.#broker.previousRun.cleanShutdown
@@ -84,11 +84,15 @@ export class BrokerNode {
     return this.brokerEpoch ?? (wasCleanShutdown ? this.#broker.directory.lastBrokerEpoch : null)
   }
 
-  /** The clean-shutdown marker records this, because a clean stop does not bring an outdated log up to date. */
+  /**
+   * Whether a log of this broker may be an old copy, although the controller may elect it as complete. The clean-shutdown marker records
+   * this, because a clean stop does not bring an outdated log up to date.
+   */
   get hasUnconfirmedLogs(): boolean {
     return this.#broker.lifecycle.hasUnconfirmedLogs
   }
 
+  /** Whether this broker reaches the active controller through another node, because it cannot reach it directly. */
   get isControllerRelayed(): boolean {
     return this.#broker.controllerChannel.isRelayed
   }

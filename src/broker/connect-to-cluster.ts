@@ -1,6 +1,9 @@
 // The first step in building a broker (see wiring.ts): the components that talk to the controller and to other brokers.
 // They register the broker, fetch the metadata, and keep the lease, which is the time for which a replica may serve clients
 // after its leader was last confirmed. Nothing is sent until the broker starts.
+//
+// The prober finds out which other brokers this one cannot reach, and the heartbeats report that. `late.get()` returns the finished broker,
+// so that a callback can use a component that is built later.
 import { type ClusterImage, isBrokerUnfenced } from '../core/metadata/cluster-image.ts'
 import { BrokerLifecycle, type PreviousRun } from './cluster/broker-lifecycle.ts'
 import { type ControllerAddress, ControllerChannel, knownControllers } from './cluster/controller-channel.ts'
@@ -83,7 +86,11 @@ export function connectToCluster(options: BrokerNodeOptions, late: LateBinding):
   }
 }
 
-/** This must run before the broker registers, because the registration replaces the directory's broker epoch. */
+/**
+ * Reads from the data directory how the broker's previous run ended. `mayBeRolledBack` means that the logs may be older than the controller
+ * believes, as after a disk was restored from a snapshot. Call this before the broker registers, because the registration replaces the
+ * directory's broker epoch.
+ */
 function readPreviousRun({ directory, metadataCheckpoint }: BrokerNodeOptions): PreviousRun {
   const { directoryId, lastBrokerEpoch: brokerEpoch } = directory
   const cleanShutdown = brokerEpoch !== null && directory.cleanShutdownBrokerEpoch === brokerEpoch
@@ -93,8 +100,8 @@ function readPreviousRun({ directory, metadataCheckpoint }: BrokerNodeOptions): 
 }
 
 /**
- * A broker starts without metadata, and the active controller may be a voter that its configuration does not list. So the
- * metadata of the node's own controller supplies the voters while it is newer than what the broker has fetched.
+ * The controllers that the broker tries. A broker starts without metadata, and the active controller may be a voter that its configuration
+ * does not list. So the metadata of the node's own controller supplies the voters while it is newer than what the broker has fetched.
  */
 function controllersToAsk(options: BrokerNodeOptions, fetched: ClusterImage): readonly ControllerAddress[] {
   const own = options.controllerImage()

@@ -230,6 +230,7 @@ const NOT_FOR_QUEUES = [
   ['failIfIncomplete', '--fail-if-incomplete', 'it waits until open transactions have ended'],
 ] as const
 
+/** Refuses the options that a queue does not support, and returns where a new queue starts; null if no option says so. */
 function parseQueueStart(
   options: ConsumeOptions,
   { from, readFrom }: ParsedOptions,

@@ -110,6 +110,7 @@ export async function loadHistory(client: Client, topic: string, partition: numb
         : `Topic ${JSON.stringify(topic)} has the partitions 0 to ${current.partitions.length - 1}, not ${partition}.`,
     )
   const target: TopicPartition = { topicId, partition }
+  // If the log no longer starts at its beginning, it may lack the creation of the partition. The current replicas then stand in for it.
   const before: InitialPartition | null =
     startOffset > 1 && replicas !== undefined ? { topicName: topic, replicas } : null
   const history = new PartitionHistory(target, before)

@@ -53,6 +53,7 @@ export interface ControllerOptions {
   readonly settings: ControllerSettings
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
+  /** The cluster's id and its initial voters. The first active controller writes them into the metadata log. */
   readonly formation: InitialClusterConfig
   readonly entryMaxBytes: number
   readonly peers: Pick<RaftPeers, 'isDown' | 'metadataVersionOf'>
@@ -75,6 +76,7 @@ interface ActiveControllerState {
 export type DecideCommand<Response> = (context: DecisionContext) => Decision<Response>
 
 export class Controller implements StateMachine {
+  /** The recent committed entries, which the brokers fetch. */
   readonly committedLog: CommittedLog
   readonly #options: ControllerOptions
   readonly #driver: () => RaftDriver

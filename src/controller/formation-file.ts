@@ -1,4 +1,7 @@
-// The metadata/formation file: the cluster id, the initial voters, and whether this node may vote.
+// The metadata/formation file of a controller. A *formation* is the identity that a cluster gets at its first start: its id, and its
+// initial voters, each as a node id and a data directory id. The file also stores how this node takes part in the Raft quorum.
+//
+// A *learner* follows the Raft log without a vote. *Auto-join* is the active controller giving a learner a vote without an operator.
 
 import { type Infer, SchemaError } from '../base/schema.ts'
 import { clusterBootstrapSchema } from '../formats/protocol/quorum.ts'
@@ -45,7 +48,7 @@ export class FormationFile {
     })
   }
 
-  /** Throws STORAGE_ERROR if the file is unreadable, since this node then cannot know whether it may vote. */
+  /** Returns null if the file is absent. Throws STORAGE_ERROR if it is unreadable, since this node then cannot know whether it may vote. */
   async read(): Promise<QuorumMembership | null> {
     const content = await this.#file.read()
     switch (content.status) {

@@ -52,6 +52,7 @@ export class LineageGuard {
   readonly #runs = new Map<NodeId, PeerRun>()
   readonly #summaries = new Map<NodeId, LogSummary>()
   #surveyTasks: TaskScope | null = null
+  /** The message about a *conflict*: this node and the leader, or a candidate, have different histories. null if none is known. */
   #conflict: string | null = null
 
   constructor(options: LineageGuardOptions) {
@@ -80,8 +81,8 @@ export class LineageGuard {
   }
 
   /**
-   * Asks the other controllers for their summaries; call it at the start. This node's disk may be an old copy, so the node elects nobody
-   * until all of them have said what they have committed, or the timeout has passed.
+   * Starts the *survey*, which asks the other controllers for their summaries; call it at the start. This node's disk may be an old copy,
+   * so the node elects nobody until all of them have said what they have committed, or the timeout has passed.
    */
   survey(
     peerIds: readonly NodeId[],
@@ -146,7 +147,10 @@ export class LineageGuard {
     return position !== null
   }
 
-  /** Voters of two histories refuse each other, so there may never be a leader to report the conflict. */
+  /**
+   * Reports a conflict if this node and the candidate have each committed metadata that the other lacks. Voters of two histories refuse
+   * each other, so there may never be a leader that reveals the conflict.
+   */
   #checkCandidate(candidateId: NodeId, candidate: LogSummary): void {
     const { nodeId, driver } = this.#options
     if (driver.leader !== null || this.#conflict !== null) return

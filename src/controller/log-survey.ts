@@ -61,7 +61,10 @@ export async function surveyLogs(
   return { reports: new Map(reports), isRunning: (incarnationId) => options.sessions.isAlive(incarnationId) }
 }
 
-/** Uses the connection of the broker's heartbeats, which belongs to this very process and also works through a relay. */
+/**
+ * Asks one broker for its logs, and asks again for those that it is still opening, until the deadline. It uses the connection of the
+ * broker's heartbeats, which belongs to this very process, and also works if another node relays it.
+ */
 async function queryBroker(
   { clock, tasks, sessions, image }: LogSurveyOptions,
   { brokerEpoch, incarnationId }: BrokerImage,

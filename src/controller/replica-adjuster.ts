@@ -51,6 +51,7 @@ type Heartbeat = Pick<
   'brokerEpoch' | 'internalTopicFactors' | 'damagedLogs'
 >
 
+/** What a broker's latest heartbeat said: its configured replication factors of the internal topics, and its logs with corrupt records. */
 interface Report extends Omit<Heartbeat, 'damagedLogs'> {
   /** The controller's term. A report from an earlier one may be outdated. */
   readonly term: number
@@ -182,6 +183,7 @@ export class ReplicaAdjuster {
     await controller.runForTask(run, (context) => decideAdjustReplicas(context, this.facts(context.image)))
   }
 
+  /** What a step needs to know beyond the metadata: the reports of the brokers, their full disks, and the paused topics. */
   facts(image: ClusterImage): AdjustmentFacts {
     const { controller } = this.#options
     for (const brokerId of this.#reports.keys())

@@ -87,7 +87,10 @@ function mayMove(partition: PartitionImage): boolean {
   )
 }
 
-/** Without this finding, one forgotten setting would silently switch off both the spread over racks and its check. */
+/**
+ * Reports the brokers without `broker.rack`, if others have one. Without this finding, one forgotten setting would silently switch off both
+ * the spread over racks and its check.
+ */
 function missingRacks(image: ClusterImage): readonly NodeFinding[] {
   const brokers = ordinaryBrokers(image)
   const missing = brokersWithoutRack(brokers).toSorted((a, b) => a - b)

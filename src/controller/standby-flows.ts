@@ -13,7 +13,7 @@ import type { Voter } from './voter.ts'
 
 export interface StandbyHandlerOptions {
   readonly nodeId: NodeId
-  /** Throws NOT_CONTROLLER if this node is not a running quorum member. */
+  /** The parts of this node's controller role. Throws NOT_CONTROLLER if this node is not a running quorum member. */
   readonly voter: () => Pick<Voter, 'controller' | 'autoJoiner' | 'replicaAdjuster' | 'peers'>
   readonly clock: Clock
   readonly log: Log
@@ -36,6 +36,7 @@ export function addStandbyHandlers(router: Pick<Router, 'handle'>, options: Stan
     log.info('standby-changed', { standbyId: nodeId, otherNodeIds, change })
     return { body }
   })
+  // Each request takes one step, such as promoting standbys or moving votes. The client repeats it until the move is done.
   router.handle(moveCluster, async ({ body: { nodeIds, timeoutMs } }) => {
     let records = 0
     const body = await options.voter().controller.run((context) => {
@@ -55,7 +56,10 @@ export function addStandbyHandlers(router: Pick<Router, 'handle'>, options: Stan
   })
 }
 
-/** Only the active controller runs commands, so it has sessions. */
+/**
+ * What a step of the move needs to know beyond the metadata: the state of the quorum, and what the brokers and standbys have reported. It
+ * runs within a command, and so on the active controller, which has sessions.
+ */
 function moveFacts({ voter, clock }: StandbyHandlerOptions, image: ClusterImage): MoveFacts {
   const { controller, autoJoiner, replicaAdjuster, peers } = voter()
   const { standbyReports, health } = controller.sessions!

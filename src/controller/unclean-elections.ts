@@ -1,6 +1,9 @@
 // Runs the elections that need to know the replicas' logs, because the metadata alone cannot name a safe leader (ADR 67, ADR 92). An
 // operator requests some of them, and a background task starts the others. Each election first asks the replicas to describe their logs,
 // which is called a survey. It then decides in one synchronous command, which ignores the reports that have become outdated meanwhile.
+//
+// The background task (`#recover`) covers the leaderless partitions that allow unclean elections, and those whose ELR members must be
+// compared first, for example because one may have an old copy of its disk. It can wait for a while for replicas that have not reported.
 import { NEVER, type TaskLoop, type TaskScope } from '../base/async/task-scope.ts'
 import { type ClusterImage, partitionOf } from '../core/metadata/cluster-image.ts'
 import { decideElectLeaders } from '../core/metadata/decisions/decide-elect-leader.ts'
@@ -82,6 +85,9 @@ export class UncleanElections {
     this.#recovery.wake()
   }
 
+  /**
+   * Tells an operator which replica each partition would elect, and what would be lost. It changes nothing, and returns one page of plans.
+   */
   async plan(
     request: RequestOf<typeof planUncleanElections>,
   ): Promise<ResponseOf<typeof planUncleanElections>> {
@@ -97,6 +103,7 @@ export class UncleanElections {
     }, timeoutMs)
   }
 
+  /** Carries out the plans that an operator has confirmed, after another survey of the logs. */
   async electAsPlanned({
     plans,
     timeoutMs,
@@ -150,7 +157,8 @@ export class UncleanElections {
     const targets = [...recoverablePartitions(image)]
     const before = this.#recoverableSinceMs
     this.#recoverableSinceMs = new Map(targets.map(waitKey).map((key) => [key, before.get(key) ?? nowMs]))
-    // No replica is asked while the metadata alone shows that its partition must wait.
+    // No replica is asked while the metadata alone shows that its partition must wait. In the empty survey `unasked`, a replica that could
+    // be asked counts as `silent`. So a partition is due unless it still waits for one that is down or starting.
     const unasked: LogSurvey = { reports: new Map(), isRunning: (id) => sessions.isAlive(id) }
     const due = targets.filter(
       (target) =>

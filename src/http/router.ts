@@ -3,6 +3,9 @@
 //
 // A router reaches the brokers through one Vltava client, whose permissions apply. `createHandler` has one router, and the gateway has one
 // for each token or password. Each request counts for a caller, and the callers share the limits on memory and concurrency fairly.
+//
+// A *stream* is an append-only sequence of messages under one path, in the Durable Streams protocol. A *live read* is a long poll or an
+// event stream, which stays open for new records.
 
 import { stackWithCauses } from '../base/error-causes.ts'
 import { RateLimitedLog } from '../base/rate-limited-log.ts'
@@ -53,7 +56,9 @@ export interface AccessRequest {
 /** What all routers of a process share. */
 export interface SharedState {
   readonly budgets: Budgets
+  /** Limits the memory of all *feeds*: caches of the latest records of a key or partition, from which live reads are served. */
   readonly feedBuffer: FeedBuffer
+  /** The latest record of each recently written stream, which saves the next write a lookup. */
   readonly heads: HeadCache
 }
 
@@ -72,9 +77,9 @@ export interface RouterOptions extends OriginPolicy, HeaderOptions {
   readonly longPollMs: number
   /** Whether the router runs in a user's server, whose body parser may get a request first. Default false. */
   readonly isMounted?: boolean
-  /** A router for the same streams whose client may erase them. Default: this one. */
+  /** A router for the same streams, whose client has the permission to erase them. Default: the router itself. */
   readonly owner?: Router
-  /** Default: one on the client's log. */
+  /** Where the router logs its warnings. Default: the client's log, with a rate limit. */
   readonly log?: RateLimitedLog
 }
 
@@ -118,7 +123,10 @@ export class Router {
     return this.#pending.size === 0 && this.#reads.liveReaderCount === 0
   }
 
-  /** Never rejects. Without a `caller`, the request's credentials tell the callers apart, or else its key. */
+  /**
+   * Serves one request, and never rejects. Without a `caller`, the request counts for its Authorization header, its cookie, or else its
+   * key.
+   */
   async handle(request: Request, caller?: string): Promise<Reply> {
     const { method } = request
     const pending = this.#route(request, caller).catch((thrown: unknown) =>
@@ -177,7 +185,7 @@ export class Router {
       const reply = await serve({ request, url, topic, key: key!, caller, budgets, memory, isMounted })
       return access === 'read' ? requireMatch(request, reply) : reply
     } catch (thrown) {
-      // The body alone was within the limit, and the brokers' message speaks of batches.
+      // Reword the brokers' error about the size. The body alone was within the limit, and their message speaks of batches.
       if (!hasCode(thrown, 'MESSAGE_TOO_LARGE', 'RECORD_TOO_LARGE') || !thrown.definite) throw thrown
       throw new VltavaError(thrown.code, tooLargeMessage(await topic.freshView().catch(() => topic.view())))
     } finally {
@@ -185,7 +193,10 @@ export class Router {
     }
   }
 
-  /** The key is decoded here and nowhere else, so the one that is authorized is the one that is used (HTTP-10). */
+  /**
+   * Finds the topic, the key and the handlers for a URL. The key is decoded here and nowhere else, so the key that is authorized is the key
+   * that is used (HTTP-10).
+   */
   #resolve(url: URL): {
     readonly topic: ServedTopic
     readonly resource: string

@@ -1,3 +1,4 @@
+// Reads the cluster secret, the shared key with which the nodes authenticate to each other, from a node's settings or from a file.
 import { isUtf8 } from 'node:buffer'
 import { join } from 'node:path'
 import type { Log } from '../base/log.ts'

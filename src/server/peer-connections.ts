@@ -22,6 +22,7 @@ export interface PeerConnectionsOptions {
   readonly connectTimeoutMs: number
   readonly software: string
   readonly clusterId: () => ClusterId | null
+  /** Compares forced recoveries in the handshake, so that nodes with different histories of the metadata do not connect. */
   readonly history?: HistoryGate
   /** An in-memory transport through which a combined node reaches its own controller. */
   readonly loopback: { readonly transport: Transport; readonly url: string }
@@ -37,6 +38,7 @@ export class PeerConnections {
   /** Aborted on close to cancel pending connection attempts, whose timers would keep the process alive. */
   readonly #closeAbortController = new AbortController()
   readonly #stuckConnectionReplacer: StuckConnectionReplacer
+  /** Tunnels a connection through a third node, for a node that cannot reach its peer directly. */
   readonly #relays: Relays
   readonly #urlByConnection = new WeakMap<Connection, string>()
 
@@ -52,7 +54,10 @@ export class PeerConnections {
     })
   }
 
-  /** `url` is the advertised address, used if none is configured. Rejects with CONNECTION_FAILED or a handshake error. */
+  /**
+   * Returns the shared connection to the node, and opens it if needed. `url` is the advertised address, used if none is configured. Rejects
+   * with CONNECTION_FAILED or a handshake error.
+   */
   connect(nodeId: NodeId, url: string | null = null): Promise<Connection> {
     if (this.#closeAbortController.signal.aborted)
       return Promise.reject(new VltavaError('SHUTTING_DOWN', 'The node is stopping.'))
@@ -127,7 +132,10 @@ export class PeerConnections {
     return connection
   }
 
-  /** Connects only to addresses of authenticated cluster nodes, so a caller cannot use this node as an open proxy. */
+  /**
+   * Opens the second leg of a connection that this node relays. It dials only the addresses of authenticated cluster nodes, so a caller
+   * cannot use this node as an open proxy.
+   */
   async #dialForRelay(nodeId: NodeId): Promise<Channel> {
     const open = this.#connections.get(nodeId)
     const url = open === undefined ? undefined : this.#urlByConnection.get(open)

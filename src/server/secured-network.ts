@@ -24,7 +24,10 @@ export interface SecuredNetwork {
   stop(): void
 }
 
-/** Returns null for a simulated network. */
+/**
+ * Loads the certificates, and returns the TLS settings for the node's transport and listeners. Returns null for a simulated network, which
+ * has no `frameListeners`.
+ */
 export async function secureNetwork(
   environment: Environment,
   config: NodeConfig,

@@ -30,6 +30,7 @@ const CONFLICT_PAUSE_MS = 500
 export interface MetadataFollowerOptions {
   readonly environment: BrokerEnvironment
   readonly nodeId: NodeId
+  /** Stores the position of the latest committed metadata that this broker has seen, for its next run. */
   readonly checkpoint: Pick<MetadataCheckpoint, 'position' | 'update'>
   readonly tasks: TaskScope
   readonly controllerChannel: ControllerChannel
@@ -56,7 +57,7 @@ type FetchedMetadata = { readonly committed: MetadataPosition | undefined } & (
 export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
-  /** How many of the last applied entries were empty. */
+  /** How many of the last applied entries were empty. An empty entry (null) marks a change of the Raft leader, and has no records. */
   #emptyEntries = 0
   #imageConfirmedAtMs: number
   #conflict: string | null = null
@@ -101,6 +102,7 @@ export class MetadataFollower {
     }
   }
 
+  /** Resolves to null if the fetch failed, or offered only a snapshot that is no newer than the image. */
   async #fetch(fromOffset: MetadataOffset, run: TaskRun): Promise<FetchedMetadata | null> {
     const { controllerChannel, environment, checkpoint } = this.#options
     try {
@@ -156,7 +158,10 @@ export class MetadataFollower {
     this.#options.onImage({ before, after, deletedTopics })
   }
 
-  /** A record that cannot be applied means a bug or corruption. The process exits, because guessing could lose data. */
+  /**
+   * Applies the entries to the image, and calls `onImage`. A record that cannot be applied means a bug or corruption. The process then
+   * exits, because guessing could lose data.
+   */
   #apply(firstOffset: MetadataOffset, entries: readonly (Uint8Array | null)[]): void {
     const before = this.#image
     const deletedTopics: TopicId[] = []

@@ -4,6 +4,10 @@
 // Copies can be dead letters ("letters") and their replays in retry topics, job results that are stored by key, timers, and the error
 // messages of failed jobs in the state of a queue. A holder is a partition that has or had such copies. A stray file is one outside the
 // live log that may still contain them.
+//
+// Each check returns the copies that remain, with a reason: `scheduled` (their removal is pending), `unreachable` (they could not be
+// checked) or `other-file` (a stray file). The journal may have the records too, so a checkpoint wipes it before removed copies are
+// reported as gone.
 import { hostsPartition, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { checkErasedCopies, checkInternalTopics } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -45,7 +49,10 @@ export class CopyCheck {
     this.#options = options
   }
 
-  /** Looks for dead letters, their replays, results by key, and the errors in the current states of queues. */
+  /**
+   * Looks for dead letters, their replays, results by key, and the errors in the current states of queues. If it finds none, it looks for
+   * stray files of the holders, and of the `former` replicas with letters, which this broker no longer hosts.
+   */
   async checkCopies(erasure: Erasure): Promise<CopiesResponse> {
     const topic = this.#options.image().topics.get(erasure.topicId)?.name
     if (topic === undefined) throw new VltavaError('UNKNOWN_TOPIC_ID')
@@ -80,7 +87,10 @@ export class CopyCheck {
     }
   }
 
-  /** The timers and the queue states that an erasure has replaced stay in their logs until those are compacted. */
+  /**
+   * Lists the internal topics that may still have erased data on this broker. The timers and the queue states that an erasure has replaced
+   * stay in their logs until those are compacted. The request gives, for each topic, the time by which they were replaced.
+   */
   async checkInternalTopics(request: RequestOf<typeof checkInternalTopics>): Promise<Copy[]> {
     const { topics, topicIds } = this.#options.registry.appliedImage
     const copies: Copy[] = []

@@ -9,6 +9,7 @@ export interface DelayedFetchOptions {
   readonly clock: Clock
   readonly connection: Pick<FetchConnection, 'onClose'>
   readonly maxWaitMs: number
+  /** The lists that the fetch joins while it waits. A partition wakes the fetches in its list when it changes. */
   readonly waitLists: readonly ParkedFetches[]
   /** Whether the caller has just found, without an `await` since, that the request cannot complete. */
   readonly isJustChecked?: boolean

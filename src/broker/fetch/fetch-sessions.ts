@@ -1,4 +1,8 @@
 // The broker's state of fetch sessions (KIP-227): the position of a client in each partition, and which partitions changed.
+//
+// A fetch is *parked* while it waits for records. It is then in *wait lists*, whose fetches a partition wakes when it changes. A partition
+// of a session is *dirty* if it must be read again. A `Position` is what a consumer or a follower has requested of one partition. For a
+// follower, the news of a new high watermark can be delayed briefly, so that the next response carries it (ADR 79).
 import type { Clock } from '../../base/clock.ts'
 import { FetchSession, type SessionPartition } from '../../core/replication/fetch-session.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
@@ -232,6 +236,7 @@ class PartitionSubscription<Position> implements PartitionWatcher {
 export class BrokerFetchSession<Position> implements FetchContext<Position> {
   readonly id: number
   readonly memoryPriority: ReaderMemoryPriority
+  /** The time in which a distant fetcher may get *pushes*: further responses that need no new request. */
   readonly window: FetchWindow
   readonly #options: FetchSessionsOptions<Position>
   readonly #quota: SessionCacheQuota
@@ -310,7 +315,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     this.beginRead(request, nowMs)
   }
 
-  /** Call before reading for a response or a push. */
+  /** Notes whether the request allows delayed high watermarks. Call it before reading for a response or a push. */
   beginRead({ allowsLateHighWatermarks }: FetchRequest, nowMs: number): void {
     this.#highWatermarkDelay?.onRequest(allowsLateHighWatermarks === true, nowMs)
   }
@@ -319,6 +324,10 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     this.#state.advance(partition, position)
   }
 
+  /**
+   * Stores what a request asks of a partition, and watches the partition. If `role`, the source of the records, has changed, the session
+   * forgets what it last sent.
+   */
   update(
     target: TopicPartition,
     position: Position,
@@ -379,7 +388,10 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     if (error !== null || diverging !== null) this.#unwatch(partition)
   }
 
-  /** The session's parked fetch registers here and not with the connection, because the session listens for the close anyway. */
+  /**
+   * Calls back when the connection closes. The session's parked fetch registers here and not with the connection, because the session
+   * listens for the close anyway.
+   */
   onClose(callback: () => void): () => void {
     this.#closeListener = callback
     return this.#removeCloseListener

@@ -11,12 +11,14 @@ export class FetchWindow {
   readonly #clock: Clock
   readonly #pacing = new PushPacing()
   #gap: InterruptibleSleep | null = null
+  /** The number of the request whose window is open. Incrementing it ends that window. */
   #latestRequest = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
+  /** Whether the fetcher is distant enough for pushes to help, judged by the time from a response to the next request. */
   get isUseful(): boolean {
     return this.#pacing.isUseful
   }

@@ -1,6 +1,8 @@
 // Serves the fetches and point reads that name keys, and so return only the records of those keys (ADR 89). `KeyScanner` searches older
 // records for a single request. A partition's `KeyWatch` searches each new batch once for all waiting fetches. Both add their matches to a
 // `FilteredPage`, which becomes the response.
+//
+// A point read is a single read of one partition, without a consumer.
 import type { Offset } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
 import { FilteredPage } from '../key-filter/filtered-page.ts'
@@ -62,7 +64,10 @@ export class FilteredReads {
     return watches.reduce((sum, { parkedCount }) => sum + parkedCount, 0)
   }
 
-  /** Starts to watch the keys. A fetch that the watch does not cover waits like one without a filter. */
+  /**
+   * Starts to watch the keys, and returns the lists in which the fetch waits. A fetch that the watch does not cover is woken by every new
+   * high watermark, like one without a filter.
+   */
   waitListsFor({ partition, filter, position }: Omit<FilteredFetch, 'replica'>): readonly ParkedFetches[] {
     const isolation = consumerBound(position.isolation)
     const watches = this.#watches[isolation]
@@ -90,7 +95,10 @@ export class FilteredReads {
     return watch?.hasNoMatch(filter, fetchOffset, logStartOffset) === true
   }
 
-  /** The position must be valid, or pass `maySkipToLogStart`. Throws as `KeyScanner.step` does. */
+  /**
+   * Serves a fetch from the matches that the watch has in memory. If those do not cover it, it scans the log for one step. The position
+   * must be valid, or pass `maySkipToLogStart`. Throws as `KeyScanner.step` does.
+   */
   fetch(fetch: FilteredFetch, limit: ReadLimit): PartitionData | Promise<PartitionData> {
     const { partition, replica, filter, position } = fetch
     const { bounds, log, truncations } = replica
@@ -112,12 +120,12 @@ export class FilteredReads {
         requireSameLog(replica, { truncations })
         watch?.fill(page, filter, endOffset)
         const batches = page.toBatches(cpu)
-        // A parked fetch would repeat the scan each time that it is woken.
+        // Respond at once if there is a batch, because a parked fetch would repeat the scan each time that it is woken.
         return { ...dataResult({ batches, bounds }), mustCompleteNow: batches.length > 0 }
       })
   }
 
-  /** Throws as `KeyScanner.step` does. */
+  /** Serves a point read: scans the log in steps, until the page is full or the steps are used up. Throws as `KeyScanner.step` does. */
   async read(read: FilteredPointRead): Promise<readonly Uint8Array[]> {
     const { replica, firstOffset, endOffset, maxBytes, maxRecords } = read
     const { truncations } = replica

@@ -1,5 +1,5 @@
-// The memory budget for parked sessionless consumer fetches. Each holds a few objects per partition,
-// so their memory grows with consumers times partitions.
+// The memory budget for consumer fetches that have no fetch session, and are parked, which means that they wait for records. Each holds a
+// few objects per partition, so their memory grows with consumers times partitions.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { budgetBytes, MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
@@ -10,7 +10,7 @@ import type { FetchConnection } from './response-memory-budget.ts'
 
 /** Each connection may always park one fetch with up to this many partitions, which needs less memory than the connection. */
 const SMALL_FETCH_PARTITIONS_MAX = 16
-/** Kafka's default of fetch.max.wait.ms. */
+/** The longest delay of a Kafka client's next request, after a fetch that could not wait. It is Kafka's default of fetch.max.wait.ms. */
 const POLL_DELAY_MAX_MS = 500
 const MEMORY_EXHAUSTED_REASON =
   'Fetches return without waiting for records, so readers poll and get them later. Add brokers, or give them more memory.'

@@ -1,5 +1,8 @@
 // A shard of the group coordinator: the groups of one partition of the offsets topic, in memory for one leader epoch. It passes each event
 // to the pure `Group`, and applies the effects: it writes records, completes waiting requests and notifies members.
+//
+// A group changes in memory first, and the response waits until the records of that change are replicated. An offset is *unstable* while an
+// open transaction has committed it. A group's *retry topic* is the topic through which its replayed dead letters reach it.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -50,7 +53,9 @@ import { WaitingRequests } from './waiting-requests.ts'
 
 /** Session deadlines are rounded up to a multiple of this, so that members that fail together cause one rebalance. */
 const SESSION_EXPIRY_GRANULARITY_MS = 25
-/** A tombstone for an id that no group can have. */
+/**
+ * A record without effect, which `confirmLeadership` writes if no other record is waiting: a tombstone for an id that no group can have.
+ */
 const NO_OP_RECORD: GroupRecord = { type: 'epoch', groupId: '', value: null }
 
 export interface GroupCounts {
@@ -154,6 +159,7 @@ export class GroupShard {
     return this.#groups.get(groupId)
   }
 
+  /** Rebuilds the groups by replaying the partition. Members that come from a backup or from a standby's point are removed. */
   load(): Promise<void> {
     const { environment, loader } = this.#options
     const { partition, leaderEpoch } = this.role
@@ -176,7 +182,7 @@ export class GroupShard {
     return loader.load(() => new GroupReplay(this.#options.restoredEpoch), install)
   }
 
-  /** While the log is unwritable, existing members may still heartbeat; only joins are rejected. */
+  /** A heartbeat of the KIP-848 protocol, where member epoch 0 is a join. While the log is unwritable, only joins are rejected. */
   heartbeat(groupId: string, request: Heartbeat, connection: MemberConnection): Promise<HeartbeatResult> {
     const { memberId, memberEpoch, metadata } = request
     if (memberEpoch === 0) this.#admitMember(groupId, { memberId, instanceId: metadata.instanceId })
@@ -263,6 +269,7 @@ export class GroupShard {
     }
   }
 
+  /** Resolves once a new append is committed, which proves that no other broker had taken over the partition before the call. */
   confirmLeadership(): Promise<void> {
     return this.#writer.confirmLeadership(NO_OP_RECORD)
   }
@@ -278,6 +285,7 @@ export class GroupShard {
       for (const groupId of groups.keys()) this.#applyNow(groupId, operation)
   }
 
+  /** Called when the leader's lease has expired. Ends the requests that wait for other members or for offsets. */
   stepAside(): void {
     this.offsetWaiters.stop()
     this.#waitingRequests.rejectAll()
@@ -301,6 +309,7 @@ export class GroupShard {
     )
   }
 
+  /** Throws if the log is unwritable, or if the group is new and exceeds the memory budget or the limit of groups. */
   #admitGroup(groupId: string): void {
     this.#writer.requireWritable()
     if (this.#groups.has(groupId)) return
@@ -351,7 +360,10 @@ export class GroupShard {
     }
   }
 
-  /** Do not call this method inside `#applyNow`: attaching an already closed connection would re-enter `#applyNow`. */
+  /**
+   * Watches the connection of a classic member, to notice when it closes. Do not call this method inside `#applyNow`: attaching an already
+   * closed connection would re-enter `#applyNow`.
+   */
   #trackClassicConnection(groupId: string, { memberId }: MemberIdentity, connection: MemberConnection): void {
     if (this.find(groupId)?.classic?.has(memberId))
       this.#memberConnections.attach(groupId, memberId, connection)

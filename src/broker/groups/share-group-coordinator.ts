@@ -4,6 +4,9 @@
 // Older releases cannot read the records of queues or of their newer options. So the first use of a queue, or of order by key, limits or
 // jitter, opens a version gate, which keeps such releases out of the cluster from then on. `rateLimit.burst` needs a finalized upgrade
 // instead.
+//
+// The coordinator has the members and options of each queue, and stores the states that the leaders of its partitions load and write. Each
+// queue lives in a *shard*, the memory of one partition of the offsets topic. *Job controls* are order by key, limits and jitter.
 
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import type { TopicCatalog } from '../../core/groups/context.ts'
@@ -120,7 +123,7 @@ export class ShareGroupCoordinator {
     return share.view(this.#configOf(share.groupId), this.#options.catalog())
   }
 
-  /** Adds what the leaders of the partitions report within a few seconds. Never rejects. */
+  /** Returns the views with each partition's progress, as far as the leaders report it within a few seconds. Never rejects. */
   measure(views: Iterable<ShareGroupView>): Promise<ShareGroupView<SharePartitionProgress>[]> {
     return measureShareGroups([...views], this.#options)
   }
@@ -167,6 +170,10 @@ export class ShareGroupCoordinator {
     return await this.#shards.forKey(groupId).shareGroups.load(groupId, request, this.#configOf(groupId))
   }
 
+  /**
+   * Stores a leader's state of a share partition. Under a concurrency or rate limit, each delivery needs a *permit* from this coordinator.
+   * So the write can also notify the leaders of other partitions that permits are available for them.
+   */
   async writeState(groupId: string, request: ShareStateWrite & CountedWrite): Promise<ShareWriteResult> {
     const { shareGroups } = this.#shards.forKey(groupId)
     const result = await shareGroups.write(groupId, request, this.#configOf(groupId), (key) => {
@@ -260,13 +267,13 @@ export class ShareGroupCoordinator {
       .applyIfWritable(groupId, (group, ctx) => group.requireShare().deleteTopics(topics, ctx))
   }
 
-  /** Only a request that the coordinator might accept may lock older nodes out. */
+  /** Opens the gate, but first throws unless this broker coordinates the group. So a misdirected request locks out no older node. */
   #openGate(groupId: string, gate = this.#gate): Promise<void> {
     this.#shards.forKey(groupId)
     return gate.open()
   }
 
-  /** An older coordinator would drop the burst. */
+  /** Throws until the upgrade to a release with `rateLimit.burst` is finalized, because an older coordinator would drop that option. */
   #requireBursts(): Promise<void> {
     return requireFinalized(this.#options, RATE_BURST_METADATA_VERSION, 'The option rateLimit.burst')
   }
@@ -276,6 +283,7 @@ export class ShareGroupCoordinator {
     return queueConfigOf(settingsFor(groupId), registry.appliedImage.groupConfigs.get(groupId))
   }
 
+  /** Gives the group what it needs to know of a request's sender, including the ACL check for the queue's dead-letter topic. */
   #callerOf(groupId: string, { protocol, permissions }: Caller): ShareCaller {
     return {
       protocol,

@@ -6,7 +6,7 @@ import type { Offset } from '../../model/ids.ts'
 import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 import { ParkedFetches } from '../partition/delayed-requests.ts'
 
-/** A reader that is further behind reads the log, where so many matches are worth a scan. */
+/** The most cuts of one key. A reader that is further behind reads the log, where so many matches are worth a scan. */
 const CUTS_PER_KEY_MAX = 256
 /** Keys cannot be evicted, so they must leave some of the budget for records. */
 const KEYS_BUDGET_FRACTION = 3 / 4
@@ -14,11 +14,11 @@ const KEYS_BUDGET_FRACTION = 3 / 4
 export interface WatchedKey {
   readonly sizeBytes: number
   readonly waiters: ParkedFetches
-  /** `cuts` has every record of the key from this offset up to the position of its watch. */
+  /** `cuts` has every record of the key from this offset on, as far as the partition has been searched for watched keys. */
   knownFrom: Offset
   /** Oldest first. */
   readonly cuts: QueueNode<{ readonly key: WatchedKey; readonly bytes: Uint8Array }>[]
-  /** Whether a fetch has read the key since the last sweep. */
+  /** Whether a fetch has read the key since the last periodic search for unused keys. */
   isUsed: boolean
 }
 

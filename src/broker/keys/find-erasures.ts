@@ -1,6 +1,9 @@
 // Handles the `find-erasures` API, which tells whether keys or single records of this partition have been erased. Its callers hold copies
 // of those records, such as dead letters, and act on the response for good: they deliver a copy, or remove it. So the response covers every
 // acknowledged erasure, and none that could still be truncated.
+//
+// A *marker* here is an erasure marker: the tombstone that an erasure appends, and that erases all earlier records of its key. The response
+// has the offset of each requested key's latest marker, and says for each requested record whether it is erased.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -24,6 +27,7 @@ type Request = RequestOf<typeof findErasures>
 type RequestedRecord = Request['records'][number]
 type Response = ResponseOf<typeof findErasures>
 
+/** Confirms that this broker still leads the partition, because a deposed leader could lack a marker, and then searches the key index. */
 export async function handleFindErasures(services: KeyServices, request: Request): Promise<Response> {
   const { registry, leadership } = services
   const hosted = registry.require(registry.keyOf(request.topicId, request.partition))
@@ -38,6 +42,15 @@ export async function handleFindErasures(services: KeyServices, request: Request
   return response
 }
 
+/**
+ * Looks up the markers of the keys, and decides for each record whether it is erased:
+ * - A record whose key is given is erased if that key has a marker after it. `isErased` explains the case of an earlier marker.
+ * - For any other record, the key is read from the log. If the log has a gap at that offset, `isGapOfErasure` decides.
+ *
+ * `readOffset` returns a number if the offset has no record. `latestErasure(null, ...)` finds the latest marker of any key. The call throws
+ * a retriable error if the marker of a key is not committed yet, or if the index has withdrawn entries meanwhile, which changes its
+ * `revision`.
+ */
 async function findMarkers(
   { indexes, environment, lookup }: KeyServices,
   role: LeaderRole,
@@ -45,7 +58,7 @@ async function findMarkers(
   { keys, records }: Request,
 ): Promise<Response> {
   const { log } = role
-  // The index may stay behind, as long as it has reached the last marker.
+  // Wait until the index covers every marker. No record from `unerasedFrom` on is erased, so the index need not reach the log end.
   const endOffset = Math.min(index.unerasedFrom + 1, log.logEndOffset)
   const deadlineMs = environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS
   while (index.coveredBelow < endOffset) await indexes.whenAdvanced(index, deadlineMs)
@@ -86,7 +99,10 @@ async function findMarkers(
   return { latestMarker, markers, areErased }
 }
 
-/** Whether the log has never had the record. A gap proves nothing, because compaction may have removed the record. */
+/**
+ * Whether this log has never had the record: the offset is beyond its end, or has a record with another key or timestamp. A gap at the
+ * offset (`read` is a number) proves nothing, because compaction may have removed the record.
+ */
 async function isOfAnotherLog(
   lookup: KeyServices['lookup'],
   role: LeaderRole,
@@ -99,7 +115,10 @@ async function isOfAnotherLog(
   return read.cursor.timestampMs !== timestampMs || stored === null || !equalBytes(stored, key)
 }
 
-/** A compaction leaves the same gap as an erasure, so a gap proves something only where the log was never compacted. */
+/**
+ * Whether an erasure has removed the missing record at the offset. Compaction leaves the same gap. So the gap counts as an erasure only if
+ * it precedes a marker, and lies in a part of the log that was never compacted.
+ */
 function isGapOfErasure(
   { log: { compaction } }: LeaderRole,
   offset: Offset,

@@ -82,7 +82,10 @@ export class ItemSearch {
     this.#searchedBelow = range.endOffset
   }
 
-  /** Completes the search from the tail. Returns false if it must `advance` first. */
+  /**
+   * Completes the search from the tail. Returns false if the caller must `advance` first: the index is behind the log or has withdrawn
+   * entries (a new `revision`), or the tail does not reach back to where the search ended.
+   */
   finish(): boolean {
     const { tail, log, revision, isCurrent } = this.#source.index
     if (!isCurrent || revision !== this.#revision || tail.startOffset > this.#searchedBelow) return false
@@ -90,7 +93,7 @@ export class ItemSearch {
     const withId = tail.latest(this.#idHash, range)
     if (withId !== null) {
       const isMarker = isTombstone(withId) && tail.latest(ANY_ERASURE, rangeOf(withId)) !== null
-      // A record of the other kind may hide the original.
+      // The newest record with the id is an erasure marker and the item is a write, or the reverse. The original may lie before it.
       if (isMarker !== (this.#erasedKeyHash !== null)) return false
       this.original = withId
     }
@@ -110,7 +113,7 @@ export class ItemSearch {
       : lookup.latestErasure(this.#source, { keyHash, idHash: this.#idHash }, range)
   }
 
-  /** null unless an earlier attempt can be in the log. */
+  /** The hash under which the index lists an earlier attempt of this send; null without an original or without a send id. */
   #sendHash(): KeyHash | null {
     return (
       this.original && this.#sendId && this.#source.index.hasher.ofId(this.#idHash, sliceOf(this.#sendId))

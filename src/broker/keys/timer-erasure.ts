@@ -35,9 +35,9 @@ const WAIT_MAX_MS = 5_000
 const PAUSE_MS = 20
 /** How long an erasure waits for the controller to confirm that the cluster has no timer topic. */
 const METADATA_WAIT_MAX_MS = 500
-/** For each partition of the timer topic. Further erasures wait, and then share a request and its search. */
+/** The most requests in flight to each partition of the timer topic. Further erasures wait, and then share a request and its search. */
 const REQUESTS_IN_FLIGHT_MAX = 2
-/** The keys must fit into the header of a request. */
+/** The most bytes of keys in one `eraseTimers` request, whose header must hold them. */
 const KEYS_MAX_BYTES = 256 * 1024
 
 type Query = RequestOf<typeof eraseTimers>['items'][number] & { readonly deadlineMs: number }
@@ -47,7 +47,10 @@ type Answer = Offset | null | VltavaError
 interface Erasure {
   readonly request: ItemRequest
   readonly search: ItemSearch
-  /** The partitions of the timer topic that may still have timers of the key, with their `endBelow`. */
+  /**
+   * The partitions of the timer topic that may still have timers of the key. Each has the offset below which the next round ends those
+   * timers, which is null in the first round.
+   */
   readonly open: Map<PartitionIndex, Offset | null>
   error: VltavaError | null
 }
@@ -74,7 +77,10 @@ export class TimerErasure {
     })
   }
 
-  /** Resolves to a validator that also refuses the markers whose keys may still have timers. */
+  /**
+   * Ends the timers of the keys in an erasure request, each of whose items is one marker. Resolves to a validator for the append that
+   * follows, which also refuses the markers whose keys may still have timers.
+   */
   async endTimers(target: AppendTarget, validate: ItemValidator): Promise<ItemValidator> {
     const { environment, tasks } = this.#context
     const { clock } = environment
@@ -86,7 +92,7 @@ export class TimerErasure {
     let pending = valid
     for (let round = 0; pending.length > 0; round++) {
       if (round > 1) await tasks.sleep(PAUSE_MS)
-      // A deposed leader could miss the marker of a retry.
+      // Confirm the leadership before the check for duplicates, because a deposed leader could miss the marker of a retry.
       if (round > 0)
         await this.#services.leadership.confirm(target.role, target.deadlineMs - clock.monotonicMs())
       pending = await this.#withoutDuplicates(target, pending)
@@ -120,7 +126,10 @@ export class TimerErasure {
     return findCoordinatorTopic(this.#context.newestImage(), TIMER_COORDINATOR_TOPIC)
   }
 
-  /** An invalid item stays refused, even if its topic gets a key index meanwhile: its timers were not ended. */
+  /**
+   * Splits the items into valid erasures and errors. An invalid item stays refused, even if its topic gets a key index meanwhile, because
+   * its timers were not ended.
+   */
   #validErasures(
     { role, index, items, payload }: AppendTarget,
     validate: ItemValidator,
@@ -145,6 +154,7 @@ export class TimerErasure {
     return { valid, errors }
   }
 
+  /** Drops the erasures that are repeats: the log already has a marker with the same key and id. */
   async #withoutDuplicates(
     { index, deadlineMs }: AppendTarget,
     erasures: readonly Erasure[],

@@ -1,4 +1,7 @@
 // Sends the ISR changes that leaders propose to the controller (AlterPartition), and passes the results back.
+//
+// A proposal shrinks or expands the ISR, or is a `sync`. That keeps the ISR, and sets the partition's `synced` flag: every member has
+// fsynced all committed records.
 import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
 import { alterPartition } from '../../formats/protocol/alter-partition.ts'

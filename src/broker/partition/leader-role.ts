@@ -158,6 +158,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return this.#limits
   }
 
+  /**
+   * The guards of the transactions that may write here. A guard is created before the coordinator is asked about its transaction, and the
+   * transaction's marker invalidates it. So no batch is appended after its marker.
+   */
   get verificationGuards(): VerificationGuards {
     this.#verificationGuards ??= new VerificationGuards()
     return this.#verificationGuards
@@ -259,6 +263,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return true
   }
 
+  /** Called when the log has written the records below the offset. `flushed` is called when it has fsynced them. */
   written(endOffset: Offset): void {
     this.apply(this.stateMachine.onLogAppended(endOffset, this.#nowMs()))
   }
@@ -268,6 +273,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.#pendingFlushes?.release(endOffset)
   }
 
+  /** Reports a follower's fetch to the core, together with where this log starts and where its part in the object store ends. */
   followerFetched(fetch: FollowerFetch): FollowerFetchResult {
     const { remoteRange, firstReadableOffset } = this.log
     const objectsEndOffset =

@@ -42,7 +42,9 @@ export interface RoleServices
     Pick<FollowerRoleOptions, 'peers' | 'directory'> {
   readonly nodeId: NodeId
   readonly settings: BrokerSettings
+  /** Collects, for the controller, the cases in which a leader lacks records of another replica that may be committed. */
   readonly conflicts: LogConflicts
+  /** On a standby, keeps the records that its point still needs. */
   readonly pointGuard: PointGuard
 }
 
@@ -54,7 +56,7 @@ interface RoleHost extends Tickable {
   readonly remote: RemoteReplica | null
 }
 
-/** The log must have begun the leader epoch of the image. */
+/** Builds the leader's role. The log must have begun the leader epoch of the image. */
 export function createLeaderRole(
   host: RoleHost,
   highWatermark: Offset,
@@ -100,7 +102,13 @@ export function createLeaderRole(
   })
 }
 
-/** The image must name a leader. */
+/**
+ * Builds a follower's role. The image must name a leader. The epochs in the options decide which records the follower may truncate:
+ * - `lossEpoch`: a recorded decision, such as an unclean election, lets it discard committed records of lower epochs.
+ * - `recoveryEpoch`: the first epoch of a forced recovery whose outcome its log may not reflect yet.
+ * - `suspectElectionEpoch`: the last epoch whose leader may have had an old copy of its disk.
+ * - `savesCommittedFromEpoch`: from this epoch on, a standby copies committed records to a file before it discards them.
+ */
 export function createFollowerRole(
   host: RoleHost,
   highWatermark: Offset,
@@ -152,6 +160,7 @@ export function servesConsumers({ image, brokers }: PartitionTargetState, nodeId
   )
 }
 
+/** Whether the topic has only the state of groups or transactions. Its records that a forced recovery gives up are not saved to a file. */
 function holdsOnlyProgress({ topicName }: TopicLimits): boolean {
   return topicName === OFFSETS_TOPIC || topicName === TRANSACTIONS_TOPIC
 }

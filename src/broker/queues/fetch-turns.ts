@@ -4,6 +4,9 @@
 // A watching fetch acquires nothing. Its response only notifies the member that there are records, which the member then fetches. A slot is
 // a member's capacity to start one more job. Under a concurrency or rate limit, the free slots decide how many permits the partition
 // requests.
+//
+// A fetch is *parked* while it waits for records. To *acquire* a record is to lock it for one member. A *permit* is the coordinator's
+// permission to deliver one job.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { MemberDemand } from './fair-share.ts'
@@ -14,7 +17,9 @@ const NOTIFICATION_TIMEOUT_MS = 50
 export interface ParkedShareFetch {
   /** Whether it acquires nothing, and only waits until there are records. */
   readonly isWatching: boolean
-  /** Whether it leaves the records of which other members have been notified. Otherwise watching members would never get one. */
+  /**
+   * Whether the fetch passes over as many records as watching members have been notified of. Otherwise those members would never get one.
+   */
   readonly yieldsToNotified: boolean
   /** Whether its `maxWaitMs` is over, so that it only waits for a load, a lease or a read. */
   readonly isExpired: boolean
@@ -53,6 +58,7 @@ export class FetchTurns {
     this.#parked.delete(fetch)
   }
 
+  /** Counts the member's free slots until `untilMs`, although it has no parked fetch. */
   expect(member: MemberDemand, slotCount: number, untilMs: number): void {
     this.#expected.set(member, { slotCount, untilMs })
   }
@@ -80,6 +86,7 @@ export class FetchTurns {
     return slots
   }
 
+  /** Call after a fetch has tried to acquire records. If it got any (`rangeCount` above 0), one notification counts as used. */
   onAcquired(rangeCount: number): void {
     if (this.#notifiedCount === 0) return
     // Check this even if nothing was acquired: the announced records may have turned out to wait for earlier jobs of their keys.
@@ -87,6 +94,7 @@ export class FetchTurns {
     else if (rangeCount > 0) this.#notifiedCount--
   }
 
+  /** Tries to complete the parked fetches, oldest first, as long as records are left for them. Expired fetches are tried in any case. */
   serve(): void {
     if (this.#parked.size === 0) return
     let deliverableCount = this.#deliverableCount()

@@ -40,13 +40,17 @@ export interface JobScan {
 }
 
 export interface ScannedJobs {
-  /** Ascending. Markers, aborted records and deleted ones are missing. */
+  /** Ascending. Transaction markers, aborted records and deleted ones are missing. */
   readonly records: ReadonlyMap<Offset, JobRecord>
   /** The first offset of the ranges that was not examined; infinite if all were. */
   readonly nextOffset: Offset
 }
 
-/** @throws VltavaError as `Replica.read` does */
+/**
+ * Returns the timestamp, and with `showsContent` a preview, of each record in the ranges. It stops after `limit` records or
+ * `SCAN_MAX_BYTES`.
+ * @throws VltavaError as `Replica.read` does
+ */
 export async function scanJobRecords(
   replica: Pick<Replica, 'log' | 'hasEnded' | 'read'>,
   cpu: ChecksumsAndCodecs,
@@ -92,6 +96,7 @@ export async function scanJobRecords(
   return { records, nextOffset: offset }
 }
 
+/** Splits a read into its batches. A batch is hidden if it is a transaction marker, or belongs to an aborted transaction. */
 export function* batchesOf(
   read: ReadResult,
 ): Iterable<{ readonly batch: Uint8Array; readonly isHidden: boolean }> {

@@ -28,17 +28,19 @@ export interface QueueControlsOptions extends Pick<BrokerContext, 'environment' 
   readonly groupId: string
   readonly core: SharePartition
   readonly stateWriter: Pick<ShareStateWriter, 'isIdle' | 'requestWrite'>
-  /** Whether an earlier leader may still deliver, until `onPredecessorStopped`. */
+  /** Whether an earlier leader of the partition may still deliver records. That holds until `onPredecessorStopped` is called. */
   readonly hasPredecessor: boolean
   readonly readableEndOffset: () => Offset
   readonly hasSessions: () => boolean
   readonly turns: Pick<FetchTurns, 'freeSlots'>
+  /** Called if the coordinator has been silent for so long that it may grant this partition's locks and permits to others. */
   readonly onExpired: (error: VltavaError) => void
 }
 
 export class QueueControls {
   readonly #options: QueueControlsOptions
   readonly #timer: WakeTimer
+  /** The permits that this partition holds; null if the queue has no limit, or while an earlier leader may still deliver. */
   #permits: HeldPermits | null = null
   #configs: ConfigMap | undefined
   #hasPredecessor: boolean
@@ -98,7 +100,10 @@ export class QueueControls {
     return { reason: isRate ? 'rate-limit' : 'concurrency-limit' }
   }
 
-  /** Call after every change of the share partition. */
+  /**
+   * Requests a write, now or by a timer, if a report about permits is due or the metadata and the core disagree about the pause. Call it
+   * after every change of the share partition.
+   */
   update(): void {
     const { core, stateWriter, onExpired } = this.#options
     const permits = this.#permits
@@ -134,7 +139,7 @@ export class QueueControls {
     return report && { ...report, priority: this.#priority }
   }
 
-  /** Call once the core has the policy of the response. */
+  /** Takes the permits that a write's response has granted. Call it once the core has the policy of that response. */
   onWriteConfirmed(grant: PermitGrant | undefined): void {
     this.#confirmedAtMs = this.#nowMs
     this.#options.core.order?.onWriteConfirmed()
@@ -174,6 +179,7 @@ export class QueueControls {
     this.#permits?.requestSpares()
   }
 
+  /** The coordinator has announced that it will grant permits to the next write, so this starts one. */
   onPermitsOffered(): void {
     if (this.#permits !== null) this.#options.stateWriter.requestWrite()
   }
@@ -222,7 +228,10 @@ export class QueueControls {
     }
   }
 
-  /** An earlier leader may still use its permits, or deliver an older record of a key. So such a queue waits for its lease to end. */
+  /**
+   * Tells the core how many records it may deliver under the current policy. A queue with limits or order by key delivers none until the
+   * lease of an earlier leader has ended. That leader may still use its permits, or deliver an older record of a key.
+   */
   #followPolicy(): void {
     const { core } = this.#options
     const isLimited = hasLimits(core.policy)

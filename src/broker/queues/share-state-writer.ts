@@ -15,7 +15,7 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { ConfirmedWrite } from './share-state-client.ts'
 import { LEASE_MS, type PartitionWriter, type SharedWrites } from './shared-writes.ts'
 
-/** The lease and a margin for clocks that run up to a tenth too fast or too slow. */
+/** How long a new leader waits out its predecessor: the lease, and a margin for clocks that run up to a tenth too fast or too slow. */
 export const PREDECESSOR_LEASE_MS = 1_250
 /**
  * A write may take longer than the lease. The fetches that arrived before it began may still use it for this many times its
@@ -33,15 +33,23 @@ const WRITE_BYTES_PER_MS = 2_000
 const PATCHED_BYTES_PER_MS = 10_000
 
 export interface ShareStateWriterOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
+  /**
+   * Lets the partitions of one queue at this broker write at the same time, and so share a request. It delays writes that are not urgent.
+   */
   readonly sharedWrites: SharedWrites
   readonly revision: () => number
   readonly snapshot: () => ShareStateChange
+  /**
+   * Sends one write. A null `state` only confirms the state epoch. With `mayWait`, the coordinator may hold the write briefly, to append it
+   * together with those of other leaders.
+   */
   readonly send: (
     sequence: number,
     state: ShareStateChange | null,
     mayWait: boolean,
   ) => Promise<ConfirmedWrite>
   readonly onConfirmed: (response: ConfirmedWrite) => void
+  /** Called if the coordinator refuses a write because a later load or reset has begun a new state epoch. */
   readonly onFenced: (error: VltavaError) => void
 }
 
@@ -115,6 +123,7 @@ export class ShareStateWriter implements PartitionWriter {
     if (ageMs >= IDLE_CONFIRMATION_INTERVAL_MS && this.isIdle) this.requestWrite()
   }
 
+  /** Renews the lease with a write, unless one is pending or the last confirmed one began at or after this time. */
   renewLeaseBefore(timeMs: number): void {
     if (this.isIdle && this.#confirmed.startedAtMs < timeMs) this.joinWrite()
   }
@@ -147,12 +156,13 @@ export class ShareStateWriter implements PartitionWriter {
     this.#start.schedule()
   }
 
+  /** Like `requestWrite`, for a write that is not urgent, and that the coordinator may therefore hold briefly. */
   joinWrite(): void {
     this.#nextWaiters()
     this.#start.schedule()
   }
 
-  /** A failed write is repeated anyway, so only changes that no write has taken need a new one. */
+  /** Starts a write if there are changes that no write has taken, and that may not wait. A failed write is repeated anyway. */
   storeChanges(): void {
     const revision = this.#options.revision()
     if (revision !== this.#sentRevision && revision !== this.#delayedRevision) this.requestWrite()

@@ -8,7 +8,7 @@ import type { ReplicaBounds } from '../partition/replica-read.ts'
 import { offsetCacheKey, type TimestampLookup } from './record-times.ts'
 import { TwoGenerationCache } from './two-generation-cache.ts'
 
-/** A lag is exact up to this size. Beyond it, a few markers more change no decision. */
+/** The hidden offsets are counted exactly for a lag of up to this size. Beyond it, a few more markers change no decision. */
 const EXACT_LAG_MAX_BYTES = 256 * 1024
 
 export interface HiddenLagLookup extends TimestampLookup {
@@ -27,6 +27,7 @@ export class HiddenLagCache {
     HiddenLag & { readonly bounds: ReplicaBounds | null; readonly erasures: number }
   >(CACHED_RECORD_TIMESTAMPS_MAX)
 
+  /** The result of an earlier scan from this offset; null if there is none, or if an erasure or new log bounds have outdated it. */
   getCached(target: HiddenLagLookup): HiddenLag | null {
     const cached = this.#scans.get(offsetCacheKey(target))
     if (cached === null || cached.erasures !== target.role.log.compaction.erasureCount) return null
@@ -38,7 +39,10 @@ export class HiddenLagCache {
       : null
   }
 
-  /** Returns null if the log cannot be read. */
+  /**
+   * Scans the log from the consumer's offset, and caches the result. It scans the parts below and above the last stable offset separately.
+   * A scan's `runEndOffset` is where the hidden offsets at its start end. Returns null if the log cannot be read.
+   */
   async read(target: HiddenLagLookup): Promise<HiddenLag | null> {
     const { role, offset, bounds, waitsForStore } = target
     const stableEndOffset = Math.max(offset, bounds.lastStableOffset)

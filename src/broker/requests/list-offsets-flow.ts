@@ -1,3 +1,5 @@
+// Serves the lookups of offsets: `handle` for the native protocol, and `findOffset` and `endOfEpoch` for Kafka's protocol and for queues.
+// The types with `local`, `tiered` and `upload` in their names ask for the bounds between the replica's disk and the object store.
 import type { Clock } from '../../base/clock.ts'
 import { type EpochEnd, startOfLaterEpochs } from '../../core/log/epoch-history.ts'
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
@@ -93,6 +95,7 @@ export class ListOffsetsHandler {
     return role
   }
 
+  /** Like `lookUpOffset`. With `atRecovery`, the latest offset is at most where the log ended after the last forced recovery. */
   #lookUp(...args: Parameters<typeof lookUpOffset>): ReturnType<typeof lookUpOffset> {
     const [role, spec] = args
     const { recovery } = this.#registry.appliedImage
@@ -107,6 +110,10 @@ export class ListOffsetsHandler {
     })
   }
 
+  /**
+   * The offset from which a consumer gets the last `count` records. If markers or aborted records may lie among them, that takes a scan,
+   * and such scans run one at a time. A scan that needs the object store throws `wouldWait`, and is repeated outside that queue.
+   */
   #findLastRecords(role: LeaderRole, search: Parameters<typeof offsetOfLastRecords>[1]): Promise<Offset> {
     const find = (): Promise<Offset> => offsetOfLastRecords(role, search)
     if (!mayHideOffsetsFrom(role, Math.max(0, search.endOffset - search.count))) return find()
@@ -203,6 +210,7 @@ function findEpochEnd(role: LeaderRole, epoch: LeaderEpoch): Offset {
   return startOfLaterEpochs(role.log.epochs.entries, epoch) ?? role.log.logEndOffset
 }
 
+/** Throws if the history of the epoch may be in the object store, and the leader has not loaded it yet. */
 function requireEpochsFrom({ log }: LeaderRole, epoch: LeaderEpoch): void {
   if (lacksRemoteEpochs(log) && epoch < log.epochs.entries[0]!.epoch)
     throw new VltavaError(

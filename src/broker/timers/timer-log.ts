@@ -48,9 +48,11 @@ export class TimerLog {
   readonly #environment: BrokerEnvironment
   readonly #loader: ShardLoader
   readonly #onAppended: AppendListener
-  /** The hashes of the timers that the writer is about to replace. A collision only makes another timer wait with them. */
+  /**
+   * The hashes of the timers that are about to be replaced, and so must not be published. A collision only makes another timer wait too.
+   */
   readonly #reserved = new Set<number>()
-  /** The timers that are being appended as jobs, which needs no transaction. */
+  /** The due timers that are being published as jobs, which needs no transaction. */
   readonly #jobsInFlight = new Set<readonly DueTimer[]>()
   #copiedBelow: Offset
   #lastWrite: Promise<unknown> = Promise.resolve()
@@ -81,7 +83,7 @@ export class TimerLog {
     return this.#copiedBelow
   }
 
-  /** The timers of the target that this leader, or an open transaction of an earlier one, is writing to it. */
+  /** The timers that this leader, or an open transaction of an earlier one, is publishing to the topic right now. */
   publishing(topicId: TopicId): Pick<IndexedTimer, 'keyHash'>[] {
     const jobs = [...this.#jobsInFlight].flat().filter(({ entry }) => entry.topicId === topicId)
     return [...this.index.inPublishingTransactions(topicId), ...jobs.map(({ entry }) => entry)]
@@ -96,7 +98,10 @@ export class TimerLog {
     }
   }
 
-  /** Whether the broker may end or advance the timer with an append in this turn of the event loop. */
+  /**
+   * Whether the broker may publish the timer with an append in this turn of the event loop: no later record has replaced or cancelled it,
+   * and it is not reserved.
+   */
   mayPublish(entry: IndexedTimer): boolean {
     return this.index.isLatest(entry) && !this.#reserved.has(entry.high)
   }

@@ -16,6 +16,7 @@ export interface TimerTransactionOptions extends BrokerContext {
 }
 
 export interface Publication {
+  /** The transactional id, with its producer id and epoch, under which the broker publishes. */
   readonly publisher: Publisher
   readonly writes: readonly (PartitionWrite & { readonly maxBytes: number })[]
   readonly timeoutMs: number
@@ -30,7 +31,10 @@ interface BuiltWrite extends PartitionWrite {
   readonly batch: Uint8Array
 }
 
-/** Does everything but end the transaction. Throws if the coordinator or the timer topic fails; a target's failure is a result. */
+/**
+ * Adds the partitions to the transaction, commits the timers' tombstones to the timer topic, and then writes the records to their targets.
+ * The caller ends the transaction. Throws if the coordinator or the timer topic fails; a target's failure is a result.
+ */
 export async function writeTransaction(
   options: TimerTransactionOptions,
   log: TimerLog,
@@ -38,7 +42,8 @@ export async function writeTransaction(
 ): Promise<readonly WriteResult[]> {
   const { cpu, clock } = options.environment
   const { transactionalId, producerId, producerEpoch } = publisher
-  // Adding all partitions at once costs the coordinator one write, instead of one for each leader.
+  // Adding all partitions at once costs the coordinator one write, instead of one for each leader. The guard becomes invalid if the
+  // transaction's marker arrives meanwhile, so that nothing is appended after that marker.
   const guard = log.role.verificationGuards.acquire(publisher, async () => {
     await Promise.all([log.role, ...writes].map((each) => options.verifier.verify(publisher, each, 2)))
   })
@@ -60,7 +65,8 @@ export async function writeTransaction(
     buildTombstones(storedKeys, timestampMs, cpu, publisher),
     ...buildSuccessors(published, timestampMs, cpu, publisher),
   ]
-  // If the timer topic is slow, the targets probably are too, and a timeout would waste the whole transaction.
+  // Measure this commit, and lengthen the targets' timeout accordingly. If the timer topic is slow, the targets probably are too, and a
+  // timeout would waste the whole transaction.
   const timeout = new AdaptiveTimeout(clock)
   await timeout.run(0, () => log.commitCopies(batches))
   const errors = await options.peers.produce(built, {

@@ -2,6 +2,9 @@
 //
 // Quotas follow topics, so that a new quota does not slow down the run itself. ACLs come last, because the permissions that the other
 // changes need are checked against the ACLs as they are now.
+//
+// To *prune* is to delete what the cluster has and the file lacks. Without `--prune`, such things stay, and the plan lists them as
+// `extras`. A plan with any `problems` is not applied. A section is `Unreadable` if the cluster would not list it.
 
 import type { AclOperation } from '../../model/acls.ts'
 import { THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
@@ -78,7 +81,10 @@ export function planChanges(desired: DesiredState, actual: ActualState, options:
   return plan
 }
 
-/** The replication throttle belongs to the reassignment in progress, so it is left alone unless the file sets it. */
+/**
+ * Plans the changes of the dynamic broker settings. The replication throttle belongs to the reassignment in progress, so it is left alone
+ * unless the file sets it.
+ */
 function planBrokerSettings(plan: Plan, desired: DesiredConfigs, actual: Configs, prunes: boolean): void {
   const managed = new Map(
     [...actual].filter(([name]) => desired.has(name) || !THROTTLE_SETTINGS.includes(name)),
@@ -90,8 +96,8 @@ function planBrokerSettings(plan: Plan, desired: DesiredConfigs, actual: Configs
 }
 
 /**
- * Returns a refusal for each kind of which pruning would delete too much. A file that was cut off, or that belongs to another cluster, is
- * valid but lacks most of what exists.
+ * Returns a refusal for each kind of which pruning would delete too much: more than half and more than one, or any if the file lists none.
+ * A file that was cut off, or that belongs to another cluster, is valid but lacks most of what exists.
  */
 function massDeletions(
   { changes }: Plan,

@@ -1,4 +1,5 @@
-// Writes a cluster's state as an apply file. The same state always gives the same text, so that exports can be compared.
+// `vltava export`: writes a cluster's topics, configs, ACLs and quotas as the YAML or JSON file that `vltava apply` reads. The same state
+// always gives the same text, so that exports can be compared.
 
 import { Document, isScalar, visit } from 'yaml'
 import { groupBy } from '../../base/group-by.ts'
@@ -50,7 +51,7 @@ export function writeApplyFile(
     write: (content: Content) => unknown,
   ): unknown => {
     if (!isUnreadable(content)) return write(content)
-    // Scripts export clusters of a release that cannot list group configs, and must not fail there.
+    // A release that cannot list group configs causes only a warning, because scripts export such clusters and must not fail there.
     const notes = section === 'groups' && content.isUnsupported ? warnings : omissions
     notes.push(`The section ${section} is missing: ${content.reason}`)
     return undefined
@@ -185,6 +186,10 @@ function aclEntries(acls: readonly Acl[]): readonly object[] {
   return sortedBy([...groups], ([key]) => key).map(([, group]) => aclEntry(group))
 }
 
+/**
+ * Writes ACLs that differ only in their operation as one entry. It names a role, such as `producer`, if the operations are exactly that
+ * role's. It writes a prefix as `name*`, and adds `pattern` where the name alone could be misread.
+ */
 function aclEntry(group: readonly Acl[]): object {
   const { principal, permission, host, resource, name, pattern } = group[0]!
   const operations = ACL_OPERATIONS.filter((operation) => group.some((acl) => acl.operation === operation))

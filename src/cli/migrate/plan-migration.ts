@@ -1,5 +1,8 @@
 // The decisions of `vltava migrate plan`. From an inventory of the source and the target cluster, it decides what to create on the target,
 // what stays behind (warnings), and what prevents the migration (blockers). It does no I/O.
+//
+// MirrorMaker 2 then copies the records. The *switch* is the later step at which the clients move to the target. Until then, the target's
+// topics have some configs (`CONFIGS_DURING_COPY`) that let them take the copied records unchanged.
 import {
   ACL_OPERATIONS,
   ACL_PATTERNS,
@@ -41,6 +44,7 @@ export interface Inventory {
 
 export interface PlannedTopic extends NewTopic {
   readonly exists: boolean
+  /** The configs to set on the target once the copy has ended. */
   readonly configsAfterSwitch: ConfigValues
 }
 
@@ -139,7 +143,9 @@ function planTopic(topic: DescribedTopic, inventory: Inventory, report: Report):
   }
 }
 
-/** An existing topic is never altered, because it may belong to someone else. */
+/**
+ * Reports how a topic that already exists on the target differs from the plan. It is never altered, because it may belong to someone else.
+ */
 function checkExisting(
   topic: DescribedTopic,
   existing: DescribedTopic,

@@ -136,7 +136,7 @@ export async function withSides<T>(
   }
 }
 
-/** Unlike Metadata, DescribeCluster leaves out the standbys. */
+/** Counts the brokers that are no standbys. Unlike Metadata, DescribeCluster leaves out the standbys. */
 async function countOrdinaryBrokers(cluster: KafkaCluster): Promise<number> {
   const { brokers } = await cluster.retrying(() => cluster.send(null, [describeClusterApi, 0, 0], {}))
   return brokers.length
@@ -177,7 +177,8 @@ async function kafkaEndpoint(options: SideOptions, terminal: Terminal): Promise<
 
 async function vltavaEndpoint(flags: SideOptions, terminal: Terminal): Promise<Endpoint> {
   const isNamed = (flags.to ?? flags.toConfig) !== undefined
-  // A profile's credentials go to another address only if the command line asks for both.
+  // A profile is a saved address with its credentials. With --to or --to-config, a profile is used only if --profile names it, so that its
+  // credentials do not go to another address by accident.
   const { bootstrap, chosen } =
     isNamed && flags.profile === undefined
       ? { bootstrap: bootstrapOption(flags) ?? '-', chosen: null }
@@ -209,7 +210,7 @@ async function vltavaEndpoint(flags: SideOptions, terminal: Terminal): Promise<E
   )
 }
 
-/** The native protocol does not list the Kafka listeners, so they are derived from the brokers' settings. */
+/** The addresses of Vltava's Kafka listeners. The native protocol does not list them, so they are derived from the brokers' settings. */
 function findKafkaListeners(options: SideOptions, terminal: Terminal): Promise<string> {
   return withClient(
     options,

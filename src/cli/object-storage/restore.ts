@@ -1,6 +1,9 @@
 // `vltava restore` restores a cluster or one topic from a backup. The brokers do the work, so the command only starts a restore, follows
 // it, lists it or cancels it. A topic that is restored "in place" is read from the object store, without waiting for its download. A
 // restore "pins" its backup, which protects the backup from deletion.
+//
+// A restore's status is `creating`, then `downloading`, and then `copying`: its topics are usable, but it still needs the backup. It ends
+// as `complete` or `incomplete`.
 import { type Command, Option } from 'commander'
 import { printableLine } from '../../base/printable.ts'
 import { incompleteRestoreError, type RestoreAdmin } from '../../client/admin/object-storage/restore-admin.ts'
@@ -21,7 +24,7 @@ import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '
 import { parseConfigs } from '../terminal/text-options.ts'
 import { inPlaceText } from '../topics/topic-download.ts'
 
-/** Longer than a new cluster waits for brokers that may still be starting. */
+/** The timeout for starting a restore. It is longer than a new cluster waits for brokers that may still be starting. */
 const START_TIMEOUT_MS = 60_000
 const START_OPTIONS = [
   'from',
@@ -227,7 +230,7 @@ function requireLatestComplete(all: readonly RestoreDescription[], terminal: Ter
   }
 }
 
-/** Brokers of 0.3.0 have no such list, and their restores can be followed all the same. */
+/** Lists the topics whose records are still read in place. Brokers of 0.3.0 have no such list, so it is empty for them. */
 async function listInPlace(restores: RestoreAdmin): Promise<readonly InPlaceHistory[]> {
   try {
     return await restores.listInPlace()

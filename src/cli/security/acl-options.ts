@@ -75,6 +75,7 @@ export function parseFilters(options: AclOptions, pattern: 'literal' | 'match'):
   ])
 }
 
+/** What --worker grants beyond --consumer: the dead-letter topic, and the retry topic for replayed letters, of each topic and group. */
 function workerFilters(resources: readonly AclFilter[]): readonly AclFilter[] {
   const grants = workerTopicGrants(
     resources.map(({ resource, name, pattern }) => ({

@@ -186,6 +186,7 @@ export class Assignment {
     this.#context.changeNotifier.notify()
   }
 
+  /** Call when a loop or `run` starts. `readAheadMemory` is set if records are taken ahead of the handlers that process them. */
   beginReading(isConcurrent: boolean, readAheadMemory: ReadAheadMemory | null): void {
     this.#isConcurrent = isConcurrent
     this.#readAheadMemory = readAheadMemory
@@ -207,6 +208,10 @@ export class Assignment {
     return this.#nextEventLoopYield === null || nowMs < this.#nextEventLoopYield.endMs
   }
 
+  /**
+   * Takes the next record; null if none is ready. It also carries out a `deferredSeek`: a seek forward that had to wait until the records
+   * before its `fromOffset` were taken.
+   */
   takeRecord(): PendingDelivery<ConsumerRecord> | null {
     for (
       let record = this.#recordDelivery.pollRecord();
@@ -339,6 +344,7 @@ export class Assignment {
     for (const owned of this.partitions()) this.#updatePause(owned)
   }
 
+  /** Pauses or resumes fetching a partition because its handlers are behind. This has nothing to do with quotas. */
   setThrottled(owned: OwnedPartition, isThrottled: boolean): void {
     owned.isThrottled = isThrottled
     this.#updatePause(owned)
@@ -381,6 +387,7 @@ export class Assignment {
     return this.#topics.get(topic)!.fetch.subscription
   }
 
+  /** Moves the fetch position to the target. Unfinished records below `keepBelow` are still processed, and the others are dropped. */
   #seekTo(owned: OwnedPartition, target: EpochPosition, keepBelow: Offset): void {
     owned.dropPendingFrom(keepBelow)
     this.#subscription(owned).seek(owned.state, target)

@@ -13,6 +13,7 @@ import type { RecordHandler, ResolvedRunOptions } from './run-options.ts'
 
 export interface HandlerSchedulerOptions extends ResolvedRunOptions {
   readonly handler: RecordHandler
+  /** Commits the handlers' output together with their offsets in transactions; null without the option `exactlyOnce`. */
   readonly exactlyOnce: ExactlyOnceCommitter | null
   /** Whether the consumer has finished closing. Throws the error that ends `consumer.run()`. */
   readonly hasEnded: () => boolean
@@ -21,6 +22,7 @@ export interface HandlerSchedulerOptions extends ResolvedRunOptions {
 export class HandlerScheduler {
   readonly #context: GroupContext
   readonly #assignment: Assignment
+  /** Limits how many records are taken from the fetcher before their handlers have finished. */
   readonly #readAheadLimiter: ReadAheadLimiter
   readonly #options: HandlerSchedulerOptions
   readonly #invoker: HandlerInvoker
@@ -145,6 +147,14 @@ export class HandlerScheduler {
     else this.#handleOutcome(task, outcome)
   }
 
+  /**
+   * Acts on the end of a handler call.
+   * - `retry`: the task runs again after a backoff.
+   * - `split`: a batch has failed, and its records are retried in smaller batches.
+   * - `postponed`: a codec is unavailable, so the task runs again without using up an attempt.
+   * - An object: the record has failed for good, which ends `run`.
+   * - `processed` or `unfinished`: the task ends. An unfinished record is delivered again.
+   */
   #handleOutcome(task: HandlerTask, outcome: HandlerOutcome): void {
     this.#runningHandlerCount--
     if (this.#hasFinished) {

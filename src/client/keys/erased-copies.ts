@@ -48,7 +48,9 @@ interface Copy extends RecordCopy {
 export type TopicLookup = (call: Call, name: string) => Promise<TopicView | null>
 
 /**
- * Returns the records that are erased. For a topic without a key index it sends no request, apart from those of `lookUp`.
+ * Returns the records that are erased. It checks each record at its own position, and at the sources that its headers name. `searchErased`
+ * is a generator that yields the queries for one source partition, and returns the erased copies. For a topic without a key index, no
+ * request is sent, apart from those of `lookUp`.
  * @throws VltavaError if the leader of a partition does not respond within the call's timeout
  */
 export async function findErasedCopies(
@@ -109,6 +111,9 @@ export function cachingTopicLookup(known: TopicView): TopicLookup {
   }
 }
 
+/**
+ * Resolves to null if there is nothing to find: after one of the errors in `NOTHING_TO_FIND`, or if the broker's release has no erasure.
+ */
 async function queryLeader(
   call: Call,
   topic: TopicView,

@@ -138,6 +138,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     return this.#api.api.effect === 'change'
   }
 
+  /** One run of the loop: routes the unrouted keys to their brokers, sends what is due, and checks the leaders of slow requests. */
   #run(nowMs: number, metadataUpdated: boolean): void {
     if (metadataUpdated)
       for (const { queues } of this.#brokers.values())
@@ -217,7 +218,10 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     else queue.moveTo(this.#stateOf(target.broker).queues)
   }
 
-  /** Returns null if it has failed the call. */
+  /**
+   * Where the call must go. A function in place of a target means that the call contradicts the cached metadata; the function checks it
+   * against fresh metadata. Returns null if routing has failed the call.
+   */
   #targetOf(pending: PendingCall<Call, Result>, topic: Target['topic']): Target | MetadataCheck | null {
     try {
       return this.#api.route(pending.call, topic, pending.unconfirmedAttempts > 0)
@@ -234,7 +238,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     const release = (): void => this.#release([queue])
     check
       .then(
-        // The cache is stale, and its refresh ends this backoff.
+        // The check has passed, so the cache is stale. Its refresh ends this backoff.
         () => this.#backOff(queue, Number.POSITIVE_INFINITY),
         (thrown: unknown) => this.#pending.reject(pending, toVltavaError(thrown)),
       )
@@ -255,6 +259,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     return state
   }
 
+  /** Until when small requests wait for the large ones in flight (see `LINGER_CALLS_MIN`). */
   #lingerEndMs(nowMs: number): number {
     let endMs = nowMs
     for (const { requests } of this.#brokers.values())
@@ -320,7 +325,8 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
       const pending = node.value
       const { sizeBytes, limits } = pending.call
       node = node.next
-      // After a freeze of the process, compaction may have removed the original that a retry must find.
+      // Do not send a call after its deadline. After a freeze of the process, compaction may have removed the record of an earlier attempt,
+      // by which the leader would recognize the retry.
       if (limits.deadlineMs <= nowMs) {
         this.#pending.expire(pending)
         continue
@@ -335,6 +341,10 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     }
   }
 
+  /**
+   * The handle through which the API reports a call's outcome. A failure's `effect` is `none` if this attempt wrote nothing, `never` if no
+   * earlier attempt did either, and otherwise `unknown`. `unconfirmedAttempts` counts the attempts that may have written.
+   */
   #toSentCall(pending: PendingCall<Call, Result>): SentCall<Call, Result> {
     const { call, queue } = pending
     return {
@@ -412,7 +422,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     const target = queue.target!
     const action = this.#api.afterFailure?.(call, error, target) ?? (error.retriable ? 'back-off' : 'fail')
     if (action === 'fail') this.#pending.reject(pending, error)
-    // The errors of a key's later calls follow from the first one.
+    // Only the error of a key's first call decides the backoff, because the errors of its later calls follow from it.
     if (queue.calls.first !== pending.inQueue) return
     // The last attempt has little time, and its timeout must not hide the cause of the retries.
     if (error.code !== 'REQUEST_TIMED_OUT' || queue.lastError === null) queue.lastError = error

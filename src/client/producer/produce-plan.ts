@@ -1,5 +1,8 @@
 // Decides how a producer's batches are packed into produce requests, and builds those requests. `InFlightRequests` counts what is in flight
 // to each broker. It limits that amount, and makes small batches wait briefly so that they can share a request.
+//
+// An *attempt* is one transmission of one batch, and a partition's `attempts` are those of its oldest batches. A broker is *distant* if
+// even its fastest responses take long, and its usual ones not much longer.
 import { ResponseTimes } from '../../base/response-times.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { produce } from '../../formats/protocol/produce.ts'

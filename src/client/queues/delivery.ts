@@ -33,7 +33,7 @@ export interface RecordLock {
   readonly hasDeadLetterTopic: boolean
   /** Whether the leader honors the `delayMs` of a release. */
   readonly supportsDelays: boolean
-  /** Whether it honors the `BackoffOverrides` too. */
+  /** Whether the leader also honors the `BackoffOverrides`, with which a release departs from the backoff of its queue. */
   readonly supportsBackoffOverrides: boolean
   /** Queues the delivery's acknowledgement at the broker that holds the lock. */
   readonly acknowledge: (delivery: Delivery) => void
@@ -94,7 +94,10 @@ export class Delivery implements Attempt, HandlerContext {
     return this.#controller?.signal.aborted === true
   }
 
-  /** A running job keeps its slot and its lock until its handler ends, so that the next job of its key does not overlap it. */
+  /**
+   * Cancels the job: one that has not started is returned, and a running one has its signal aborted. A running job keeps its slot and its
+   * lock until its handler ends, so that the next job of its key does not overlap it.
+   */
   cancel(): void {
     if (this.status !== 'open') return
     this.isCancelled = true
@@ -102,7 +105,7 @@ export class Delivery implements Attempt, HandlerContext {
     else this.abort(new VltavaError('JOB_CANCELLED'))
   }
 
-  /** Only the first verdict counts, and none after the lock is lost. */
+  /** Sets the verdict, and queues its acknowledgement. Only the first verdict counts, and none after the lock is lost. */
   decide(verdict: Verdict): void {
     if (this.status !== 'open') return
     this.status = 'decided'

@@ -1,4 +1,6 @@
-// A queue consumer's membership in its share group. The heartbeats carry its topics and options; there is no assignment.
+// A queue consumer's membership in its share group. It sends heartbeats to the group's coordinator, and the first of them joins the group.
+// The heartbeats carry the worker's topics and the options that it requests for the queue, such as its retries. There is no assignment of
+// partitions, because every worker fetches from all leaders.
 
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
@@ -19,15 +21,21 @@ export class QueueMembership {
   readonly member: QueueMember
   readonly #context: QueueContext
   readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof queueHeartbeat>>
+  /** Warns if the queue uses other options than this worker has requested, and throws if the coordinator is too old for an option. */
   readonly #policyChecks: PolicyChecks
   /**
-   * The topics for the next heartbeat. The first heartbeat omits those that have their own dead-letter topic, because an older coordinator
-   * would store the wrong one for them. Its response shows whether the coordinator is that old.
+   * The topics for the next heartbeat. A topic can have a dead-letter topic of its own, in place of the one in the queue's options. An
+   * older coordinator would ignore that, and store the wrong one. So the first heartbeat leaves such topics out. Its response shows whether
+   * the coordinator is that old, and the second heartbeat has all topics.
    */
   #topics: readonly QueueSubscription[]
   #isStarted = false
   #hasJoined = false
-  /** Where the coordinator's log ended when it confirmed the subscription. A recovery to an earlier point undoes that. */
+  /**
+   * Where the coordinator's log ended when it confirmed the subscription. Each heartbeat sends this position back, so that the coordinator
+   * can tell whether a forced recovery has lost the subscription. The queue then starts no later than at the first record that was written
+   * after the recovery.
+   */
   #joinedAt: CoordinatorPosition | undefined
   #retryState: RetryState | null = null
   #topicMissingSinceMs: number | null = null
@@ -49,16 +57,20 @@ export class QueueMembership {
     this.member = { groupId: options.group, memberId: this.#heartbeats.memberId }
   }
 
-  /** Stays true while heartbeats fail: locks belong to the leaders, which do not ask for membership. */
+  /**
+   * Whether the coordinator has confirmed a heartbeat with all topics. It stays true while later heartbeats fail, because the partition
+   * leaders hand out and lock jobs without checking membership.
+   */
   get hasJoined(): boolean {
     return this.#hasJoined
   }
 
+  /** The current series of failed heartbeats; null if the last heartbeat succeeded. */
   get retryState(): RetryState | null {
     return this.#retryState
   }
 
-  /** Does nothing the second time. */
+  /** Starts the heartbeats. A second call does nothing. */
   start(): void {
     if (this.#isStarted) return
     this.#isStarted = true
@@ -69,7 +81,7 @@ export class QueueMembership {
     this.#heartbeats.heartbeatNow()
   }
 
-  /** Never rejects. */
+  /** Stops the heartbeats, and leaves the group. Never rejects. */
   leave(): Promise<void> {
     return this.#heartbeats.leave()
   }
@@ -98,7 +110,8 @@ export class QueueMembership {
     coordinatorPosition,
   }: ResponseOf<typeof queueHeartbeat>): void {
     this.#policyChecks.check(conflicts, supportsBurst)
-    // While heartbeats failed, the queue may have been deleted, and then this one has created it again.
+    // Update `#joinedAt` if this heartbeat may have created the subscription: at the join, after a forced recovery, or after failed
+    // heartbeats, during which the queue may have been deleted.
     const mayHaveSubscribed = !this.#hasJoined || this.#retryState !== null
     if (mayHaveSubscribed || this.#joinedAt?.recoveryCount !== coordinatorPosition?.recoveryCount)
       this.#joinedAt = coordinatorPosition
@@ -111,6 +124,10 @@ export class QueueMembership {
     this.#context.wake()
   }
 
+  /**
+   * Throws if retrying cannot help, which ends the heartbeats. A missing topic is retried for `DEAD_LETTER_TOPIC_WAIT_MS`.
+   * @returns the number of consecutive failures
+   */
   #handleFailure(error: VltavaError): number {
     const { clock, log, options } = this.#context
     const nowMs = clock.monotonicMs()

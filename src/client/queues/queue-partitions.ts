@@ -56,6 +56,7 @@ interface SubscribedTopic {
   /** null until the first metadata. */
   topicId: TopicId | null
   partitions: QueuePartition[]
+  /** Set while the metadata lacks the topic. */
   missing: RetryState | null
 }
 
@@ -69,7 +70,10 @@ const RECOVERABLE_ERRORS: ReadonlySet<string> = new Set([
   'UNKNOWN_TOPIC_OR_PARTITION',
 ])
 
-/** A probe acquires nothing, so it cannot show that reading works. A failure this soon after it continues the earlier ones. */
+/**
+ * A probe acquires nothing, so it cannot show that reading works. A failure this soon after a probe counts as one more in the series of
+ * earlier failures, so the backoff keeps growing.
+ */
 const RECOVERY_MS = 3_000
 
 export class QueuePartitions {
@@ -135,6 +139,7 @@ export class QueuePartitions {
   }
 
   /**
+   * Applies new metadata and the ends of backoffs, and computes the targets again if needed.
    * @returns whether leaders may have changed
    * @throws VltavaError if a topic is forbidden or has never existed, or if no broker was ever reached
    */
@@ -156,7 +161,10 @@ export class QueuePartitions {
     return isOutdated
   }
 
-  /** Records a probe in which all partitions but those in `failed` succeeded. */
+  /**
+   * Records a probe in which all partitions but those in `failed` succeeded. If records wait (`hasMore`), the partitions count as recovered
+   * only after `RECOVERY_MS`.
+   */
   recordProbe(target: FetchTarget, failed: ReadonlySet<QueuePartition>, hasMore: boolean): void {
     const recoversAtMs = this.#context.clock.monotonicMs() + (hasMore ? RECOVERY_MS : 0)
     for (const partition of partitionsOf(target)) {
@@ -169,7 +177,10 @@ export class QueuePartitions {
     this.#outdatedAtMs = 0
   }
 
-  /** @param dueMs when the failed request should have had its response */
+  /**
+   * Makes the partitions back off and need a probe, unless their leader has changed. A fatal error closes the consumer instead.
+   * @param dueMs when the failed request should have had its response
+   */
   recordFailure(
     partitions: Iterable<QueuePartition>,
     brokerId: NodeId,
@@ -194,7 +205,10 @@ export class QueuePartitions {
     client.metadata.requestRefresh(brokerId)
   }
 
-  /** A topic that is missing at the start is probably misspelled. One that is deleted later may be created again. */
+  /**
+   * Handles a topic that the metadata lacks. If it has never existed, this throws after a short wait, because its name is probably
+   * misspelled. A topic that was deleted later is awaited, because it may be created again.
+   */
   #awaitTopic(topic: SubscribedTopic, nowMs: number): void {
     const { metadata } = this.#context.client
     const unknown = metadata.view.unknownTopic(topic.name)

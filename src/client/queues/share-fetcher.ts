@@ -66,6 +66,7 @@ type FetchResponse = ReceivedMessage<ResponseOf<typeof shareFetch>>
 
 interface Fetch {
   readonly target: FetchTarget
+  /** 0 for a probe, and for a watch that acquires nothing. */
   readonly maxRecords: number
   readonly windowRecords: number
   readonly maxWaitMs: number
@@ -91,13 +92,15 @@ interface Leader {
   readonly extraWait: AdaptiveTimeout
   /** The key of the target that `hasMore` is about. */
   targetKey: string
+  /** Whether another fetch is likely to get records at once. */
   hasMore: boolean
   /** Whether records remained even after a fetch for the free slots. */
   hasBacklog: boolean
+  /** Whether an abandoned record waits there for its last attempt. */
   hasLastAttempts: boolean
   /** Whether the broker sets permits aside for this consumer. */
   expectsFetch: boolean
-  /** From the latest response. */
+  /** Why a partition delivers none of its waiting records, according to the latest response. */
   blockage: Wait | null
   notBeforeMs: number
   /** The number of the last acquiring fetch that went to this broker. */
@@ -206,7 +209,10 @@ export class ShareFetcher {
     for (const session of this.#sessions.values()) session.maintainIfDue(nowMs)
   }
 
-  /** Call before `fetch`, and also while the consumer closes, because other consumers may be waiting for it. */
+  /**
+   * Asks the gate for this worker's turn if a leader has a last attempt, fetches that one record, and keeps the turn until it is
+   * acknowledged. Call it before `fetch`, and also while the consumer closes, because other consumers may be waiting for the turn.
+   */
   serveLastAttempts(nowMs: number): void {
     const { partitions, pool, gate } = this.#parts
     if (this.#lastAttempt !== null) {
@@ -235,6 +241,10 @@ export class ShareFetcher {
     this.#lastAttempt = { leader, fetch: this.#send(leader, target, 1, 0, 'last-attempt') }
   }
 
+  /**
+   * Sends the fetches that are due. A target gets a probe if it needs one, and a watch if it has no records. Among the targets of one
+   * priority that may have records, the one whose turn is longest ago gets a fetch for the free slots.
+   */
   fetch(nowMs: number): void {
     const { partitions, pool, gate } = this.#parts
     const { targets, hasSingleLeader } = partitions
@@ -524,7 +534,8 @@ export class ShareFetcher {
     if (body.hasLastAttempts || target.key === leader.targetKey)
       leader.hasLastAttempts = body.hasLastAttempts ?? false
     if (target.key === leader.targetKey) leader.blockage = toWait(body, target, nowMs)
-    // A fetch that finds a leader drained is followed by a watch, which must not miss the next record.
+    // Pause before the next fetch if this one came back early and empty, although it should have brought records or waited. A fetch that
+    // merely finds a leader drained causes no pause, because the watch that follows must not miss the next record.
     const isInVain = body.hasMore || fetch.abandoned === 'last-attempt' ? maxRecords > 0 : maxWaitMs > 0
     if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
       leader.notBeforeMs = nowMs + emptyResponsePauseMs(response, nowMs - sentAtMs)
@@ -552,7 +563,7 @@ export class ShareFetcher {
   }
 
   #discardIfClosed(session: ShareSession, payload: Uint8Array): boolean {
-    // A fetch that a quota delayed may have opened the session again.
+    // Close the session again: a fetch that a quota delayed may have reopened it, and locked records.
     if (this.#isClosed && payload.length > 0) session.close().catch(this.#context.fail)
     return this.#isClosed || !session.connection.isOpen
   }

@@ -51,7 +51,10 @@ export class TransactionalProducer implements TransactionalEpochs {
   readonly #coordinator: Coordinator
   #producer: { readonly instance: Producer; readonly options: ResolvedProducerOptions } | null = null
   #groupCoordinator: { readonly groupId: string; readonly coordinator: Coordinator } | null = null
-  /** What the coordinator assigned last. Presenting it recovers the id, unless another producer has taken it. */
+  /**
+   * The producer id and epoch that the coordinator assigned last. An explicit id sends them when it initializes again, and is refused if
+   * another producer has taken the id since.
+   */
   #lastAssigned: ProducerIdAndEpoch | null = null
   /** The epoch to write with; null from the end of a transaction until the coordinator has assigned the next. */
   #writableEpoch: BatchEpoch | null = null
@@ -140,7 +143,7 @@ export class TransactionalProducer implements TransactionalEpochs {
     return instance
   }
 
-  /** Remembers only the latest group, which saves a loop the lookup. */
+  /** The coordinator of a group whose offsets a transaction commits. The latest one is cached, so that a loop looks it up only once. */
   coordinatorOfGroup(groupId: string): Coordinator {
     if (this.#groupCoordinator?.groupId !== groupId)
       this.#groupCoordinator = {
@@ -181,13 +184,14 @@ export class TransactionalProducer implements TransactionalEpochs {
     }
   }
 
-  /** Never rejects. Call `failUnsentRecords` first. */
+  /** Aborts the transaction, and obtains the next epoch. It only logs a failure, and never rejects. Call `failUnsentRecords` first. */
   async abort(identity: TransactionalProducerIdentity): Promise<void> {
     const { environment } = this.#context
     const call = new Call(this.#context, ABORT_TIMEOUT_MS)
     await this.#requestEpoch(call, ({ send }) => send(endTransaction, { ...identity, commit: false }))
       .catch((thrown: unknown) => {
-        // A timeout and a takeover can look the same here. Only after a timeout does the id initialize again.
+        // The epoch is outdated: the transaction has timed out, or another producer has taken the id. Initializing tells the two apart,
+        // because it succeeds only after a timeout.
         if (!EPOCH_ERRORS.has(toVltavaError(thrown).code)) throw thrown
         return this.#initialize(call)
       })
@@ -207,7 +211,10 @@ export class TransactionalProducer implements TransactionalEpochs {
     await this.#initialize(new Call(this.#context, timeoutMs))
   }
 
-  /** No batch of an aborted transaction may stay queued, or it would be sent with the epoch of the next. */
+  /**
+   * Fails the records that the Producer still has. No batch of an aborted transaction may stay queued, or it would be sent with the next
+   * epoch.
+   */
   failUnsentRecords(error: VltavaError): void {
     if (this.#producer !== null && !Producer.isEmpty(this.#producer.instance)) this.#discardProducer(error)
   }

@@ -1,4 +1,6 @@
-// The records that persist a group. Only the last value of each key matters, in any key order, so compaction is safe.
+// The types of the records that persist a group in `__consumer_offsets`: its committed offsets, its epoch, and its members with their
+// assignments. A classic group, which uses JoinGroup and SyncGroup, has all its members in one record. Only the last value of each key
+// matters, in any key order, so compaction is safe.
 import type { AssignorName } from '../../model/group-names.ts'
 import type {
   LeaderEpoch,
@@ -87,6 +89,7 @@ export interface ClassicGeneration {
   readonly members: readonly GenerationMember[]
 }
 
+/** Any record of the topic: of a consumer group, of a queue, or of a group's progress in the topic of its replayed dead letters. */
 export type GroupRecord = ConsumerGroupRecord | ShareRecord | RetryProgressRecord
 
 /** A null value is a tombstone. */

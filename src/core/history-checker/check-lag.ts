@@ -1,6 +1,9 @@
 // CHK-16: a lower bound on consumer lag. A record is known to exist once any event has shown it or a later offset. If a poll
 // starts after that and does not return the record, the consumer lags by at least the time in between.
 // The input is a history: the list of what test clients did and observed. A process is one such client.
+//
+// An operation has an invocation event and a completion event, and its `f` is its kind, such as `poll`. The *final phase* is the reads at
+// the end of a test, after all faults are healed.
 import { countWhile } from '../../base/count-while.ts'
 import type { EmitAnomaly, EvidenceByCheck } from './anomaly.ts'
 import type { TopicPartitionKey } from './history.ts'

@@ -1,5 +1,9 @@
 // Checks that a consumer gets the records of a partition in order, without gaps or repeats.
 // The input is a history: the list of what test clients did and observed. A process is one such client.
+//
+// An `ObservedLog` is a partition's log as reconstructed from the history. A record is a pair of offset and value, and its *rank* is its
+// place in that log. So `delta`, the difference of two ranks, is 1 for neighbours, above 1 for a gap, and below 1 for a repeat or a jump
+// back. A record is *superseded* if a later one has its key, so that compaction may have removed it.
 import {
   type ConsecutiveRecords,
   type EmitAnomaly,

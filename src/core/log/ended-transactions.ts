@@ -34,13 +34,16 @@ export class EndedTransactions {
     return this.#ranges
   }
 
-  /** @param highWatermark no ranges are merged across it, because the last stable offset would go back. */
+  /**
+   * Adds a transaction whose commit or abort marker was just applied.
+   * @param highWatermark no ranges are merged across it, because the last stable offset would go back.
+   */
   add(range: TransactionRange, highWatermark: Offset): void {
     this.#ranges.push(range)
     if (this.#ranges.length > EXACT_RANGES + MERGED_RANGES_MAX) this.#mergeOnePair(highWatermark)
   }
 
-  /** The lowest of `offset` and the first offsets of the ranges that end at or beyond it. */
+  /** Where the oldest transaction began that was still open at `offset`; `offset` itself if none was. */
   firstOffsetOpenAt(offset: Offset): Offset {
     const ranges = this.#ranges
     let lowest = offset
@@ -62,7 +65,10 @@ export class EndedTransactions {
     this.#ranges = this.#ranges.filter(({ lastOffset }) => lastOffset >= offset)
   }
 
-  /** Picks the pair that is shortest for its distance from the log end, so the error stays a fraction of that distance. */
+  /**
+   * Merges two old neighbours into one range. It picks the pair that is shortest for its distance from the log end, so the error stays a
+   * fraction of that distance.
+   */
   #mergeOnePair(highWatermark: Offset): void {
     const ranges = this.#ranges
     const newestOffset = ranges.at(-1)!.lastOffset

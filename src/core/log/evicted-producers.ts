@@ -59,6 +59,7 @@ export class EvictedProducers {
     return this.#growableIdRanges.some(covers) || this.#frozenIdRanges.some(covers)
   }
 
+  /** Drops the ranges whose producers were all last seen before this time. Once no frozen range is left, the growable ones are frozen. */
   expire(beforeMs: number): void {
     if (this.isEmpty) return
     const isCurrent = ({ seenAtMs }: EvictedIdRange): boolean => seenAtMs >= beforeMs
@@ -91,7 +92,10 @@ export class EvictedProducers {
   }
 }
 
-/** Producer ids are allocated in blocks. A merge across blocks costs most, because the result would cover unassigned ids. */
+/**
+ * The cost of merging two ranges: the distance of their timestamps. Producer ids are allocated in blocks, and a merge across blocks costs
+ * more than any such distance, because the result would cover unassigned ids.
+ */
 function idRangeMergeCost(a: EvictedIdRange, b: EvictedIdRange): number {
   const blocksApart = Math.abs(
     producerIdBlockIndex(a.lastProducerId) - producerIdBlockIndex(b.lastProducerId),

@@ -3,6 +3,9 @@
 //
 // Rows are only appended: a changed entry gets a new row at the end and its old row is marked dead, so the buffer lists the least
 // recently seen producer first. When the buffer is full, the live rows are moved together.
+//
+// An entry is what the log remembers of an idempotent or transactional producer, to detect retries and gaps (Kafka: ProducerStateEntry). A
+// marker is the control batch that commits or aborts a transaction.
 
 import { readVarlong, type VarintCursor, varlongBytes, writeVarlong } from '../../formats/record/varint.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'

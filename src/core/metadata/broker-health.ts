@@ -21,6 +21,7 @@ export class BrokerHealth {
     return this.#unhealthyBrokers.size === 0
   }
 
+  /** Grows whenever a broker's unreachable peers or its disk state change, or its report is forgotten. */
   get reportChangeCount(): number {
     return this.#reportChangeCount
   }

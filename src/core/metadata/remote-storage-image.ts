@@ -1,4 +1,9 @@
-// The cluster-wide state of the object store in an image: backups, restores and the store's identity.
+// Applies the metadata records about the object store to an image, and turns that state back into records for a snapshot. Besides the
+// backups and restores, the state has:
+// - `objectStoreId`: a random id that is also in the store, by which brokers recognize the right store;
+// - `storeOwnership`: the cluster's claim on its prefix in the store;
+// - `storeCheck`: when a check of all objects was requested, and how the last one ended;
+// - `producerIdBase`: makes a restored cluster allocate producer ids above those of the original.
 import { unreachable } from '../../base/assert.ts'
 import { BACKUPS_MAX } from '../../model/object-storage/backup-state.ts'
 import type { RemoteStorageImage } from './cluster-image.ts'
@@ -50,7 +55,9 @@ export function applyRemoteStorageRecord(
   }
 }
 
-/** Yields nothing for a cluster that never used a store, so that older nodes can read its snapshots. */
+/**
+ * The state as records for a snapshot. Yields nothing for a cluster that never used a store, so that older nodes can read its snapshots.
+ */
 export function* remoteStorageRecordsOf(image: RemoteStorageImage): Generator<StateRecord> {
   for (const backupId of image.removedBackups) yield { type: 'backup-removed', backupId }
   for (const backup of image.backups.values()) yield { type: 'backup-changed', backup }
@@ -63,7 +70,10 @@ export function* remoteStorageRecordsOf(image: RemoteStorageImage): Generator<St
     yield { type: 'store-ownership-changed', ownership: image.storeOwnership }
 }
 
-/** False for a backup that is newer than the image, as after the controllers were started from old copies of their disks. */
+/**
+ * Whether the image lists the backup, or remembers its removal. It is false for a backup that is newer than the image, as after the
+ * controllers were started from old copies of their disks.
+ */
 export function hasKnownBackup({ backups, removedBackups }: RemoteStorageImage, backupId: string): boolean {
   return backups.has(backupId) || removedBackups.includes(backupId)
 }

@@ -16,9 +16,11 @@ export interface BackupLogView {
   readonly logStartOffset: Offset
   readonly highWatermark: Offset
   readonly epochs: Pick<ReadonlyEpochHistory, 'epochAt'>
+  /** Compaction may have removed records below this offset. */
   readonly compactedBelow: Offset
+  /** Tombstones and transaction markers below this offset may be missing. */
   readonly removedBelow: Offset
-  /** Default 0. */
+  /** The erasure markers below this offset have been applied. Default 0. */
   readonly erasedBelow?: Offset
 }
 
@@ -77,6 +79,10 @@ export function rewriteSinceCut(cut: PartitionCut, log: BackupLogView): string |
   return null
 }
 
+/**
+ * The objects to build on: the uploaded prefix if it is reusable, else the cut's `tiered` objects (its remote log), else none. Objects
+ * qualify only if they reach the first offset that the leader can still read.
+ */
 function choosePrefix(cut: PartitionCut, uploaded: StablePrefix | null, log: BackupLogView): StablePrefix {
   const { highWatermark, lastEpoch, tiered } = cut
   const firstReadable = Math.min(Math.max(cut.logStartOffset, log.logStartOffset), highWatermark)
@@ -104,6 +110,10 @@ function choosePrefix(cut: PartitionCut, uploaded: StablePrefix | null, log: Bac
   }
 }
 
+/**
+ * Whether an uploaded prefix still matches the log: it is of this cut or of an earlier one of the same log, and none of the changes below
+ * has outdated it.
+ */
 function isReusable(prefix: StablePrefix, cut: PartitionCut, log: BackupLogView): boolean {
   const isOfThisCut = prefix.highWatermark === cut.highWatermark && prefix.lastEpoch === cut.lastEpoch
   // A broker of release 0.3.0 that runs the backup drops `tieredManifest`, the root of the tiered objects, between two steps. A prefix of
@@ -126,7 +136,9 @@ function isReusable(prefix: StablePrefix, cut: PartitionCut, log: BackupLogView)
   )
 }
 
-/** Two logs with the same leader epoch at an offset are the same up to it. */
+/**
+ * Whether the log still has the records up to that high watermark. Two logs with the same leader epoch at an offset are the same up to it.
+ */
 function hasRecordsOf(end: Pick<PartitionCut, 'highWatermark' | 'lastEpoch'>, log: BackupLogView): boolean {
   return end.highWatermark <= log.highWatermark && log.epochs.epochAt(end.highWatermark - 1) === end.lastEpoch
 }

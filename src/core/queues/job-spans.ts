@@ -1,4 +1,6 @@
-// Which offsets of a share partition are in which state, as an operator sees them. Only the log knows which of them have a record.
+// Tells an operator which jobs of a share partition are in which state. A *span* is a run of offsets that have the same state. The
+// partition's state has `ranges` of the unfinished offsets below its `endOffset`, and nothing from there on has been delivered. A span can
+// include offsets without a record, which only the log can tell.
 import type { Offset } from '../../model/ids.ts'
 import type { ListedJobState } from '../../model/queues/job-states.ts'
 import type { OffsetRange } from './read-batch.ts'
@@ -26,7 +28,7 @@ const JOB_STATE_OF: Readonly<Record<RecordState, ListedJobState>> = {
   archiving: 'dead-lettering',
 }
 
-/** These jobs are past their delivery, so they go on even if the log loses their record (Q-12). */
+/** Whether a job in this state goes on even if the log loses its record, because it is past its delivery (Q-12). */
 export function outlivesRecord(state: ListedJobState): boolean {
   return state === 'active' || state === 'dead-lettering'
 }

@@ -1,4 +1,5 @@
-// Raft messages. The schema also validates that entries are consecutive, so the core can trust a decoded message.
+// The messages that the controllers exchange for Raft. The schema also validates that entries are consecutive, so the core can trust a
+// decoded message. A *learner* is a node that follows the log without a vote.
 import {
   boolean,
   bytes,

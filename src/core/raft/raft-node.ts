@@ -202,7 +202,8 @@ export class RaftNode {
       raft.roleState.followers.get(peer)?.onPeerDisconnected()
     } else if (raft.leader === peer) {
       raft.leader = null
-      // After one election timeout the old leader's lease has expired on all voters, and the normal timer is enough.
+      // Retry elections quickly for one election timeout. Voters refuse candidates for that long after they last heard from the leader.
+      // Afterwards the normal timer is enough.
       raft.fastElectionRetryUntilMs = raft.nowMs + raft.config.electionTimeoutMs
       if (raft.mayCampaign) startPreVote(raft)
       else raft.scheduleFastElectionRetry()

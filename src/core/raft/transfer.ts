@@ -6,7 +6,9 @@ import type { RaftState } from './raft-state.ts'
 import { becomeFollower } from './transitions.ts'
 import type { LeaderTransferResult } from './types.ts'
 
-/** Proposals are blocked while the target catches up, so a target that lags or does not respond is refused. */
+/**
+ * Begins a transfer to the voter `to`. Proposals are blocked while the target catches up, so one that lags or does not respond is refused.
+ */
 export function startLeaderTransfer(raft: RaftState, to: number): LeaderTransferResult {
   const { roleState, nowMs, config } = raft
   if (roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }
@@ -18,6 +20,7 @@ export function startLeaderTransfer(raft: RaftState, to: number): LeaderTransfer
   return { kind: 'started' }
 }
 
+/** Sends timeout-now, once, as soon as the target has the whole log. Its *match index* is the last entry that it is known to have. */
 export function advanceLeaderTransfer(raft: RaftState): void {
   const { leaderTransfer } = raft.leadership
   if (

@@ -40,6 +40,9 @@ export function handleVote(raft: RaftState, message: MessageOf<'vote'>): void {
   raft.send({ type: 'vote-response', from: raft.id, to: from, term: raft.term, granted })
 }
 
+/**
+ * Whether the candidate's log is at least as up to date as this node's, and the candidate meets the driver's further condition, `mayLead`.
+ */
 function isElectable(raft: RaftState, message: MessageOf<'pre-vote' | 'vote'>): boolean {
   const last = { index: message.lastIndex, term: message.lastTerm }
   return raft.log.isUpToDate(last) && raft.mayLead(message.from, last)

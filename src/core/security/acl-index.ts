@@ -1,5 +1,7 @@
 // Evaluates ACLs. An operation is denied unless an ACL allows it, and a DENY ACL overrides any ALLOW. The exception is
 // allow.everyone.if.no.acl.found, which opens the resources that no ACL of any principal applies to.
+//
+// Operations are bits in a mask. A principal with `=` in it is the subject of a certificate, which ACLs can spell in several ways.
 import { countWhile } from '../../base/count-while.ts'
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../../model/acls.ts'
 import { CACHED_CERT_SUBJECTS_MAX } from '../../model/limits.ts'
@@ -195,6 +197,10 @@ class ResourceAcls {
     return literals.has(name) || literals.has(ACL_WILDCARD) || this.#longestPrefixOf(name) !== null
   }
 
+  /**
+   * Adds the operations that these ACLs allow or deny on the resource to `masks`. A wildcard or a prefix can allow only `grantableBits`,
+   * which never include reading a coordinator's topic.
+   */
   evaluate(name: string, masks: Evaluation): void {
     const grantableBits = patternGrantableOperationBits(this.#resource, name)
     addAclOperations(masks, this.#aclsByLiteralName.get(name), OPERATION_BITS.all)

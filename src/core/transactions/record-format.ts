@@ -1,5 +1,8 @@
 // The records of __transaction_state, in the format of Kafka 4.4 (TransactionLogKey 0, TransactionLogValue 1). Vltava's own
 // fields have tags from 10,000, which Kafka's tools skip.
+//
+// Those fields are the topic id, the producer's epoch before its last bump and the cause of that bump, how long the transaction had been
+// open (`elapsedMs`), and whether a client generated the transactional id (`automatic`).
 import { Decoder } from '../../formats/kafka-wire/codec/decode.ts'
 import { Encoder, ON_HEAP_BUFFER_MAX_BYTES } from '../../formats/kafka-wire/codec/encode.ts'
 import {

@@ -1,4 +1,5 @@
-// A topic as the handler uses it: its values as bytes, its metadata, and the codecs that check what is written to it.
+// One topic that the HTTP handler serves. `ServedTopic` gives the routes the topic's records as plain bytes, and its metadata, which the
+// client calls a *view*. If the topic has codecs, it also checks that a written record can be decoded.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { Client } from '../../client/client.ts'
 import type { ClientContext } from '../../client/cluster/client-context.ts'

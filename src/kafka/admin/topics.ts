@@ -106,6 +106,9 @@ export async function handleDeleteTopics(
   return { responses }
 }
 
+/**
+ * Adds the partitions. That moves keys, so it logs a warning if a queue of the topic delivers in key order, which later jobs could break.
+ */
 export async function handleCreatePartitions(
   broker: BrokerServices,
   { topics, timeoutMs, validateOnly }: RequestOf<typeof createPartitionsApi>,

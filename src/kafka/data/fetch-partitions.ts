@@ -72,9 +72,11 @@ export function mustNotWait(plan: ReadPlan): boolean {
 
 /** Plans the reads and translates the results of one Fetch request. */
 export class PartitionTranslator {
+  /** Adds the current leader to an error, which saves the client a Metadata request (KIP-951). */
   readonly hints: LeaderHints
   readonly #broker: BrokerServices
   readonly #call: FetchCall
+  /** Decides whether a consumer is redirected to a standby, and on a standby whether it lags too much to serve. */
   readonly #standbyReads: StandbyReads
   readonly #standbysInClientRack: readonly NodeId[]
   readonly #denialsBeforeRead = new Map<TopicKey, number | null>()
@@ -156,7 +158,9 @@ export class PartitionTranslator {
     return diverging === null ? response : { ...response, divergingEpoch: diverging }
   }
 
-  /** Checks each topic once, so that a denial is audited once and not for each partition. */
+  /**
+   * The error code if the caller may not read the topic, or else null. It checks each topic once, so that a denial is audited only once.
+   */
   #denial(key: TopicKey, checked: Map<TopicKey, number | null>): number | null {
     const { permissions } = this.#call
     if (permissions === UNRESTRICTED) return null

@@ -8,7 +8,7 @@ import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../topic-name.ts'
 import { damageProblemSchema } from './log-damage.ts'
 import { describeRanges, type OffsetRange } from './offset-ranges.ts'
 
-/** The partitions that the metadata names for one backup. `backup verify` lists all of them. */
+/** The most affected partitions that the metadata names for one backup. `backup verify` lists all of them. */
 export const AFFECTED_PARTITIONS_MAX = 10
 
 /** What a backup lacks of a partition that had no leader, and so no known end. */
@@ -103,8 +103,8 @@ export function describeOmissions(omissions: AffectedPartitions): string {
 }
 
 /**
- * The partitions of `__transaction_state` that a backup left out. Their coordinators did not hold back their markers during the cut, so the
- * backup may have only some of the markers of a committed transaction.
+ * The partitions of `__transaction_state` that a backup left out. During a cut, the transaction coordinators hold back their commit and
+ * abort markers. The coordinators of these partitions did not, so the backup may have only some markers of a committed transaction.
  */
 export function omittedCoordinators(omissions: AffectedPartitions | undefined): AffectedPartition[] {
   return omissions?.partitions.filter(({ topic }) => topic === TRANSACTIONS_TOPIC) ?? []

@@ -1,6 +1,10 @@
 // The ACL checks of the native APIs that read or write records by key: `fetch`, `read`, `append` and `get-keys`. A login token can have a
 // `topic-key` scope, which grants only certain keys of a topic. These APIs are the only way for such a token to reach records, so their
 // checks cover each requested key (KEY-17).
+//
+// A *policy* wraps the handler of one API. It checks the request, and calls `serve` to run the handler. For `append` and `get-keys`, it
+// passes on only the allowed keys, and merges an error for each denied key into the response. An *item* of an append is one batch with one
+// key.
 import { concatBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'

@@ -38,6 +38,7 @@ const GENERATED_ID_SUFFIX = /-[\w-]{16}$/
 export interface AclSource {
   readonly image: ClusterImage
   readonly audit: Pick<AuditLog, 'operationDenied'>
+  /** The ACLs to check; null if none apply to the principal, as for a super user, so that everything is allowed. */
   aclsFor(principal: string): AclIndex | null
 }
 
@@ -209,6 +210,7 @@ export class Permissions {
     return this.#deny('write', 'topic', '', 'any topic')
   }
 
+  /** Audits and refuses a request for an API that no ACL can allow. */
   denyApi(): WireError {
     this.#audit('cluster-action', 'cluster', CLUSTER_RESOURCE_NAME)
     return wireError(ERROR_BY_RESOURCE.cluster, `No rule can allow ${this.#request.api}.`)
@@ -222,7 +224,10 @@ export class Permissions {
     return this.#source.aclsFor(principal)?.allowsAnyResource(client, operation, resource) ?? true
   }
 
-  /** Whether this is the transactional id of a dead-letter replay whose topic or progress group the caller may not access. */
+  /**
+   * Whether this is the transactional id of a dead-letter replay whose topic or progress group the caller may not access. A replay stores
+   * its progress in a group, and uses that group's name as its transactional id.
+   */
   #isForeignReplay(operation: Operation, id: string): boolean {
     if (!isProgressGroup(id) || this.#isUnrestricted) return false
     const topic = topicOfProgressGroup(id, this.#source.image.topicIds)

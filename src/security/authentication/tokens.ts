@@ -23,6 +23,7 @@ export interface TokensOptions {
   readonly environment: { readonly clock: Clock; readonly cpu: ChecksumsAndCodecs; readonly mac: Mac }
   readonly metadata: MetadataCache
   readonly secret: Uint8Array
+  /** Waits for newer metadata, in case this node has not yet seen a new user or password. */
   readonly catchUp: () => Promise<void>
   /** null if no identity provider is configured. */
   readonly checkJwt: CheckJwt | null
@@ -37,7 +38,10 @@ export class Tokens {
     this.#signer = new TokenSigner(options.environment, options.secret)
   }
 
-  /** Issues an auth token that expires no later than its creator's session. */
+  /**
+   * Issues a token that expires no later than its creator's session. Its `stamp` is a fingerprint of the creator's stored password, so the
+   * token no longer matches once that password changes.
+   */
   create(
     creator: LoginGrant,
     { scopes, lifetimeMs }: RequestOf<typeof createToken>,
@@ -66,12 +70,15 @@ export class Tokens {
     )
   }
 
-  /** Operator tokens are signed directly with the cluster secret, and work even if OAUTHBEARER is disabled. */
+  /**
+   * Whether this is an operator token. Such tokens are signed directly with the cluster secret, and work even if OAUTHBEARER is disabled.
+   */
   isOperatorToken(token: string): boolean {
     const claims = this.#signer.verify(token)
     return claims?.sub === OPERATOR_PRINCIPAL && claims.scopes === undefined
   }
 
+  /** Verifies a token of any kind, and returns its principal, its scopes (null for no limit) and its expiry. */
   async check(token: string): Promise<LoginGrant> {
     const grant = await (isClusterToken(token)
       ? this.#checkClusterToken(token)

@@ -1,5 +1,9 @@
 // Throttles one connection of the native protocol. A client's producers, consumers and group members share that connection, so single
 // requests are delayed instead of muting the socket as Kafka does.
+//
+// A request of a client that is over its quota waits in a queue, and its response tells the client how long to pause. A request's
+// `QuotaClass` selects the queue. The class `priority`, which has the heartbeats of groups, is delayed only briefly and never rejected. A
+// *one-way* request is a produce with acks=0, which has no response.
 
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { read } from '../../formats/protocol/fetch.ts'
@@ -49,6 +53,9 @@ export class NativeThrottler {
     this.#account = account
   }
 
+  /**
+   * Calls `serve` now, or after a delay if the client is over its quota. A request that can wait no longer goes to `#onDelayLimitReached`.
+   */
   submit(call: MeteredCall, serve: (body: unknown) => void): void {
     const quota = quotaClassOfCall(call)
     const isOneWay = quota === 'produce' && call.frame.kind === FRAME_KIND.oneWay
@@ -127,6 +134,9 @@ export class NativeThrottler {
     this.#account.runAndChargeRequest(quota, request, frame.payload.length, waitedMs, serve)
   }
 
+  /**
+   * Ends a request whose queue is full or whose time is up: serves a `priority` one, empties a fetch, and fails others with SERVER_BUSY.
+   */
   #onDelayLimitReached(throttled: ThrottledCall): void {
     const { connection, frame, quota } = throttled
     if (quota === 'priority') this.#serve(throttled, 0)
@@ -144,6 +154,7 @@ export class NativeThrottler {
     }
   }
 
+  /** How long the client should pause. For a produce, that includes the time that its delayed bytes will take at its quota. */
   #throttleMs(usage: QuotaUsage): number {
     const backlogMs =
       usage === 'produce' ? (1_000 * this.#backlogBytes) / this.#account.bytesPerSecond(usage) : 0

@@ -1,6 +1,9 @@
 // `vltava gateway`: runs the HTTP handler of src/http/ as a server of its own. The gateway decides no permissions. Each request reaches the
 // brokers with its own token or password, or anonymously, and the brokers enforce their ACLs (token-routers.ts). The gateway's own
 // credentials serve only to manage the expiry of streams, and to check that the cluster is reachable.
+//
+// A *stream* is a sequence of messages in the Durable Streams protocol, and can expire. A *live read* is a long poll or an event stream.
+// The listener limits the requests in progress, and shares those *places* among the callers; a request without one is not `isAdmitted`.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Caller } from '../../base/fair-set.ts'
@@ -67,7 +70,9 @@ export class Gateway {
   readonly #clock: Clock
   readonly #connectCaller: ConnectCaller
   readonly #routerOptions: Omit<RouterOptions, 'client'> & { readonly log: RateLimitedLog }
+  /** The router with the gateway's own credentials. It serves no request, and erases the expired streams. */
   readonly #owner: Router
+  /** One client and router for each token or password of the callers. */
   readonly #tokens: TokenRouters
   readonly #sleeper: InterruptibleSleep
   readonly #listeners: HttpListener[] = []
@@ -197,6 +202,7 @@ export class Gateway {
     return await this.#tokens.handle(request, { credentials, sender, isLiveRead, onLogin: arrival.countFor })
   }
 
+  /** Names the caller for whose share a request counts, by its credentials or else by its address. */
   #callerOf({ headers, method, url }: Incoming, source: string): Caller {
     const { authorization = null } = headers
     const sender = senderOf(source, headers['x-forwarded-for']?.toString() ?? null)
@@ -233,7 +239,10 @@ export class Gateway {
     })
   }
 
-  /** A broker that refuses the gateway's own login is reachable, and may well accept the callers' tokens. */
+  /**
+   * Why the gateway is not ready; null if it is. A refusal of its own login does not count: that broker is reachable, and may well accept
+   * the callers' tokens.
+   */
   #unreadyReason(): string | null {
     const error = this.#checkError
     if (this.#sleeper.isStopped) return 'The gateway is stopping.'
@@ -278,7 +287,10 @@ function noPlaceError(): HttpError {
   return new HttpError('BUSY', 'The server has too many requests in progress. Try again.')
 }
 
-/** X-Forwarded-For needs no trust here: a sender who forges it only divides the share of its own address. */
+/**
+ * The connection's address, and the last address in X-Forwarded-For. That header needs no trust here: a sender who forges it only divides
+ * the share of its own address.
+ */
 function senderOf(source: string, forwardedFor: string | null): Sender {
   return [
     source,

@@ -17,7 +17,10 @@ const WAIT_MAX_MS = 15_000
 /** While the brokers refuse connections, logins run one at a time. Otherwise the caller who tries most often would get them all. */
 const PACING = { pauseMs: 100, durationMs: 2_000 } as const
 
-/** The brokers refuse a connection with SERVER_BUSY, and the client wraps that error. Only its text tells the limit. */
+/**
+ * Matches a broker's refusal of a connection, and captures `ip` or `user` for those two limits. The brokers refuse with SERVER_BUSY, and
+ * the client wraps that error, so only its text tells the limit.
+ */
 const LIMIT_PATTERN =
   /or raise (?:max\.connections\.per\.(ip|user)|[\w.]*creation[._]rate)|as many connections of clients/
 
@@ -52,7 +55,11 @@ export class LoginQueue {
     this.#sleeper = new InterruptibleSleep(options.clock)
   }
 
-  /** @throws HttpError BUSY, or the error of `logIn` */
+  /**
+   * Calls `logIn` when it is the caller's turn, and retries while a broker refuses it for a connection limit. At the limit of a user, it
+   * retries only if another client of that user could be closed.
+   * @throws HttpError BUSY, or the error of `logIn`
+   */
   async run<T>({ caller, logIn, makeRoom }: LoginRequest<T>): Promise<T> {
     const { clock } = this.#options
     const deadlineMs = clock.monotonicMs() + WAIT_MAX_MS

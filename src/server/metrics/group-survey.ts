@@ -1,4 +1,5 @@
-// Measures the lag of the groups that this broker coordinates.
+// Measures the lag of the groups that this broker coordinates. Each pair of a group and a partition adds time series to the metrics, so the
+// number of pairs is limited. `isTruncated` says that some groups were left out. A `GroupView` is a description of one group in memory.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { buildGroupDescription, type GroupDescription } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../core/groups/group-view.ts'

@@ -1,4 +1,5 @@
-// The coordinator of a share group reports its depth. Partition leaders count outcomes, and name the partitions that need attention.
+// The Prometheus metrics of queues, all named `vltava_queue_*`. A queue's coordinator reports the gauges for each of its topics, such as
+// the waiting records. Partition leaders count the outcomes of deliveries, and report gauges only for the partitions that need attention.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ShareCounts, SharePartitionStatus } from '../../broker/queues/share-sessions-api.ts'
 import { LAG_METRIC_PARTITIONS_MAX } from '../../model/limits.ts'

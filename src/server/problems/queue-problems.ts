@@ -1,5 +1,9 @@
 // Derives the findings about queues for `vltava cluster health` from what their coordinator has measured. They are faults of an
 // application, and so never hold up a rolling restart. No I/O.
+//
+// A partition's `status` is its share partition's state, and is null before the first fetch. Its `backlog` is the measured lag. A `hold` is
+// a policy that keeps records back on purpose, such as a rate limit. A `pauseReason` is a limit of the partition that stops new deliveries,
+// such as too many locks. A `blockage` is any other reason why workers get none of the waiting records.
 
 import { plural } from '../../base/number-text.ts'
 import type { HeldIds, HeldJob } from '../../broker/groups/held-ids.ts'
@@ -68,6 +72,7 @@ export function isPartlyMeasured({ topics }: MeasuredQueue): boolean {
   )
 }
 
+/** Reports a queue without workers whose unfinished `job` has made a sender skip another job with the same id. */
 function* heldIdProblems(
   { groupId, members }: MeasuredQueue,
   { topic, partitions }: MeasuredTopic,
@@ -193,7 +198,10 @@ function hasLostRecords({ status, backlog, idleMs }: SharePartitionProgress): bo
   return backlog.logStartOffset > (mayBeKept ? status.endOffset : status.startOffset)
 }
 
-/** Busy workers may neglect one partition or topic for a while, so only a queue that moves nowhere is stalled. */
+/**
+ * Whether records have waited, and no partition of the queue has made progress, for the stall time. Busy workers may neglect one partition
+ * or topic for a while, so progress anywhere counts.
+ */
 function isStalled({ topics }: MeasuredQueue, { policy, partitions }: MeasuredTopic): boolean {
   const afterMs = Math.max(STALLED_AFTER_MIN_MS, policy.lockDurationMs)
   const idleTimes = topics.flatMap((topic) => topic.partitions.flatMap(({ idleMs }) => idleMs ?? []))

@@ -1,3 +1,4 @@
+// Reads and validates the PEM files that the TLS settings name: a certificate, its private key, and the trusted CAs.
 import { readFile, stat } from 'node:fs/promises'
 import { type ParseCredentialsOptions, parseCredentials } from '../../io/net/node/tls-credentials.ts'
 import type { PemPart, TlsCredentials } from '../../io/net/tls.ts'

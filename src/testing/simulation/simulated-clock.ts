@@ -5,6 +5,7 @@ import type { SimulationKernel } from './simulation-kernel.ts'
 const WALL_START_MS = Date.UTC(2026, 0, 1)
 
 export interface SimulatedClockOptions {
+  /** The event queue of the whole simulation. It has the global virtual time, and runs the events in the order of their times. */
   readonly kernel: SimulationKernel
   /** Clock drift: 1.05 runs 5 % fast. Default 1. */
   readonly rate?: number

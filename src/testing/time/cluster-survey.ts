@@ -80,7 +80,10 @@ export class ClusterSurvey {
       }
   }
 
-  /** The partitions that the subscribed workers have yet to reach or to read. */
+  /**
+   * The partitions that the subscribed workers have yet to reach or to read. A subscription's `owned` lists the assigned partitions of a
+   * group's worker, and is null for a queue's worker. `nextOffset` is null while the worker takes no records from the partition.
+   */
   *workerActivities(subscriptions: readonly Subscription[]): Iterable<Activity> {
     for (const { topic, broker, role } of this.ledPartitions()) {
       const { topicId, partition } = role
@@ -122,6 +125,7 @@ export class ClusterSurvey {
     return broker && role ? { topic: name, broker, role } : null
   }
 
+  /** What the partition is busy with, as text; null if it is settled, or if waiting would not help, as below min.insync.replicas. */
   #unsettledState(topic: TopicImage, partition: PartitionImage): string | null {
     const role = this.#findLeader(topic, partition)?.role
     if (role === undefined) {

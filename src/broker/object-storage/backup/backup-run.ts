@@ -4,6 +4,8 @@
 // A cut is outdated if a log loses records that the cut needs before they are uploaded. The run then takes another cut, and keeps each
 // partition's prefix, which is the start of its log that is uploaded already. The prefixes are also saved in checkpoints, from which
 // another broker resumes in the same way.
+//
+// A partition that is unreadable, or has no leader for too long, is *omitted*: the backup goes on without its records.
 
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
@@ -37,10 +39,13 @@ import { DamageHandling, damagedInBackupsSince } from './damage-handling.ts'
 import { Outages } from './outages.ts'
 
 export const UPLOADS_PER_LEADER = 4
-/** Each cut leaves less to upload than the one before. A log that outdates this number of cuts would outdate all further ones too. */
+/**
+ * The backup fails after this many cuts. Each cut leaves less to upload than the one before, so a log that outdates this many would outdate
+ * all further ones too.
+ */
 const CUTS_MAX = 10
 const BACKOFF: Backoff = { baseMs: 50, maxMs: 2_000 }
-/** Each report is a metadata record, so a long backup reports less often. */
+/** The bounds of the interval between progress reports. Each report is a metadata record, so a long backup reports less often. */
 const REPORT_MIN_MS = 500
 const REPORT_MAX_MS = 10_000
 const CHECKPOINT_INTERVAL_MS = 10_000
@@ -58,12 +63,14 @@ export class BackupRun {
   readonly #progress: { -readonly [Field in keyof BackupProgress]: BackupProgress[Field] }
   /** The partitions that outdated an earlier cut. They are uploaded first. */
   readonly #shortLived = new Set<PartitionKey>()
+  /** Decides what follows corrupt records or objects: a wait for their repair, another cut, or the omission of the partition. */
   readonly #damage: DamageHandling
+  /** Tracks how long each partition has had no leader, and decides when the backup has waited long enough. */
   readonly #outages: Outages
   /** Whether the backup has given up waiting for a partition's leader since the cut. Other uploads then do not wait for a leader. */
   #hasOutage = false
   #prefixes = new Map<PartitionKey, StablePrefix>()
-  /** The prefixes have no object whose damage was known at this offset. */
+  /** The metadata offset up to which the prefixes were checked: they have no object whose damage was known by then. */
   #prefixesAsOf: MetadataOffset = 0
   #progressedAtMs: number
 
@@ -150,6 +157,7 @@ export class BackupRun {
     return damaged && `${partitionName(damaged)} has damaged objects.`
   }
 
+  /** Uploads all partitions of the cut. A string among the results is the reason why a partition needs another cut. */
   async #uploadAll({ partitions }: ClusterCut): Promise<(UploadedPartition | string)[]> {
     // Compaction is paused until these partitions are uploaded. An erasure rewrites a topic with a key index as a compaction does.
     const compacted = new Set(
@@ -213,7 +221,11 @@ export class BackupRun {
     }
   }
 
-  /** Resolves to null if the topic was deleted. */
+  /**
+   * Has the partition's leader upload the next part of its log, and repeats the request until that step has a result.
+   * @returns the step; `cut-again` for damaged objects; `no-leader` if the backup no longer waits for a leader; `omit` if the partition
+   * must be left out; null if the topic was deleted
+   */
   async #requestStep(
     target: CutPartition,
     key: PartitionKey,
@@ -345,7 +357,7 @@ export class BackupRun {
   }
 }
 
-/** A restore then creates the partition empty, at the offset of the cut. */
+/** The entry of a partition that the backup leaves out. A restore creates such a partition empty, at the offset of the cut. */
 function omittedPartition({ topicId, partition, leaderEpoch, cut }: CutPartition): UploadedPartition {
   const { highWatermark } = cut
   const omitted = { startOffset: cut.omitted?.startOffset ?? cut.logStartOffset, endOffset: highWatermark }

@@ -1,5 +1,8 @@
 // Verifies a backup by reading all of its objects, in steps of bounded size. The client keeps the cursor between the steps, so a
 // verification survives the broker that began it. A partition's objects form a tree of manifests, whose leaves are the data objects.
+//
+// A cursor has the number of partitions that are done (`partitionCount`), and an offset in the next one. The `token` is a random id that
+// all steps of one verification share. For a backup of this cluster, the outcome is recorded in the metadata.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
@@ -60,13 +63,17 @@ interface Damage extends AffectedPartition {
 
 export class BackupVerifier {
   readonly #context: BackupContext
-  /** Saves the steps of one verification from reading the contents again. */
+  /** The backup of the last step, so that the next step of the same verification need not read its list of partitions again. */
   #lastOpened: OpenBackup | null = null
 
   constructor(context: BackupContext) {
     this.#context = context
   }
 
+  /**
+   * Checks the next objects from the cursor on, and returns their problems and the next cursor, which is null at the end. The cursor's
+   * `intactSince` is the metadata offset at the first step, and is dropped once a step has found damage.
+   */
   async step(request: Request): Promise<VerifyStep> {
     const { cursor } = request
     const backup = await this.#open(request)
@@ -159,7 +166,7 @@ export class BackupVerifier {
     const findings = { ...summarizeAffected(damaged), problem: damageText(damaged[0]!.error) }
     await this.#tryToRecord(async () => {
       await reporter.report({ type: 'backup-checked', backupId, findings, wholeSince: null })
-      // A tiered partition may have the same objects.
+      // A tiered partition may have the same objects, so have its remote log checked at those offsets too.
       for (const each of findings.partitions) await reporter.confirm(each, [each])
     })
   }
@@ -182,7 +189,10 @@ export class BackupVerifier {
     return { token, store, manifest, contents: await catalog.readContents(manifest) }
   }
 
-  /** The metadata says which backups must exist. A listing would pass over one whose manifest is lost. */
+  /**
+   * Opens a backup of this cluster, by default the latest complete one. It looks the backup up in the metadata, because a listing of the
+   * store would pass over one whose manifest is lost. Such a loss is recorded as damage.
+   */
   async #openOwn(
     catalog: BackupCatalog,
     backupId: string | null,

@@ -18,6 +18,7 @@ export interface RemoteHistoryOptions {
   readonly environment: Pick<BrokerEnvironment, 'cpu'>
   readonly stores: Pick<ObjectStores, 'own' | 'open'>
   readonly reader: RemoteLogReader
+  /** Resolves once a replica that has fallen behind the objects may empty its log, in order to start after them. */
   readonly beforeDiscard: PartitionHistory['beforeDiscard']
   readonly onDamage: (target: TopicPartition, offset: Offset) => void
 }
@@ -36,6 +37,10 @@ export class RemoteHistory {
     this.#options = options
   }
 
+  /**
+   * The loaders for one partition. Each takes a `range` of its remote log. `localStartFrom` finds the first end of an object at or after
+   * the offset, and returns what a local log needs in order to start there.
+   */
   of(image: ClusterImage, { topicId, partition }: TopicPartition): PartitionHistory {
     const { environment, stores, reader, beforeDiscard, onDamage } = this.#options
     const { cpu } = environment

@@ -1,4 +1,6 @@
 // Compares what a restore downloads with the free space that the brokers report.
+//
+// A restore adds topics in *steps*. A topic is either downloaded to its replicas, or stays in the object store and is read from there.
 import { byteSize } from '../../../base/number-text.ts'
 import { type ClusterImage, mayTakeReplicas } from '../../../core/metadata/cluster-image.ts'
 import { mustDownload } from '../../../core/metadata/object-storage/restore-step.ts'
@@ -12,7 +14,7 @@ const REPORT_TIMEOUT_MS = 5_000
 
 type Options = Pick<RestoreState, 'download' | 'hasStore'>
 
-/** Leaves out the brokers that are down, or that do not know their free space. */
+/** Asks the brokers for their free space. Leaves out those that are down, or that do not know it. */
 export async function measureDisks({ peers, image }: RestoreContext): Promise<DiskBudget['brokers']> {
   const reports = await Promise.all(
     activeBrokerIds(image()).map(async (brokerId) => {
@@ -33,7 +35,10 @@ export function reservedBytes(image: ClusterImage, steps: readonly RestoreStep[]
   return Math.min(singleBytes, Math.ceil(copiesBytes / brokerCount) + largestBytes)
 }
 
-/** Refuses only what cannot fit under any placement. Such a restore would fill the disks, and stop the producers of all topics. */
+/**
+ * Throws RESTORE_REFUSED if the downloads cannot fit under any placement. Such a restore would fill the disks, and stop the producers of
+ * all topics. It refuses nothing unless every broker that can take replicas has reported its free space.
+ */
 export async function checkRequiredSpace(
   context: RestoreContext,
   steps: readonly RestoreStep[],
@@ -60,6 +65,7 @@ function placeableBrokerIds({ brokers }: ClusterImage): number[] {
   return [...brokers.values()].filter(mayTakeReplicas).map(({ brokerId }) => brokerId)
 }
 
+/** The bytes to download: for all replicas (`copiesBytes`), for one replica of each partition (`singleBytes`), and for the largest one. */
 function requiredDownloads(
   steps: readonly RestoreStep[],
   options: Options,

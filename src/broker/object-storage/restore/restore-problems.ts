@@ -1,4 +1,5 @@
-// The problems of restores, and of the records that they left in the object store.
+// The findings that the health check reports about restores. A restore can leave a topic's records *in place*: they are read from the
+// object store, and the replicas have no copy. An operator can then choose to keep them there, or to download them.
 import { byteSize } from '../../../base/number-text.ts'
 import { operand } from '../../../base/printable.ts'
 import type { InPlaceTopic } from '../../../core/metadata/object-storage/in-place-history.ts'
@@ -6,7 +7,9 @@ import type { NodeId } from '../../../model/ids.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import type { LocalDownload } from './history-downloader.ts'
 
-/** During a restore the partitions have leaders and full ISRs, so nothing else shows that the cluster still depends on the backup. */
+/**
+ * Reports an unfinished restore. Its partitions have leaders and full ISRs, so nothing else shows that the cluster depends on the backup.
+ */
 export function restoreRunning(restoreId: string): NodeFinding {
   return {
     code: 'restore-running',
@@ -26,6 +29,9 @@ export function restoreStalled(problem: string): NodeFinding {
   }
 }
 
+/**
+ * Reports a topic with records in place. `state` is the operator's choice, `kept` or `downloading`, or else `left` if nobody has chosen.
+ */
 export function historyInPlace({ topic: { name }, sizeBytes, state }: InPlaceTopic): NodeFinding {
   const message = `Topic ${name} is not tiered, but ${byteSize(sizeBytes)} of its restored records are only in the object store`
   const finding = {

@@ -1,5 +1,8 @@
 // Plans the moves that even out a cluster. A move is the reassignment of one partition. The planner first spreads the replicas over the
 // brokers, and then the preferred leaders. It does no I/O, and the same cluster always gives the same plan.
+//
+// A partition's `weight` is its size relative to the mean partition. Its first synchronous replica is its preferred leader. `mayGiveUp`
+// selects the brokers that replicas may leave: those that are neither fenced nor cordoned.
 
 import type { NodeId } from '../../../model/ids.ts'
 import { topologyOf } from '../../../model/replica-spread.ts'

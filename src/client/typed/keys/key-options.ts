@@ -97,6 +97,7 @@ export interface GetOptions {
 export const TIMEOUT_DEFAULT_MS = 30_000
 export const UPDATE_ATTEMPTS_DEFAULT = 100
 
+/** Accepts any value here, because the option is validated later, when the record is encoded. */
 const CHECKED_BY_ENCODER: Option<unknown> = { allowed: 'anything', check: () => true }
 
 export const CALL_OPTIONS: OptionTable = {
@@ -175,12 +176,15 @@ const PLAIN_SEND_OPTIONS: ReadonlyMap<string, string> = new Map([
 
 const GUARD_NAMES = ['id', 'ifVersion', 'ifEndOffset'] as const
 
-/** Unlike `resolveOptions`, this visits only the given options and allocates nothing, because it runs for every record. */
+/**
+ * Throws INVALID_ARGUMENT for an unknown or invalid option. Unlike `resolveOptions`, it visits only the given options and allocates
+ * nothing, because it runs for every record.
+ */
 export function checkOptions(table: OptionTable, options: object, method: string): void {
   if (options instanceof AbortSignal)
     throw invalidArgument(method, 'pass the AbortSignal in an object, as { signal }')
   for (const name in requireObject(options, method)) checkOption(table, options, name, method)
-  // The loop above misses the getters of a class.
+  // The loop above misses the getters of a class, so check the id and the conditions by name.
   if (Object.getPrototypeOf(options) !== Object.prototype)
     for (const name of GUARD_NAMES) if (name in options) checkOption(table, options, name, method)
 }

@@ -1,4 +1,6 @@
-// Finds the workers whose options are not the ones that their queue uses.
+// Finds the workers whose options are not the ones that their queue uses. Each worker requests options when it joins, such as its retries,
+// but a queue has one *policy* for each topic: the options that are in effect. An operator can *pin* the policy, so that the queue's
+// configs override its workers. A *conflict* is one option for which some workers have requested another value than the policy has.
 import type { TopicName } from '../../../model/ids.ts'
 import { SHARE_POLICY_CONFLICTS_MAX } from '../../../model/limits.ts'
 import { overrideLimits, type QueueConfig, resolveQueuePolicy } from '../../../model/queues/queue-config.ts'
@@ -12,7 +14,7 @@ export interface RequestedOptions {
   readonly options: QueueOptions
 }
 
-/** By the names that the options have in `work()`. */
+/** Formats each option of a policy as text, for the comparison and for the report. The keys are the names of the options in `work()`. */
 const OPTION_TEXTS: Readonly<Record<string, (policy: QueuePolicy) => string>> = {
   'retry.attempts': ({ deliveryCountLimit }) => `${deliveryCountLimit}`,
   'retry.backoff': ({ backoffMs }) => `${backoffMs}ms`,
@@ -27,6 +29,10 @@ const OPTION_TEXTS: Readonly<Record<string, (policy: QueuePolicy) => string>> = 
     rateLimit === undefined ? 'false' : `${rateLimit.max}/${rateLimit.perMs}ms${burstSuffix(rateLimit)}`,
 }
 
+/**
+ * Compares the current policy with the one that each worker's options would give without a pin. A worker that leaves out the order or a
+ * limit agrees with the current value. Workers with the same topic, option and value count as one conflict.
+ */
 export function findPolicyConflicts(
   requests: Iterable<RequestedOptions>,
   topics: ReadonlyMap<TopicName, ShareTopic>,

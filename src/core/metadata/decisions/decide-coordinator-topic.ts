@@ -39,7 +39,9 @@ export function decideTransactionsTopic(
   return decideCoordinatorTopic(context, TRANSACTIONS_TOPIC, size, { type: 'transactions-enabled' })
 }
 
-/** Share groups live in `__consumer_offsets`, which may be older than they are. */
+/**
+ * Writes only the gate of share groups. They need no topic, because they live in `__consumer_offsets`, which may be older than they are.
+ */
 export function decideEnableShareGroups(context: DecisionContext): Decision<MetadataChangeResponse> {
   const isEnabled = context.image.metadataVersion >= SHARE_GROUPS_METADATA_VERSION
   return decisionOf(context, isEnabled ? [] : [{ type: 'share-groups-enabled' }])
@@ -52,7 +54,10 @@ export function decideTimersTopic(
   return decideCoordinatorTopic(context, TIMERS_TOPIC, size, { type: 'timers-enabled' }, TIMER_CONFIGS)
 }
 
-/** No cluster default applies to the topic, so it is uncompressed and has no unclean elections. */
+/**
+ * Returns the gate and the records that create the topic, or no records if the topic exists. No cluster default applies to the topic, so it
+ * is uncompressed and has no unclean elections.
+ */
 function decideCoordinatorTopic(
   context: PlacementContext,
   name: TopicName,

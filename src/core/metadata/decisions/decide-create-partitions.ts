@@ -1,3 +1,5 @@
+// The controller's decision on a request to add partitions to a topic. It checks the request, places the new replicas, and returns one
+// metadata record for each new partition. The request's `partitions` is the new total, so a repeated request changes nothing.
 import { VltavaError } from '../../../model/errors.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../../model/limits.ts'
 import { checkTopicName } from '../../../model/topic-name.ts'

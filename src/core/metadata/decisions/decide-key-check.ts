@@ -20,9 +20,9 @@ import {
 } from './decision.ts'
 
 export interface KeyIndexChange {
-  /** The overrides to store now. */
+  /** The topic's own configs to store now. They lack `key.index` while the check runs. */
   readonly overrides: ConfigMap
-  /** The overrides once the check has passed, to which the topic rules apply already. */
+  /** The topic's own configs once the check has passed. The rules about valid combinations of configs apply to these already. */
   readonly eventualOverrides: ConfigMap
   readonly records: readonly MetadataRecord[]
 }
@@ -33,7 +33,8 @@ export interface KeyCheckReport extends Omit<KeyCheck, 'partitionsLeft'> {
 }
 
 /**
- * Turns a request for `key.index=true` into a check. Any other value cancels the check, or dismisses its refusal.
+ * Turns a request for `key.index=true` into a check. Any other value cancels the check, or dismisses its refusal. `requested` is the
+ * topic's own configs after the change, and `namesKeyIndex` says whether the request mentions `key.index` at all.
  * @throws VltavaError UNSUPPORTED_VERSION
  */
 export function deferKeyIndex(
@@ -56,6 +57,9 @@ export function deferKeyIndex(
   }
 }
 
+/**
+ * Applies a leader's report: the partitions that have passed the current phase, or a misplaced record. An outdated report changes nothing.
+ */
 export function decideKeyCheckReport(
   context: DecisionContext,
   report: KeyCheckReport,

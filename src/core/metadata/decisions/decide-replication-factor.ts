@@ -27,6 +27,10 @@ export interface ReplicationFactorAccepted extends MetadataChangeResponse {
   readonly replicationFactor: number
 }
 
+/**
+ * Validates the request, and records two values: `requested`, which is the owner's choice or null for the default, and `target`, the factor
+ * to which partitions must still be brought, or null if all have it.
+ */
 export function decideReplicationFactor(
   context: DecisionContext,
   request: AlterReplicationFactor,
@@ -119,7 +123,10 @@ function checkBrokers(
     )
 }
 
-/** The effective min.insync.replicas falls with the replication factor, which must not silently weaken a value that somebody set. */
+/**
+ * Refuses to lower the replication factor below a min.insync.replicas that somebody has set. The effective minimum falls with the
+ * replication factor, so that value would be weakened silently.
+ */
 function checkMinIsr(topic: TopicImage, replicationFactor: number): void {
   const minIsr = explicitMinIsr(topic)
   if (minIsr === null || minIsr <= replicationFactor) return

@@ -1,5 +1,8 @@
 // A restore adds the contents of a backup to the metadata in steps, each with one kind of content: broker configs, ACLs, users, quotas,
 // group configs or topics. This file builds the records of one step. Users, quotas and configs that this cluster already has are kept.
+//
+// A large topic takes several steps, each with one *part* of its partitions. A part has the topic's own configs (`overrides`), and the
+// defaults that applied to it in the original cluster (`inherited`).
 import { unreachable } from '../../../base/assert.ts'
 import { aclKey } from '../../../model/acls.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -91,7 +94,10 @@ export function restoreStepRecords(
   }
 }
 
-/** Brokers delete whatever they find under the id of a deleted topic, so it cannot be used again. */
+/**
+ * Throws if the cluster has a topic with this name or id, or has deleted one with this id. Brokers delete whatever they find under the id
+ * of a deleted topic, so it cannot be used again.
+ */
 export function checkTopicIsNew(
   image: ClusterImage,
   { topicId, name }: Pick<RestoredTopicPart, 'topicId' | 'name'>,
@@ -103,7 +109,10 @@ export function checkTopicIsNew(
     )
 }
 
-/** Compaction, the key index and the coordinators need the whole log on disk. */
+/**
+ * Whether the replicas must download the topic, instead of reading it from the object store. The operator can ask for that. Compaction, the
+ * key index and the coordinators need the whole log on disk in any case.
+ */
 export function mustDownload({ download }: Pick<RestoreState, 'download'>, part: RestoredTopicPart): boolean {
   const { cleanupCompacts, hasKeyIndex } = topicConfigOf(originalConfigs(part))
   return download || isCoordinatorTopic(part.name) || cleanupCompacts || hasKeyIndex
@@ -117,6 +126,10 @@ export function originalConfigs({ inherited, overrides }: RestoredTopicPart): Co
   return toConfigMap([...inherited, ...overrides])
 }
 
+/**
+ * The records for one part of a topic: the topic's creation with the first part, and the creation and the remote log of each partition. A
+ * remote log's `source` names the backup's objects. It is null if the partition has none, which `range.manifest === null` shows.
+ */
 function topicRecords(
   context: StepContext,
   restore: RestoreState,
@@ -175,8 +188,8 @@ function topicRecords(
 }
 
 /**
- * An inherited value becomes an override where this cluster has another default. Otherwise a missing `log.retention.ms` in the new
- * brokers' files would delete the history that was just restored.
+ * The configs to set on the restored topic. An inherited value becomes an override where this cluster has another default. Otherwise a
+ * missing `log.retention.ms` in the new brokers' files would delete the history that was just restored.
  */
 function restoredOverrides(
   image: ClusterImage,
@@ -194,7 +207,9 @@ function restoredOverrides(
   ])
 }
 
-/** With fewer brokers than before, the observers are the first to go. */
+/**
+ * Chooses the brokers for the part's partitions. With too few brokers, it drops observers first, and then lowers the replication factor.
+ */
 function place(
   context: StepContext,
   part: RestoredTopicPart,

@@ -1,6 +1,8 @@
 // A forced recovery starts a new history of the cluster, and the recovered cluster refuses nodes that still have the old one (ADR 68). The
 // exception is a node that it lists as a standby, which is told the new voters and rejoins. This file has the decisions of both sides:
 // which standbys a starting node asks, what a node of the recovered cluster answers, and which answer the starting node follows.
+//
+// A recovery's *generation* counts the recoveries of the cluster up to and including it, and can be read from its id.
 import type { NodeId } from '../../../model/ids.ts'
 import { generationOf, type NodeAddress, type Refusal } from '../../../model/recovery.ts'
 import { type ClusterImage, isStandbyNode } from '../cluster-image.ts'

@@ -51,7 +51,11 @@ export interface RecoveredState {
   readonly term: number
 }
 
-/** @throws VltavaError INVALID_REQUEST if a counter has no range left */
+/**
+ * Returns the new metadata and Raft term. The survivor is the only voter, all brokers are fenced, and no partition has a leader yet.
+ * @param assessment what becomes of each partition, and which other brokers stay registered (`awaitedBrokers`) or are removed
+ * @throws VltavaError INVALID_REQUEST if a counter has no range left
+ */
 export function recoverImage(input: RecoveryInput, assessment: Assessment, random: Random): RecoveredState {
   const { nodeId, image, recoveryId, missedRecoveries = 0 } = input
   const skip = (last: number, gap: number): number =>
@@ -81,13 +85,14 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     ...(pointEpoch !== undefined && { pointEpoch }),
   }
   const topics = assessment.topics.map((topic) => recoverTopic(input, topic, recovery))
-  // No configuration needs to list a standby.
+  // A standby takes the address of its registration, because no configuration needs to list it.
   const url = isStandbyNode(image, nodeId)
     ? (image.brokers.get(nodeId)?.url ?? null)
     : (image.voters.find((voter) => voter.nodeId === nodeId)?.url ?? null)
   const isUnregistered = (id: NodeId | null): boolean =>
     id !== null && assessment.unregisteredBrokers.includes(id)
-  // Without an entry, a former voter would count as removed by an operator, and its replacement would get no vote.
+  // Record every voter as `added`. Without such an entry, a former voter would count as removed by an operator, and its replacement would
+  // get no vote.
   const voteChanges = [nodeId, ...image.voters.map((voter) => voter.nodeId)].reduce(
     (changes, id) => withVoteChange(changes, { nodeId: id, change: 'added', formerDirectoryId: null }),
     image.voteChanges,
@@ -123,7 +128,10 @@ function highestEpoch({ image, logs }: Survivor): number {
   return highest
 }
 
-/** The other brokers are cordoned, or new topics would get replicas on them and could not take writes with acks=all. */
+/**
+ * Fences the broker, and cordons it unless it is the survivor. A cordoned broker gets no new replicas. Otherwise new topics would get
+ * replicas on lost brokers, and could not take writes with acks=all.
+ */
 function recoverBroker(input: RecoveryInput, broker: BrokerImage, recovery: Recovery): BrokerImage {
   const isSurvivor = broker.brokerId === input.nodeId
   return {
@@ -138,6 +146,10 @@ function recoverBroker(input: RecoveryInput, broker: BrokerImage, recovery: Reco
   }
 }
 
+/**
+ * Resets the topic's partitions to the recovery's epoch. `acceptedLoss` lets a returning replica discard committed records of earlier
+ * epochs.
+ */
 function recoverTopic(input: RecoveryInput, assessed: TopicAssessment, recovery: Recovery): TopicImage {
   const topic = input.image.topics.get(assessed.topicId)!
   const partitions = topic.partitions.map(
@@ -158,7 +170,14 @@ function recoverTopic(input: RecoveryInput, assessed: TopicAssessment, recovery:
   return { ...topic, overrides, configs, partitions }
 }
 
-/** A stale ISR proves nothing, so no other broker stays eligible. An unclean election compares the logs instead. */
+/**
+ * The replicas of a partition after the recovery. `keptBrokers` are the other brokers that still have their disks.
+ * - `no-replica`: the survivor has no usable log. The partition keeps its replicas, and is offline.
+ * - `awaits-election`: a kept broker may have a longer log, so the partition is offline until an operator elects a leader.
+ * - Otherwise the survivor is the only ELR member, and so becomes the leader.
+ *
+ * A stale ISR proves nothing, so no other broker stays eligible. An unclean election compares the logs instead.
+ */
 function recoverReplicas(
   { nodeId, keptBrokers }: Survivor,
   partition: PartitionImage,

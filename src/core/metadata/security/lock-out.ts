@@ -58,7 +58,9 @@ function administrators(acls: readonly Acl[], authorizer: AuthorizerConfig): rea
     .map(({ principal }) => principal)
 }
 
-/** The hosts of DENY ACLs, as a binary tree of their `networkBits`. */
+/**
+ * The hosts of DENY ACLs, as a binary tree. `networkBits` writes an address or a range as a string of bits, which is its path in the tree.
+ */
 class DeniedNetworks {
   /** Has an entry for every node of the tree, with the principals that are denied all addresses below it. */
   readonly #principalsByBits = new Map<string, Set<string>>()

@@ -29,6 +29,10 @@ export class TcpListenerFactory implements FrameListenerFactory {
       keepAlive: true,
       keepAliveInitialDelay: KEEPALIVE_TIMEOUT_MS,
     })
+    /**
+     * Turns a socket into a stream of frames, after its TLS handshake if there is one. A client takes one of the limited connection *slots*
+     * now, unless it must still log in. The stream then gets `admit`, to take the slot after the login.
+     */
     const onAccepted = ({ socket, tcp, tls }: AcceptedSocket): void => {
       if (tls === null && options.tls?.allowsPlain === false) {
         warnings.warn('tls-refused', { remoteAddress: tcp.remoteAddress, reason: TLS_REQUIRED_MESSAGE })

@@ -25,6 +25,7 @@ export interface OffsetBounds {
 
 type Summary = Pick<ManifestEntry, 'baseOffset' | 'endOffset' | 'maxTimestampMs'>
 
+/** The first record within the bounds whose timestamp is at least `timestampMs`; null if there is none. */
 export async function findRemoteTimestamp(
   objects: CachedObjects,
   range: RemoteRange,
@@ -87,6 +88,7 @@ function overlaps(part: Summary, { startOffset, endOffset }: Required<OffsetBoun
   return part.endOffset > startOffset && part.baseOffset < endOffset
 }
 
+/** Yields the bytes of the wanted blocks in offset order. It opens only the manifests and data objects that `isWanted` accepts too. */
 async function* blocksWhere(
   objects: CachedObjects,
   range: RemoteRange,

@@ -183,7 +183,10 @@ export class DirectoryStore implements ObjectStore {
     return stats?.isFile() === true ? { key, sizeBytes: stats.size } : null
   }
 
-  /** A missing file means a missing key only while the store itself is there. */
+  /**
+   * Resolves to null if the store's directory is there, and throws if it is not. Only in the first case does a missing file mean a missing
+   * key.
+   */
   async #requireRoot(io: Io): Promise<null> {
     const stats = await io(() => stat(this.#hasIncoming ? this.#incoming : this.#root).catch(nullIfMissing))
     if (stats?.isDirectory() === true) return null
@@ -280,7 +283,7 @@ async function writeSynced(io: Io, file: FileHandle, slices: AsyncIterable<Uint8
   await io(() => file.sync())
 }
 
-/** Retries, because a concurrent delete can prune the directory between its creation and the rename. */
+/** Creates the directory of `path`, and renames the file. It retries, because a concurrent delete can prune the directory in between. */
 async function moveIntoPlace(temporary: string, path: string): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {

@@ -61,7 +61,7 @@ export function readProcessIdentity(pid: number, procDirectory = '/proc'): Proce
   return { bootId, pid, startTime: readStartTime(pid, procDirectory) ?? UNKNOWN_IDENTITY_FIELD }
 }
 
-/** The kernel reuses the number of a namespace only after all its processes have ended. */
+/** Identifies this process's pid namespace. The kernel reuses the number of a namespace only after all its processes have ended. */
 function readPidNamespace(procDirectory: string): string {
   try {
     return process.platform === 'linux' ? readlinkSync(`${procDirectory}/self/ns/pid`) : process.platform

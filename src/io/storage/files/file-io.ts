@@ -16,7 +16,10 @@ class NothingWrittenError extends Error {
   readonly code = 'EIO'
 }
 
-/** Reads until `target` is full or the file ends. Returns the number of bytes read. */
+/**
+ * Reads until `target` is full or the file ends. Returns the number of bytes read.
+ * @param isLookup marks a small read that the page cache will probably serve, and that may therefore run on the calling thread
+ */
 export async function readFully(
   handle: ReadableFile,
   target: Uint8Array,

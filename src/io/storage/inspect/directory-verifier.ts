@@ -1,4 +1,8 @@
 // Implements `log verify`: checks a data directory or the directory of one log, without changing anything.
+//
+// The *state files* are the small JSON files beside the segments, such as checkpoints. A finding is `damage`, a `warning` or a `note`. A
+// *round* is one write of the journal. A controller's `formation` file shows that it has joined a cluster, and its `hard-state` file has
+// its Raft term and vote.
 import type { Process } from '../../../base/process.ts'
 import { readLockOwnerPid } from '../directory/lock-owner.ts'
 import { type FileDependencies, isObject } from '../files/atomic-file.ts'

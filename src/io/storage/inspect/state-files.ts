@@ -31,6 +31,13 @@ const BROKER_EPOCH_FILE_TRAITS = {
   isValid: (data: unknown) => isObject(data) && isNonNegativeInteger(data['brokerEpoch']),
 } as const
 
+/**
+ * The state files by name. Among them are:
+ * - `applied-metadata`: the position of the latest committed metadata that the node has seen;
+ * - `superseded`: a forced recovery has replaced the cluster that this directory belongs to;
+ * - `formation`: the cluster's id and its initial voters;
+ * - `hard-state`: a controller's Raft term and vote.
+ */
 const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFileKind>([
   [
     'meta.json',
@@ -193,6 +200,7 @@ export function isStateFile(name: string): boolean {
   return STATE_FILES.has(name)
 }
 
+/** Reads a state file, and reports it as damaged if its content has the wrong shape. `as` names its kind, if the file has another name. */
 export async function readStateFile(
   { fileSystem, cpu }: { readonly fileSystem: FileSystem; readonly cpu: ChecksumsAndCodecs },
   location: { readonly directory: string; readonly name: string; readonly as?: string },

@@ -1,4 +1,7 @@
 // For `log verify`: checks the commit and abort markers of one log, and compares the stored index of aborted transactions with them.
+//
+// The log's producer state file has a *snapshot* of that index. It lists the index files, and has the `recent` entries that are in no file
+// yet. The caller reads the index, and then passes every batch in order, and the end of every segment.
 import type {
   AbortedIndexFile,
   AbortedIndexSnapshot,
@@ -39,7 +42,9 @@ export class TransactionCheck {
     this.#context = { ...context, directory }
   }
 
-  /** Call first. Ignores a snapshot from before a truncation. */
+  /**
+   * Loads the stored index; call it first. It ignores a snapshot from before a truncation, which ends in another leader epoch than the log.
+   */
   async readIndex(epochs: ReadonlyEpochHistory | null): Promise<void> {
     const { directory, findings } = this.#context
     const content = await readStateFile(this.#context, { directory, name: PRODUCER_STATE_FILE })
@@ -66,7 +71,7 @@ export class TransactionCheck {
 
   addBatch({ bytes, at, position, baseOffset, nextOffset, isCrcRight }: CrcCheckedBatch, path: string): void {
     if (!isCrcRight) return
-    // After damage, which is reported anyway, nothing can be compared.
+    // A gap in the offsets means damage, which is reported anyway. After it, no transaction is compared with the index.
     if (baseOffset !== (this.#nextOffset ?? baseOffset)) this.#indexEndOffset = 0
     this.#nextOffset = nextOffset
     this.#scan.apply(bytes, at, 0)
@@ -96,7 +101,10 @@ export class TransactionCheck {
     this.#compare(ended.slice(next), this.#index.recent)
   }
 
-  /** @param startOffset the snapshot may still list files below it, which were removed with their records. */
+  /**
+   * Reports the index files that are missing or corrupt.
+   * @param startOffset the snapshot may still list files below it, which were removed with their records.
+   */
   async checkIndexFiles(startOffset: Offset): Promise<void> {
     for (const file of this.#index.files) {
       this.#context.signal.throwIfAborted()

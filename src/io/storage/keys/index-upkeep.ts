@@ -1,6 +1,8 @@
 // The file work of one key index. An index keeps its newest entries in memory (the tail), and the older ones in sorted, immutable files
 // (runs). The steps here load the runs, read the log into the tail, write the tail as a run, and merge or rebuild runs. KeyIndexes
 // schedules the steps. A truncation can come at any `await`, so each step checks that its result still belongs to the index.
+//
+// The index's `revision` rises whenever it withdraws entries. *Queued* appends are those that the log has accepted, but not written yet.
 import { hasSpace, indexBatches } from '../../../core/keys/index-batches.ts'
 import { HASH_SEED_WORDS, keyHasher } from '../../../core/keys/key-entry.ts'
 import { KeyTail } from '../../../core/keys/key-tail.ts'
@@ -16,6 +18,7 @@ import { mergeRuns, writeSortedRun } from './run-writer.ts'
 
 const READ_BYTES = 512 * 1024
 
+/** Opens the index with the runs on disk that still match the log, and deletes all other run files. */
 export async function loadIndex(index: KeyIndex): Promise<void> {
   const { context, log } = index
   const { fileSystem, directory, random } = context

@@ -56,6 +56,7 @@ interface HostedIndex {
   readonly failures: Map<TaskName, IndexFailure>
   /** The tasks that have a step of this index in progress. */
   readonly running: Set<TaskName>
+  /** The callers that wait until `stepCount`, the number of finished steps, has reached some value. */
   readonly steps: ThresholdWaiters
   stepCount: number
 }
@@ -171,8 +172,8 @@ export class KeyIndexes {
   }
 
   /**
-   * Slows down a writer whose records arrive faster than the index takes them. Resolves once the index has reached the offset, when
-   * `isOutrun` ends, or at the deadline. The index is not moved ahead of the others.
+   * Slows down a writer whose records arrive faster than the index takes them, which `isOutrun` reports. Resolves once the index has
+   * reached the offset, when it is no longer outrun, or at the deadline. The index is not moved ahead of the others.
    */
   async whenCaughtUp(index: KeyIndex, offset: Offset, deadlineMs: number): Promise<void> {
     while (index.isOutrun && index.coveredBelow < offset && !this.#options.tasks.isStopped) {
@@ -304,6 +305,10 @@ export class KeyIndexes {
     })
   }
 
+  /**
+   * Loads the index if it is not open, and otherwise reads the log into the tail. There is no step while the index has caught up
+   * (`isCurrent`), has no memory, or needs records that are not on this disk.
+   */
   #nextRead({ index }: HostedIndex): Step | null {
     const { localLogStartOffset, logStartOffset } = index.log
     if (!index.isOpen) return () => loadIndex(index)
@@ -331,6 +336,10 @@ export class KeyIndexes {
     return withBusyRuns(hosted, inputs, () => merge(hosted.index, inputs))
   }
 
+  /**
+   * Chooses the first that applies: rebuild the runs whose records compaction has changed, rewrite the oldest run if most of its records
+   * are deleted, or merge runs of any size.
+   */
   #nextRewrite(hosted: HostedIndex): Step | null {
     const { index, busyRuns } = hosted
     const { log } = index

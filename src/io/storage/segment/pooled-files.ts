@@ -10,7 +10,10 @@ import type { FsyncGuardedFileHandle, FsyncGuardedFileSystem } from '../files/fs
 import { type DescriptorPool, type FileOwner, PooledFile } from './pooled-file.ts'
 
 export interface PooledFileSystem extends FsyncGuardedFileSystem {
-  /** @param owner required for a file that may be renamed, removed or replaced before it is closed. */
+  /**
+   * @param owner tells whether the file has left its log, and so must not be reopened by its path. It is required for a file that may be
+   * renamed, removed or replaced before it is closed.
+   */
   open(path: string, mode: OpenMode, owner?: FileOwner): Promise<PooledFile>
   /** Closes the descriptors that have been idle since the previous call. */
   closeUnused(): Promise<void>
@@ -77,6 +80,7 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
     this.#idleFiles.delete(file)
   }
 
+  /** Returns how often `closeUnused` has run. The file keeps that number, by which a later run sees how long it has been idle. */
   markIdle(file: PooledFile): number {
     this.#idleFiles.add(file)
     this.#descriptorWaiters.shift()?.resolve()

@@ -12,6 +12,8 @@
 //   dirty; otherwise a tombstone could be removed while an older value survives in such a batch.
 //
 // A log that was never compacted, nor replicated from a compacted one, has no such file.
+//
+// A *marker* is the commit or abort of a transaction, unless it is called an erasure marker.
 import type { Log } from '../../../base/log.ts'
 import type { CompactionLevel } from '../../../core/log/compaction-mixing.ts'
 import { addFinishedCompaction, type FinishedCompaction } from '../../../core/log/compaction-record-filter.ts'
@@ -107,7 +109,10 @@ export class CompactionState {
     return this.#progress.firstExpiringOffset
   }
 
-  /** A copied log is clean below the `removedBelow` that it took from its leader, even before its own first compaction. */
+  /**
+   * The two offsets by which replicas compare their compaction. A copied log is clean below the `removedBelow` that it took from its
+   * leader, even before its own first compaction.
+   */
   get level(): CompactionLevel {
     const { cleanedBelow, removedBelow } = this.#progress
     return { cleanedBelow: Math.max(cleanedBelow, removedBelow), removedBelow }
@@ -117,7 +122,7 @@ export class CompactionState {
     return this.#resetCount
   }
 
-  /** Call after recovery, when the log end offset is known. */
+  /** Replaces a corrupt file, and lowers the progress to the log end. Call it after recovery, when the log end offset is known. */
   async rewriteIfCorrupt(logEndOffset: Offset): Promise<void> {
     if (this.#isCorrupt) await this.#write({ ...NEVER_COMPACTED, compactedBelow: logEndOffset })
     // A crash while the log was being emptied leaves this file behind. The records that are fetched again are dirty.
@@ -159,7 +164,10 @@ export class CompactionState {
     })
   }
 
-  /** Call before a repair writes another replica's batches, which may have fewer records than the lost ones, or more. */
+  /**
+   * Adopts the other replica's progress for the repaired offsets. Call it before a repair writes that replica's batches, which may have
+   * fewer records than the lost ones, or more.
+   */
   async recordRepair(
     { offset, endOffset }: { readonly offset: Offset; readonly endOffset: Offset },
     source: CompactionLevel & { readonly compactedBelow: Offset },
@@ -173,7 +181,10 @@ export class CompactionState {
     })
   }
 
-  /** If `atMs` is null (the wall clock is not trusted), the tombstones' retention time starts only at the next compaction. */
+  /**
+   * Records a compaction that has cleaned the log below `below`. If `atMs` is null, because the wall clock is not trusted, the tombstones'
+   * retention time starts only at the next compaction.
+   */
   async recordFinishedCompaction(
     {
       below,

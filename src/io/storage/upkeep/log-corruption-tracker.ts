@@ -1,5 +1,8 @@
 // Tracks the corrupt ranges of one log: finds new ones, and notices when they are repaired. Corruption never closes a log: reads
 // of a corrupt range fail with CORRUPT_MESSAGE, other reads continue, and no offset is assigned twice.
+//
+// A *scrub* is the periodic, throttled verification of the whole log. The segments' `generation` changes when records are removed or moved,
+// which voids a verification in progress.
 import type { ReadonlyEpochHistory } from '../../../core/log/epoch-history.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
@@ -177,7 +180,10 @@ export class LogCorruptionTracker {
     }
   }
 
-  /** Unlike a scrub, it skips nothing when the log changes. Resolves to whether `corruptRanges` now has all corruption. */
+  /**
+   * Verifies all segments at full speed. Unlike a scrub, it skips nothing when the log changes. Resolves to whether `corruptRanges` now has
+   * all corruption.
+   */
   async verifyAll(isCancelled: () => boolean): Promise<boolean> {
     for (const segment of [...this.#options.segments.all]) {
       if (this.#isClosed || isCancelled()) return false

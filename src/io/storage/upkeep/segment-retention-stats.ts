@@ -14,6 +14,7 @@ interface SegmentStats {
   readonly endOffset: Offset
   sizeBytes: number | null
   maxTimestampMs: number | null
+  /** The monotonic time at which this process first saw the segment with all its current records. */
   readonly knownSinceMs: number
 }
 
@@ -133,6 +134,7 @@ export class SegmentRetentionStats {
   }
 }
 
+/** False if the timestamp is not loaded (null), or if corrupt batches hide it (`UNKNOWN_MAX_TIMESTAMP`). */
 function isKnown(maxTimestampMs: number | null): maxTimestampMs is number {
   return maxTimestampMs !== null && maxTimestampMs !== UNKNOWN_MAX_TIMESTAMP
 }
