@@ -26,7 +26,7 @@ import { CutOffCheck } from './upkeep/cut-off-check.ts'
 import { LogMaintenance } from './upkeep/log-maintenance.ts'
 import type { LateBinding } from './wiring.ts'
 
-/** Adds the list of features, and those of their components that the rest of the node uses. */
+/** A `HostingBroker`, plus the list of features and those of their components that the rest of the node uses. */
 export interface WholeBroker
   extends HostingBroker,
     Pick<TransactionsFeature, 'transactions' | 'markers' | 'abortHangingTransaction'> {
@@ -46,6 +46,7 @@ export interface WholeBroker
   readonly remote: RemoteStorage
 }
 
+/** @param late gives callbacks the components that are built after them. Its `get` works once the whole broker is built. */
 export function addFeatures(broker: HostingBroker, late: LateBinding): WholeBroker {
   const { settings, directory, pointGuard, controllerImage, lease, lifecycle, controllerChannel } = broker
   const { counters, budget, lagMeter, listOffsets, metadataNotifier, keyIndexes: indexes } = broker
@@ -99,7 +100,7 @@ function createContext(broker: HostingBroker, clockCheck: BrokerContext['clockCh
   return { nodeId, environment, settings, tasks: tasks.child(), brokerEpoch, ...components, ...metadata }
 }
 
-/** This feature gets no context, because every context contains its clock check. */
+/** Builds the feature that maintains the logs. It gets no context, because it creates the clock check that every context contains. */
 function createMaintenance(broker: HostingBroker, late: LateBinding): LogMaintenance {
   return new LogMaintenance({
     ...broker,

@@ -52,6 +52,7 @@ export interface HostingBroker extends ConnectedBroker, Replication, MetadataWai
   readonly metadataNotifier: MetadataNotifier
 }
 
+/** @param late gives callbacks the components that are built after them. Its `get` works once the whole broker is built. */
 export function hostPartitions(broker: ConnectedBroker, late: LateBinding): HostingBroker {
   const { nodeId, environment, settings, directory, tasks } = broker
   const { peers, controllerChannel, lifecycle, brokerEpoch } = broker
@@ -150,6 +151,10 @@ function createReplication(broker: ConnectedBroker, late: LateBinding): Replicat
   return { counters, fetchers, leaderThrottle, followerThrottle, followerLiveness, lagCheck, isrSleeper }
 }
 
+/**
+ * `whenApplied` waits until this broker has applied a metadata offset, or the timeout has passed. `freshImage` returns an image with every
+ * change that was committed before the call.
+ */
 function metadataWaits(broker: ConnectedBroker, registry: PartitionRegistry): MetadataWaits {
   const { nodeId, settings, controllerChannel } = broker
   const { clock } = broker.environment

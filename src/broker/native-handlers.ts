@@ -53,6 +53,11 @@ export function addNativeHandlers(router: AuthorizingRouter, options: NativeHand
   addReplicationHandlers(router, options)
 }
 
+/**
+ * Metadata, configs and the requests that are forwarded to the active controller. `ClientAddresses` rewrites the URLs in a response for the
+ * listener that the client used. While this broker is cut off from the controller, `StaleMetadataGate` refuses some metadata requests, so
+ * that clients ask other brokers.
+ */
 function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
   const { services, broker } = options
   const addressesFor = (connection: Connection): ClientAddresses =>
@@ -102,6 +107,7 @@ function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOpt
   router.handle(describeConfigs, ({ body }) => ({ body: services.describeConfigs(body) }))
 }
 
+/** Writes, reads and deletes records. A point read is a single read of one partition, without a consumer. */
 function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
   const { services } = options
   const { environment, registry, counters, budget, lagMeter } = options.broker

@@ -137,6 +137,7 @@ async function select(client: Client, name: string, { topic, group }: SelectionO
   )
 }
 
+/** Without any selection, it lists the dead-letter topics instead. Letters are held back if an open transaction before them hides them. */
 async function list(name: string | undefined, options: ListOptions, terminal: Terminal): Promise<number> {
   const limit = parseLimit(options) ?? (options.json === true ? null : DEFAULT_TABLE_LIMIT)
   if ((name ?? options.topic ?? options.group ?? options.all ?? options.limit) === undefined)
@@ -255,6 +256,7 @@ function shorten(text: string, maxCharacters: number): string {
   return start.length > maxCharacters ? `${start.slice(0, maxCharacters - 3).join('')}...` : start.join('')
 }
 
+/** Runs `dlq replay` or `dlq skip`. Both end the pending state of the selected letters, and a replay also delivers them again. */
 async function advance(
   action: 'replay' | 'skip',
   name: string | undefined,

@@ -68,6 +68,7 @@ export function formatQuorum(description: QuorumDescription, standbyIds: readonl
   )
 }
 
+/** @param heldBackBy the nodes of an earlier release; null if the responding broker or the controller is too old to name them */
 function outdatedNodesText(heldBackBy: QuorumDescription['heldBackBy']): string {
   if (heldBackBy?.length === 0) return ''
   const nodes = heldBackBy === null ? 'some nodes (an upgraded one names them)' : heldBackBy.join(', ')

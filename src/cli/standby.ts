@@ -121,6 +121,7 @@ export function formatStandbys(standbys: readonly StandbyDescription[]): string 
   return lines.join('\n')
 }
 
+/** `reportAgeMs` is null if the responding node has no report of this standby. `isStale` means that no controller responded. */
 function standbyLines(standby: StandbyDescription): readonly string[] {
   const { nodeId, state, reportAgeMs, obstacle, isStale } = standby
   if (state !== 'not-started' && reportAgeMs === null)

@@ -1,6 +1,9 @@
-// Runs auto-join, by which the active controller gives a learner (a controller without a vote) its vote without an operator (ADR 65). This
-// file tracks when each controller was last heard from, and decide-auto-join.ts chooses each step. It needs no timer: a learner responds to
-// every Raft heartbeat, and each of its messages triggers the next step.
+// Runs auto-join, by which the active controller gives a learner (a controller without a vote) its vote without an operator (ADR 65). A
+// vote belongs to a data directory. If a voter has lost its disk, its new directory replaces the old one once that has been silent for a
+// while.
+//
+// This file tracks when each controller was last heard from, and decide-auto-join.ts chooses each step. It needs no timer: a learner
+// responds to every Raft heartbeat, and each of its messages triggers the next step.
 
 import type { TaskRun } from '../base/async/task-monitor.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
@@ -36,6 +39,9 @@ export interface AutoJoinerOptions extends Pick<QuorumObservation, 'initialVoter
 
 type Sender = Omit<ObservedController, 'isCaughtUp'>
 
+/**
+ * A newcomer is a directory that cannot have lost a vote without a record in the metadata, so no operator can have removed it unnoticed.
+ */
 interface LastMessage extends Pick<Sender, 'url' | 'isNewcomer'> {
   readonly atMs: number
 }

@@ -50,6 +50,7 @@ export interface StoredLog {
 export interface RaftLogStoreOptions {
   readonly environment: ControllerEnvironment
   readonly directory: Pick<ControllerDirectory, 'openMetadataLog'>
+  /** The file with Raft's current term and the vote in it. */
   readonly hardState: HardStateFile
   readonly snapshots: SnapshotFiles
   readonly segmentBytes?: number
@@ -75,7 +76,8 @@ export class RaftLogStore implements RaftStore {
     this.#log = log
     const baseIndex = loadedSnapshot?.snapshot.index ?? 0
     if (log.logStartOffset > baseIndex) throw this.#gapAfterSnapshotError(log.logStartOffset, baseIndex)
-    // The node crashed after storing the leader's snapshot but before deleting the old log.
+    // Delete a log that does not continue the snapshot. The node has then crashed after storing the leader's snapshot, but before deleting
+    // the old log.
     if (loadedSnapshot !== null && !logContinuesFromSnapshot(log, loadedSnapshot.snapshot))
       await log.truncateFullyAndStartAt(baseIndex)
     return { hardState, loadedSnapshot, entries: await this.#readEntries(log, baseIndex) }

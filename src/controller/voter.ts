@@ -1,6 +1,11 @@
-// Wires up one running member of the controller quorum: its Raft node and driver, its connections to the other controllers, the
-// `Controller` that keeps the metadata, and the request handlers. Despite its name, a `Voter` may also be a learner, which follows the log
-// without a vote.
+// Wires up one running member of the controller quorum. Despite its name, a `Voter` may also be a learner, which follows the log without a
+// vote. Its parts are:
+// - The `RaftNode` decides, the `RaftDriver` carries out its writes and messages, and `RaftPeers` connects to the other controllers.
+// - The `Controller` applies the committed entries to the metadata. The handlers serve admins, brokers and other controllers.
+// - `AutoJoiner` gives learners their vote. `ReplicaAdjuster` brings topics to their replication factor, and `ReplicaRemovals` checks that
+//   a reassignment removes no last intact copy.
+// - `LineageGuard` and `BrokerConflicts` protect against a controller that was started on an old copy of its disk. They compare the lineage
+//   of its log with what other controllers and brokers have seen.
 
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { brokersExpectedToRegister } from '../core/metadata/placement/awaited-brokers.ts'
@@ -43,10 +48,13 @@ export interface VoterOptions
   readonly incarnationId: IncarnationId
   /** The controllers in controller.quorum.voters, including this node. */
   readonly configuredVoters: readonly NodeId[]
+  /** The id of the cluster and its initial voters. It never changes. */
   readonly formation: Formation
   readonly store: RaftStore
+  /** What `store` had on its disk at the start. */
   readonly storedLog: StoredLog
   readonly snapshotFiles: SnapshotFiles
+  /** A file that names the last committed entry which this node has applied. */
   readonly checkpoint: MetadataCheckpoint
 }
 
@@ -61,6 +69,7 @@ export class Voter {
   readonly autoJoiner: AutoJoiner
   readonly lineageGuard: LineageGuard
   readonly brokerConflicts: BrokerConflicts
+  /** The voters that have never registered as brokers, and may still do so. */
   readonly expectedBrokers: AdminHandlersOptions['brokersExpectedToRegister']
   readonly #options: VoterOptions
   readonly #replicaRemovals: ReplicaRemovals
@@ -138,6 +147,10 @@ export class Voter {
     })
   }
 
+  /**
+   * Whether this node has a vote, or else why not. A newcomer is a data directory that cannot have lost a vote without a record in the
+   * metadata, so it may get one without an operator.
+   */
   get ownVote(): OwnVote {
     const { nodeId, directoryId, isNewcomer, configuredVoters } = this.#options
     return ownVoteOf({
@@ -156,6 +169,10 @@ export class Voter {
     return this.#options.environment.clock.monotonicMs() - this.#startedAtMs
   }
 
+  /**
+   * Starts Raft, and a survey that asks the other controllers what they have committed. This node supports no candidate until the survey
+   * has ended.
+   */
   start(): void {
     const { nodeId, configuredVoters, settings, checkpoint } = this.#options
     this.controller.onImage((image) => {
@@ -183,6 +200,7 @@ export class Voter {
     await this.#options.checkpoint.close()
   }
 
+  /** Asks another controller for the lineage and the last committed entry of its log. */
   async #querySummary(peerId: NodeId): Promise<LogSummary | undefined> {
     const { connectPeer, directoryId, configuredVoters: voters, settings } = this.#options
     const connection = await connectPeer(peerId, this.peers.urlOf(peerId))
@@ -194,7 +212,8 @@ export class Voter {
     const { environment, nodeId, directoryId, configuredVoters, formation, storedLog } = this.#options
     const { position } = this.#options.checkpoint
     const lineage = extendLineage(this.controller.lineage, storedLog.entries, environment.cpu)
-    // The log may have been replaced since the checkpoint, by a forced recovery or under an earlier release.
+    // The checkpoint gives the initial commit index, but only if the log still has that entry. The log may have been replaced since, by a
+    // forced recovery or under an earlier release.
     const isInLog =
       position !== null && position.term > lineage.base.term && !lacksPosition(lineage, position)
     return new RaftNode({

@@ -1,4 +1,5 @@
-// The authenticated identity of a client, for both the native and the Kafka protocol.
+// A login is the authenticated identity of a client, in both the native and the Kafka protocol. It has a principal, to which ACLs apply. A
+// client that logs in with a token that the cluster has issued may also have scopes, which restrict it to some topics, groups or keys.
 import { isWellFormed } from '../base/unicode.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOKEN_SCOPES_MAX } from './limits.ts'
 import { nameValidationError } from './plain-name.ts'

@@ -1,3 +1,5 @@
+// The rules for topic names, and the names of the internal topics, in which the coordinators of groups, transactions and timers keep their
+// state.
 import { VltavaError } from './errors.ts'
 import { OFFSETS_TOPIC } from './group-names.ts'
 import type { TopicName } from './ids.ts'

@@ -46,6 +46,10 @@ export class PeerProber {
     this.#loop.wake()
   }
 
+  /**
+   * One run of the loop. It probes every broker, and asks for another run while one is unreachable. `NEVER` means that the loop then waits
+   * to be woken.
+   */
   async #probeAll(): Promise<number> {
     const peers = this.#options.brokerIds()
     this.#forgetFormerPeers(peers)
@@ -78,6 +82,7 @@ export class PeerProber {
     onReachabilityChanged()
   }
 
+  /** A probe is an empty request. Resolves to whether the broker has responded to it, even if with an error. */
   async #probe(nodeId: NodeId): Promise<boolean> {
     const timeout = { timeoutMs: this.#options.timeoutMs }
     try {

@@ -17,7 +17,7 @@ export class TopicCounters {
   replicationBytesOut = 0
   /** Records that local followers truncated because the leader does not have them. */
   truncatedRecords = 0
-  /** The items of append requests, by outcome. */
+  /** The items of conditional or deduplicated appends, by outcome. An item is the records of one `append` call. */
   storedItems = 0
   duplicateItems = 0
   conflictingItems = 0
@@ -29,7 +29,7 @@ export class TopicCounters {
   failedProduceRequests = 0
   failedFetchRequests = 0
   filteredFetchRequests = 0
-  /** Decompressed bytes that were searched for the keys of a single request. */
+  /** Decompressed bytes that were searched for the keys of a single filtered fetch, which asks only for the records of some keys. */
   filterScannedBytes = 0
   /** Decompressed bytes of new batches that were searched once for all filtered fetches. */
   filterWatchedBytes = 0

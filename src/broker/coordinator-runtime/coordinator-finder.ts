@@ -1,4 +1,6 @@
-// Implements FindCoordinator, and creates the coordinator's topic on first use.
+// Implements FindCoordinator for one kind of coordinator: of groups, transactions or timers. Each kind keeps its state in an internal
+// topic. A key, such as a group id, selects a partition of that topic, and the leader of that partition is the key's coordinator. The topic
+// is created on first use.
 
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { partitionForCoordinatorKey } from '../../model/coordinator-partition.ts'

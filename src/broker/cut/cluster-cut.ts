@@ -71,7 +71,7 @@ export interface ClusterCut {
 
 /** Decides when a cut goes ahead without a partition. */
 export interface OutagePolicy {
-  /** Returns whether to leave the partition out. */
+  /** Notes that the partition has no leader that is ready. Returns true to leave it out of the cut, and false to fail this attempt. */
   noteUnavailable(key: PartitionKey): boolean
   noteAvailable(key: PartitionKey): void
 }
@@ -160,13 +160,15 @@ export class ClusterCutter {
       else awaited ??= problem
     }
     if (awaited !== undefined) throw new VltavaError('LEADER_NOT_AVAILABLE', awaited)
-    // Release 0.4.0 would restore such a backup without a warning.
+    // Refuse to leave out a coordinator's partition until the upgrade is finalized, because release 0.4.0 would restore such a backup
+    // without a warning.
     const lacksCoordinator = [...omitted.values()].some(({ topic }) => topic.name === TRANSACTIONS_TOPIC)
     if (lacksCoordinator && image.metadataVersion <= LAST_AUTOMATIC_METADATA_VERSION)
       throw notFinalizedError(`A partition of ${TRANSACTIONS_TOPIC} has no leader, and a backup without it`)
     return omitted
   }
 
+  /** Runs `work` while the transaction coordinators hold their markers: steps 1 and 3. Throws if a hold has expired before its release. */
   async #whileMarkersHeld<T>(
     coordinators: readonly Leadership[],
     unavailable: readonly AssignedPartition[],
@@ -203,6 +205,7 @@ export class ClusterCutter {
     return outcome.value
   }
 
+  /** Step 2: asks the leaders for the offset at which the cut ends in each of these partitions. */
   async #noteEnds(image: ClusterImage, leaderships: readonly Leadership[]): Promise<CutPartition[]> {
     const noted: CutPartition[] = []
     await this.#askLeaders(image, { leaderships, isTrial: false }, (partitions, { cuts }) => {

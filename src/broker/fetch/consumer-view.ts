@@ -1,9 +1,9 @@
-// What the native protocol sends of a log with transactions. Markers and aborted batches become empty batches, so that clients
-// need no code for transactions, and those from before transactions keep working.
+// Rewrites the batches of a read for a consumer of the native protocol. Transaction markers and aborted batches are hidden: they become
+// empty batches that span the same offsets. So clients need no code for transactions, and those from before transactions keep working.
 //
-// Hidden offsets at the end of a response are added to the last batch with records instead, as if compaction had removed them.
-// A loop that waits for a batch to reach the end of the log then ends with its last record. The batch must be of their leader
-// epoch, or the consumer's next fetch would look like a divergence.
+// Hidden offsets at the end of a response are added to the last batch with records instead, as if compaction had removed them. A client's
+// loop that waits for a batch to reach the end of the log then ends with its last record. That batch must have the leader epoch of the
+// hidden offsets, or the consumer's next fetch would look like a divergence.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { AbortedBatches } from '../../core/log/aborted-batches.ts'
 import {
@@ -27,7 +27,7 @@ export interface ConsumerViewOptions {
   readonly cpu: ChecksumsAndCodecs
   /** If the read used a buffer of this pool, the view is written into it, so that it can be recycled after the response. */
   readonly readBuffers?: Pick<ReadBuffers, 'isLent'> | undefined
-  /** The offsets between the batches and this one are known to be hidden, and of the last batch's leader epoch. */
+  /** The offsets from the end of the read's batches up to this offset are known to be hidden, and of the last batch's leader epoch. */
   readonly hiddenUntil?: Offset | undefined
 }
 
@@ -96,7 +96,10 @@ function isUnchanged({ stored, nextOffset }: ViewBatch): boolean {
   return stored !== null && nextOffset === nextOffsetOf(stored, 0) && !lacksSequence(stored)
 }
 
-/** A group coordinator writes such batches to `__consumer_offsets`. Clients from before transactions reject them. */
+/**
+ * Whether the batch is transactional but has no sequence number, like those that a group coordinator writes to `__consumer_offsets`.
+ * Clients from before transactions reject such a batch, so the view clears its producer fields.
+ */
 function lacksSequence(batch: Uint8Array): boolean {
   return isTransactional(batch, 0) && baseSequenceOf(batch, 0) < 0
 }

@@ -30,7 +30,10 @@ export class CommitEpochs {
     this.#lookup = lookup
   }
 
-  /** In the order of the positions; the epoch of an unknown partition is -1. Never rejects. */
+  /**
+   * Returns the epoch to store with each position, in their order; -1 for an unknown partition. It checks the local replica first, then
+   * asks the partition's leader, and refreshes the metadata if neither confirms the offset. Never rejects.
+   */
   async find(positions: readonly Position[]): Promise<FoundEpoch[]> {
     const { environment, registry, freshImage } = this.#options
     const isLocal = positions.map((position) => this.#isCommittedLocally(position))
@@ -56,6 +59,10 @@ export class CommitEpochs {
     })
   }
 
+  /**
+   * Whether no other node need be asked: a replica on this broker has committed the records before the offset, and has no newer epoch than
+   * the metadata. Also true for offset 0 and for an unknown partition.
+   */
   #isCommittedLocally(position: Position): boolean {
     const { registry } = this.#options
     const { topicId, partition, offset } = position

@@ -16,7 +16,10 @@ import type { LeaderEpoch } from '../../model/ids.ts'
 import { LatestValueReplay } from '../coordinator-runtime/latest-value-replay.ts'
 import type { Replay } from '../coordinator-runtime/shard-loader.ts'
 
-/** Rebuilds the groups and open transactions of one offsets topic partition. */
+/**
+ * Rebuilds the groups and open transactions that one partition of `__consumer_offsets` stores, from its batches in log order. A coordinator
+ * does this when it loads the partition. Offsets that were written in a transaction stay pending until its commit or abort marker.
+ */
 export class GroupReplay implements Replay {
   readonly groups = new Map<string, StoredGroup>()
   /** By producer id, the groups for which its open transaction wrote offsets. */
@@ -29,7 +32,7 @@ export class GroupReplay implements Replay {
   })
   readonly #restoredEpoch: LeaderEpoch
   /**
-   * By group, the members whose latest record comes from a backup. The shard removes them after the load, because they belong to the
+   * By group, the members whose latest record comes from a backup. The coordinator removes them after the load, because they belong to the
    * original cluster. null until the replay has passed the backup's batches.
    */
   #restoredMembers: Map<string, Set<string>> | null = null
@@ -68,7 +71,10 @@ export class GroupReplay implements Replay {
     this.#plainRecords.flush()
   }
 
-  /** A native member rejoins with the id that it had, and must not be removed a second time. */
+  /**
+   * A member with a record after the backup no longer counts as restored. A native client rejoins with the id that it had, and must not be
+   * removed a second time.
+   */
   #forgetRestoredMembers(record: GroupRecord): void {
     const restored = this.#restoredMembers?.get(record.groupId)
     if (record.type === 'member' || record.type === 'share-member') restored?.delete(record.memberId)

@@ -1,4 +1,6 @@
-// Completes the stored view of share groups with what only the partitions' leaders know: locks, pauses, and the end of the log.
+// Measures the progress of queues for their descriptions and metrics. The coordinator has only the stored state of each share partition.
+// This file adds what the partitions' leaders know: the records that workers hold, why deliveries are paused or blocked, and how many
+// records have never been delivered.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Infer } from '../../base/schema.ts'
@@ -81,7 +83,10 @@ function partitionsOf({ topics }: Group): { readonly topicId: TopicId; readonly 
   return topics.flatMap(({ topicId, partitions }) => partitions.map((progress) => ({ topicId, progress })))
 }
 
-/** Returns the partitions that their leader has no fetches for, with that leader. */
+/**
+ * Asks the leaders for the current status and blockage of each share partition, and writes them into `groups`. Late responses are ignored.
+ * @returns the partitions for which their leader reports nothing, which means that no worker fetches them, each with that leader
+ */
 async function addLiveStatus(
   groups: readonly Group[],
   options: ShareProgressOptions,
@@ -137,7 +142,8 @@ async function addUndeliveredCounts(
 ): Promise<void> {
   const measured = groups.flatMap(partitionsOf).flatMap(({ topicId, progress }) => {
     const offset = firstUndeliveredOffset(progress)
-    // A leader that has loaded the state has already compared it with its log.
+    // With the stored leader epoch, the lag meter detects whether the log has lost records since. That is needless if the leader has loaded
+    // the state, which `idleMs` shows, because it has then compared the state with its log.
     const leaderEpoch = progress.idleMs === undefined ? progress.storedInEpoch : undefined
     const { partition } = progress
     return offset === null ? [] : [{ progress, position: { topicId, partition, offset, leaderEpoch } }]
@@ -159,7 +165,7 @@ async function addUndeliveredCounts(
   await Promise.all(measurements)
 }
 
-/** null if the leader has yet to choose it. */
+/** null if the leader has yet to choose the offset at which the queue starts. */
 function firstUndeliveredOffset({ status, start }: Progress): Offset | null {
   return status?.endOffset ?? (start.type === 'beginning' ? 0 : null)
 }

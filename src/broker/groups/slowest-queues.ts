@@ -1,5 +1,10 @@
 // Retention can wait until every queue has finished a record (ADR 84). For that, a partition's leader asks all coordinators for the queue
-// that is furthest behind, and this file responds. It writes nothing, so it also works on a full disk.
+// that is furthest behind in each of its logs, and this file responds. It writes nothing, so it also works on a full disk. A shard is the
+// groups of one partition of `__consumer_offsets`.
+//
+// A request can also ask which of some offsets are unfinished, because a job's id can stay taken until every queue has finished the job. A
+// queue is idle if it has such a job and no worker. `heldIds` remembers that job, so that the problem can be reported. A queue is
+// provisional if only the cancellation of a job has named it, and no worker has joined it.
 import { groupBy } from '../../base/group-by.ts'
 import type { Group } from '../../core/groups/group.ts'
 import { progressIn, type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
@@ -15,7 +20,10 @@ import type { GroupShard } from './group-shard.ts'
 type Request = RequestOf<typeof findSlowestQueues>
 type RequestedLog = Request['logs'][number]
 
-/** Rejects while a shard is loading, which would seem to have no queue (JOB-02). */
+/**
+ * Returns the slowest queue for each log of the request; null if the log has none. Rejects while a shard is loading, because that shard
+ * would seem to have no queue (JOB-02).
+ */
 export async function readSlowestQueues(
   coordinator: GroupCoordinator,
   request: Request,
@@ -60,7 +68,10 @@ export function requireShards(coordinator: GroupCoordinator, shards: Request['sh
   })
 }
 
-/** A retry topic belongs to one group or queue. If that owner is deleted or is a consumer group, there is no queue to wait for. */
+/**
+ * Whether the log is a retry topic, which brings replayed dead letters to one group, and that group is deleted or is a consumer group.
+ * There is then no queue to wait for, so the whole log counts as finished.
+ */
 function isFormerQueueOf({ groupId, offsets, retryProgress }: Group, log: RequestedLog): boolean {
   if (retryProgress.get(log) !== null) return true
   if (!offsets.includes(log.topic, log.partition)) return false

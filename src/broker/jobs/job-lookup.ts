@@ -50,6 +50,7 @@ export interface JobLookupContext extends JobsContext {
   readonly inspector: JobInspector
 }
 
+/** @param showsContent whether the caller may read the topic, and so may see the contents and the last errors of its jobs */
 export async function lookUpJobs(
   context: JobLookupContext,
   request: Request,
@@ -59,7 +60,7 @@ export async function lookUpJobs(
   if (offsets.some((offset, i) => i > 0 && offset <= offsets[i - 1]!))
     throw new VltavaError('INVALID_REQUEST', 'The offsets must be ascending.')
   const role = context.registry.require(partitionKey(topicId, partition)).requireLeader()
-  // If this broker has been replaced as the leader, it would report a job that its successor has stored as unknown.
+  // Confirm that this broker still leads. Otherwise it would report a job that its successor has stored as unknown.
   if (offsets.some((offset) => offset >= role.highWatermark)) await context.keys.leadership.confirm(role)
   const found = id === null ? undefined : await findById(context, role, { key, id, send })
   return await context.inspector.admit(async () => {
@@ -71,6 +72,10 @@ export async function lookUpJobs(
   })
 }
 
+/**
+ * Finds the latest job with the id, or with `send`, the job of one delayed send.
+ * @returns the offset of its record, its timer if it has no record yet, or null if there is no such job
+ */
 async function findById(
   context: JobLookupContext,
   role: LeaderRole,
@@ -122,7 +127,7 @@ async function viewQueue(
   if (first?.isProvisional === false) return first
   const [slowest] = await pollSlowestQueues(context, [role])
   if (!slowest || slowest.isProvisional) return first
-  // The poll may have found this very queue.
+  // Look again, because the queue that the coordinators have reported may be the requested one, whose first worker has just joined.
   const second = await view()
   if (second?.isProvisional === false) return second
   throw new VltavaError(
@@ -137,6 +142,7 @@ interface OffsetsQuery extends Pick<Request, 'key' | 'offsets'> {
   readonly showsContent: boolean
 }
 
+/** Returns the jobs at the leading offsets, as far as one scan of the log reaches. So the result may be shorter than `offsets`. */
 async function describeOffsets(
   { inspector, environment: { clock } }: JobLookupContext,
   { role, view, key, offsets, showsContent }: OffsetsQuery,

@@ -36,7 +36,12 @@ interface ScannedRange {
 export class ErasureLookup {
   readonly #scanned = new WeakMap<Replica, ScannedRange>()
 
-  /** @throws VltavaError OFFSET_NOT_AVAILABLE if it cannot be known yet, and the errors of a read */
+  /**
+   * Finds the markers of the query's keys that can erase records from `fromOffset` on. No record from the index's `unerasedFrom` on is
+   * erased, and the cleaner has already applied the markers below `erasedBelow`, so only the offsets between them are searched. The index
+   * covers the log up to `coveredBelow`, and the rest is scanned.
+   * @throws VltavaError OFFSET_NOT_AVAILABLE if the result cannot be known yet, and the errors of a read
+   */
   async find(query: ErasureQuery, index: KeyIndex, fromOffset: Offset): Promise<Erasures> {
     const { log, revision, coveredBelow } = index
     const erasures = new Map<string, Offset>()
@@ -83,6 +88,7 @@ export class ErasureLookup {
   }
 }
 
+/** Scans the log from the end of the range, and moves that end up to the first erasure marker, with a bounded number of reads. */
 async function extendRange(
   { replica, waitsForStore }: ErasureQuery,
   range: ScannedRange,

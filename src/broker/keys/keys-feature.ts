@@ -1,4 +1,11 @@
-// Wires up the requests that work by key (append, get and erase), and reports key indexes that are stalled or far behind.
+// Wires up the requests that work by key, and reports key indexes that are stalled or far behind. `append` stores records under a condition
+// or an id, `get-keys` reads the latest record of a key, and `erase-keys` erases all of its records. These requests share some components:
+// - `lookup` finds records through the key index.
+// - `leadership` proves that a leader had no successor when a request arrived, so that its response is not stale.
+// - `timerErasure` ends the timers of a key before its erasure, and `erasedJobs` cancels its delivered jobs afterwards.
+// - `requestDiskReserve` lets a partition's replicas write for a while into the disk space that is kept in reserve.
+//
+// The `KeyChecker` scans an existing topic before it gets a key index, to check that each key is in the partition that its hash selects.
 import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
 import { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
 import { eraseKeys, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -76,7 +83,10 @@ export function keysFeature(
   }
 }
 
-/** At most one finding of each kind for a topic. */
+/**
+ * A finding is a problem for the health check; a topic gets at most one of each kind. An index is stalled if it cannot be updated. On a
+ * leader, that makes the partition refuse appends and gets once the index is no longer current.
+ */
 function findProblems(indexes: KeyIndexes, registry: BrokerContext['registry']): Iterable<NodeFinding> {
   const findings = new Map<string, NodeFinding>()
   for (const index of indexes.all) {

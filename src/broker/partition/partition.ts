@@ -105,7 +105,7 @@ export class Partition implements TopicPartition, Tickable {
     return this.#role !== null && this.#services.lease.hasExpired(this)
   }
 
-  /** Whether the periodic check has confirmed `isCutOff`. That value alone can be true for a moment after a stall of the process. */
+  /** Whether the periodic check has confirmed `isCutOff`, which alone can be true for a moment after a stall of the process. */
   get hasSteppedAside(): boolean {
     return this.#hasSteppedAside && this.isCutOff
   }
@@ -138,6 +138,7 @@ export class Partition implements TopicPartition, Tickable {
     return (this.follower?.logChanges ?? this.log).hasGap
   }
 
+  /** The high watermark, but on a standby no further than its point, whose records compaction must keep. */
   get compactableBelow(): Offset {
     return compactableBelow(this.highWatermark, this.#services.pointGuard.limitsOf(this.key))
   }
@@ -203,7 +204,7 @@ export class Partition implements TopicPartition, Tickable {
     const begins = hasSteppedAside && !this.#hasSteppedAside
     this.#hasSteppedAside = hasSteppedAside
     if (!hasSteppedAside) return false
-    // Every check does this, because the lease may have held for a moment since the last one, and let new requests in.
+    // End the waiting requests at every check, because the lease may have held for a moment since the last one, and let new ones in.
     const acks = this.leader?.pendingAcks
     if (acks !== undefined && acks.size > 0)
       acks.failRequests(
@@ -313,6 +314,7 @@ export class Partition implements TopicPartition, Tickable {
         this.#services.followerNotifier.notify(followerId, { topicId, partition, leaderEpoch })
   }
 
+  /** A replica that `isPreparing` has been elected, but has no role until it has loaded its log from the object store. */
   #isRoleUnchanged(image: PartitionImage): boolean {
     const role = this.#role
     if (this.#remote?.isPreparing === true)
@@ -331,6 +333,7 @@ export class Partition implements TopicPartition, Tickable {
     role.apply(role.stateMachine.isrCommitted({ leaderEpoch, partitionEpoch, isr, synced, observers }))
   }
 
+  /** Takes over the metadata's remote log, whose start may move the log start offset. */
   #applyRemoteLog({ remote }: PartitionTargetState): void {
     if (remote === undefined) return
     const { log } = this
@@ -342,6 +345,7 @@ export class Partition implements TopicPartition, Tickable {
     if (log.logStartOffset > startBefore) this.logStartMoved(log.logStartOffset)
   }
 
+  /** Loads missing leader epochs from the store. A leader also deletes its local records below the start of the objects. */
   #alignWithObjects(): void {
     if (!this.#isClosed) this.#remote?.alignWithObjects()
   }

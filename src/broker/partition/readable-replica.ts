@@ -222,10 +222,12 @@ export class ReadableFollower implements ReadableReplica {
     this.#hasRoleEnded = true
   }
 
+  /** Whether records are about to be removed from either end of the log. */
   get #isTruncating(): boolean {
     return this.#awaitsLogStartAdvance || this.#options.stateMachine.isTruncating
   }
 
+  /** Whether the leader has sent nothing, or replication has kept failing, for longer than `replicaLagTimeMaxMs`. */
   #isLeaderSilent(): boolean {
     const { clock, settings } = this.#options
     const sinceMs = Math.min(

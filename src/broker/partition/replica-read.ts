@@ -126,7 +126,8 @@ export function readReplica(
   if (isOnlyRemote(replica.log, request.offset)) return readRemote(replica, request)
   const read = readLocal(replica, request)
   if (!(read instanceof Promise)) return read
-  // Local retention can overtake a read. OFFSET_OUT_OF_RANGE would make the consumer skip records that the store has.
+  // If local retention has deleted the records during the read, read them from the store. OFFSET_OUT_OF_RANGE would make the consumer skip
+  // them.
   return read.catch((thrown: unknown) => {
     if (!(thrown instanceof VltavaError) || !isOnlyRemote(replica.log, request.offset)) throw thrown
     if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
@@ -190,8 +191,9 @@ export function requireSameLog(
 }
 
 /**
- * Every transaction of the batches had ended when the read began, so the index gains no entry for them afterwards (TX-14). It can
- * lose entries together with their records, though, and batches that were read before would then pass as committed.
+ * Adds the aborted transactions among the batches to the result, from the log's index of aborted transactions. Every transaction of the
+ * batches had ended when the read began, so the index gains no entry for them afterwards (TX-14). It can lose entries together with their
+ * records, though. Aborted batches would then pass as committed, so the read fails if records were deleted meanwhile.
  */
 function withAborted(
   replica: Omit<Replica, 'read'>,

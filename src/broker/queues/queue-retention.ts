@@ -74,11 +74,16 @@ export class QueueRetention implements QueueRetentionLimit {
     for (const [i, role] of roles.entries()) this.#polls.set(role, { slowest: found[i] ?? null, error, atMs })
   }
 
+  /**
+   * Lowers `expiredBelow`, the offset up to which retention would delete, to the first unfinished job. Returns 0 if the topic has no queue,
+   * or the poll has failed.
+   */
   async deletableBelow(role: LeaderRole, expiredBelow: Offset): Promise<Offset> {
     const { log } = role
     const { settings } = log
     if (this.#needsPoll(role)) {
-      // A coordinator that hangs must cost one timeout for each check, and not for each partition.
+      // After a failed poll, reuse its failure. A coordinator that hangs then costs one timeout for each retention check, and not for each
+      // partition.
       if (this.#failedPoll === null) await this.poll([role])
       else this.#polls.set(role, this.#failedPoll)
     }
@@ -90,7 +95,10 @@ export class QueueRetention implements QueueRetentionLimit {
     return offset
   }
 
-  /** An old poll is good enough for deleting nothing. */
+  /**
+   * Whether there is no poll yet, or the last one is too old for the deletion that it would allow. An old poll that allows none is good
+   * enough.
+   */
   #needsPoll(role: LeaderRole): boolean {
     const poll = this.#polls.get(role)
     if (poll === undefined) return true
@@ -98,7 +106,10 @@ export class QueueRetention implements QueueRetentionLimit {
     return allowsDeletion && this.#context.environment.clock.monotonicMs() - poll.atMs > POLL_VALID_MS
   }
 
-  /** Covers a queue that was created or reset during the poll, and whose workers have begun. */
+  /**
+   * The slowest of the share partitions that this leader has in memory. The poll misses a queue that was created or reset meanwhile, and
+   * whose workers have begun.
+   */
   #slowestLoadedQueue(role: LeaderRole): QueueProgress | null {
     let slowest: QueueProgress | null = null
     for (const { groupId, topicId, partition, status } of this.#shares.loadedPartitions())

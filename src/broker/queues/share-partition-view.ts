@@ -28,11 +28,13 @@ export interface JobsContext extends BrokerContext, Pick<ShareContext, 'listOffs
 export interface SharePartitionView extends ReadableOffsets {
   readonly role: LeaderRole
   readonly isolation: ConsumerBound
-  /** Decodes the snapshot at the first call. */
+  /** The state that the coordinator has stored. It is decoded at the first call. */
   readonly stored: () => SharePartitionState
   /** The state in memory, which has the locks and runs ahead of the stored state. If there is none, this is the stored state. */
   readonly current: SharePartitionState
+  /** The share partition that this leader runs in memory; null if there is none, or it is out of date. */
   readonly loaded: SharePartitionHost['loaded']
+  /** Whether only the cancellation of a job has named the queue so far, and no worker has joined it. */
   readonly isProvisional: boolean
 }
 
@@ -61,7 +63,8 @@ export async function viewSharePartition(
     return decoded
   }
   const inMemory = shares.findHost(id)?.loaded ?? null
-  // A host learns of a reset or a deletion only with its next write.
+  // Ignore the state in memory if its state epoch, which each load or reset raises, is older than the coordinator's. The leader learns of a
+  // reset or a deletion of the queue only with its next write.
   const loaded =
     inMemory !== null && stateEpoch !== null && inMemory.stateEpoch >= stateEpoch ? inMemory : null
   const { endOffset, ranges } = loaded?.core.state ?? stored()

@@ -81,6 +81,7 @@ function describeTopicConfigs(image: ClusterImage, name: string): Response {
   }
 }
 
+/** Lists the topic configs, except hidden ones that are not set. An inert config is one of Kafka's that is only stored. */
 export function topicConfigEntries(
   overrides: ReadonlyMap<string, string>,
   defaults: TopicDefaults,
@@ -166,7 +167,10 @@ function nodeConfigEntry(name: NodeSettingName, { value, source }: ConfigValueWi
   }
 }
 
-/** Shows the value that the cluster uses, which may not yet be the one in this broker's own configuration. */
+/**
+ * Describes a broker config that is the default of a topic config. It shows the value that the cluster uses, which may not yet be the one
+ * in this broker's own configuration.
+ */
 function topicDefaultEntry(image: ClusterImage, name: TopicDefaultName): ConfigEntry {
   const { target, setting, hasBuiltInValue } = TOPIC_DEFAULTS[name]
   const values = defaultValuesOf(topicDefaultsOf(image), target).filter((set) => set.name === name)

@@ -84,7 +84,10 @@ export class LagMeter {
     return lags
   }
 
-  /** A slow object store must not use up the time of the consumers that read from the disk. */
+  /**
+   * Starts the reads for the positions that lag. Positions in the object store have a queue of their own, so that a slow store does not use
+   * up the time of those on the disk.
+   */
   #queueTimeLagMeasurements(entries: readonly (LagMeasurement | null)[]): Promise<unknown>[] {
     const waiting = entries.filter((entry): entry is LagMeasurement => entry !== null && entry.result.lag > 0)
     const remote = waiting.filter(({ waitsForStore }) => waitsForStore)
@@ -93,7 +96,7 @@ export class LagMeter {
       waiting.filter(({ waitsForStore }) => !waitsForStore),
     )
     if (remote.length === 0) return [local]
-    // A relaying broker gives up after MEASUREMENT_TIMEOUT_MS, and would lose the lags in offsets too.
+    // Wait only briefly for the store. A relaying broker gives up after MEASUREMENT_TIMEOUT_MS, and would lose the lags in offsets too.
     const { clock } = this.#options.environment
     return [local, settledWithin(clock, [this.#queueReads('remote', remote)], READ_BUDGET_MS)]
   }
@@ -108,6 +111,10 @@ export class LagMeter {
     return this.#readQueues[tier]
   }
 
+  /**
+   * Computes the lag in offsets; null unless this broker leads the partition. If the log has lost the records before the position, as its
+   * leader epoch shows, the lag counts from where the logs diverge.
+   */
   #measureLocally(position: ConsumerPosition): LagMeasurement | null {
     const key = partitionKey(position.topicId, position.partition)
     const hosted = this.#options.registry.find(key)

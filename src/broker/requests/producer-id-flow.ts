@@ -13,7 +13,10 @@ export interface ProducerIdAllocatorOptions {
   readonly lifecycle: Pick<BrokerLifecycle, 'brokerEpoch'>
   readonly controllerChannel: Pick<ControllerChannel, 'request'>
   readonly settings: Pick<BrokerSettings, 'controllerRequestTimeoutMs' | 'producerIdExpirationMs'>
-  /** The metadata's `producerIdBase`. A restore raises it above every block of this cluster and of the original. */
+  /**
+   * The metadata's `producerIdBase`, which is added to each block's number. A restore raises it above every block of this cluster and of
+   * the original, so that no id repeats.
+   */
   readonly blockBase: () => number
 }
 

@@ -1,4 +1,8 @@
-// Standbys, on both sides of the link: an ordinary broker takes cuts, and a standby keeps its point and reports it.
+// Wires up both sides of a standby. On the standby, the `PointKeeper` requests a cut, waits until the logs on its disk have reached it, and
+// stores it as the new point. On an ordinary broker, the `CutService` takes those cuts. The `StandbyDialer` connects to silent standbys, to
+// learn whether an operator has recovered the cluster on one of them.
+//
+// This file also serves `describe-standbys`. A standby's report gives the age of its point, and the obstacle that keeps it from advancing.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
@@ -48,8 +52,9 @@ export function standbyFeature(options: StandbyFeatureOptions): StandbyFeature {
 }
 
 /**
- * After a restart, the standby's controller applies only the entries that it knew to be committed, which may not register this node yet. A
- * stored point then shows that the node is a standby.
+ * The metadata of this node's own controller, if the node is a standby and its broker has no metadata yet; otherwise null. After a restart,
+ * that controller applies only the entries that it knew to be committed, which may not register this node yet. A stored point then shows
+ * that the node is a standby.
  */
 function storedImageOf({
   nodeId,
@@ -73,6 +78,10 @@ function ownReport(options: StandbyFeatureOptions, keeper: PointKeeper): Standby
   return { pointAgeMs: ageMs, obstacle: 'The standby has reached no active controller since it started.' }
 }
 
+/**
+ * An ordinary broker forwards the request to the controller. A standby adds its own report to the controller's view, and lists the standbys
+ * as silent if no controller responds in time.
+ */
 async function describe(
   options: StandbyFeatureOptions,
   keeper: PointKeeper,

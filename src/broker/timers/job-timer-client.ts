@@ -33,7 +33,10 @@ interface RequestOptions {
   readonly emptyPartitions?: Set<PartitionIndex>
 }
 
-/** Resolves to the timer of each job after its request. Only an error that is `definite` proves that nothing has changed. */
+/**
+ * A request with `add` or `cancel` changes the job's timer, and one with neither looks it up. Resolves to each job's timer after its
+ * request, null if it has none, or an error. Only an error that is `definite` proves that nothing has changed.
+ */
 export async function requestJobTimers(
   { environment, peers, newestImage }: BrokerContext,
   requests: readonly JobTimerRequest[],

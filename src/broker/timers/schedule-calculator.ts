@@ -1,5 +1,6 @@
-// Computes the times of schedules in time slices, between which the event loop runs (JOB-13). A cron pattern takes about 0.2 ms, and up to
-// 20 ms if it never matches. All partitions of a broker share one calculator, so their slices do not add up.
+// A schedule is a timer that repeats, by a cron pattern or at an interval. This file computes the times of its runs. A cron pattern takes
+// about 0.2 ms, and up to 20 ms if it never matches, so the work is done in time slices, between which the event loop runs (JOB-13). All
+// partitions of a broker share one calculator, so their slices do not add up.
 import type { Clock } from '../../base/clock.ts'
 import { intervalTimes, type NextTime } from '../../core/timers/schedule-runs.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -7,10 +8,10 @@ import type { TimerSchedule } from '../../model/timers/schedule.ts'
 import { cronTimes } from './cron-times.ts'
 
 const SLICE_MS = 5
-/** Ends a slice even if the clock is coarse or simulated. */
+/** The least that one calculation counts for, so that a slice ends even if the clock is coarse or simulated. */
 const COST_MIN_MS = 0.01
 
-/** The times that were computed for one batch or round, whose schedules often have the same pattern. */
+/** The times that were computed for a set of timers that are written or published together, whose schedules often have the same pattern. */
 export type TimeCache = Map<string, number>
 
 export class ScheduleCalculator {
@@ -22,7 +23,10 @@ export class ScheduleCalculator {
     this.#clock = clock
   }
 
-  /** @returns the result of `plan`, or the problem of the pattern or zone, worded to follow "The schedule". */
+  /**
+   * Runs `plan` within a time slice, and gives it a function that returns the schedule's next time.
+   * @returns the result of `plan`, or as a string the problem of the pattern or zone, worded to follow "The schedule".
+   */
   async calculate<T extends object>(
     schedule: TimerSchedule,
     cache: TimeCache,

@@ -60,6 +60,7 @@ export interface TimerCounts {
 }
 
 export interface TimerDispatcherOptions extends PublisherPoolOptions, TimerTransactionOptions {
+  /** The time by which timers become due. It is checked against the controllers' clocks, and is null while the clock is in doubt. */
   readonly timerClock: TimerClock
   readonly counts: TimerCounts
   readonly calculator: ScheduleCalculator
@@ -125,10 +126,12 @@ export class TimerDispatcher {
     return this.#troubled.get(topicId)?.backoff.reason ?? null
   }
 
+  /** The earliest due time of a timer that could be published. The index has one table of pending timers for each target. */
   #firstReadyMs(): number {
     return Math.min(...Array.from(this.#log.index.tables.values(), ({ firstReadyMs }) => firstReadyMs))
   }
 
+  /** For a test cluster that skips time: what this dispatcher is busy with; null if it is idle. */
   #activity(): Activity | null {
     const { tables, openPublishers } = this.#log.index
     for (const [topicId, { blockedCount }] of tables)
@@ -143,6 +146,7 @@ export class TimerDispatcher {
     this.#wakeTimer.arm(Math.max(nowMs + Math.max(0, delayMs), this.#notBeforeMs))
   }
 
+  /** Starts rounds for the targets that have due timers and are in no round, and sets the next wake-up. */
   #dispatch(): void {
     const { environment, timerClock, newestImage } = this.#options
     if (this.#log.hasEnded) return
@@ -237,7 +241,10 @@ export class TimerDispatcher {
     }
   }
 
-  /** @returns null if no transaction was begun. */
+  /**
+   * Selects and reads the round's timers, publishes the jobs among them, and writes the rest in a transaction that the caller ends.
+   * @returns the result for each target partition; null if no transaction was begun.
+   */
   async #write(
     publisher: Publisher,
     topicIds: readonly TopicId[],
@@ -311,7 +318,10 @@ export class TimerDispatcher {
     }
   }
 
-  /** Reads the timers, and returns those to publish. A schedule that is too late writes to no target, so it needs no transaction. */
+  /**
+   * Reads the timers, and returns those to publish. A schedule, which is a repeating timer, also gets a successor: the timer of its next
+   * run. Cancelled jobs and runs that are too late write to no target, so they are ended here, without a transaction.
+   */
   async #prepare(entries: readonly IndexedTimer[], nowMs: number): Promise<readonly DueTimer[]> {
     const { environment, calculator } = this.#options
     const { timers, unreadable } = await this.#log.readTimers(entries)
@@ -400,6 +410,7 @@ export class TimerDispatcher {
     return target
   }
 
+  /** Unblocks the timers of each target whose backoff has ended, and forgets the targets that are healthy again. */
   #retryBlocked(): void {
     const { environment, newestImage } = this.#options
     const nowMs = environment.clock.monotonicMs()

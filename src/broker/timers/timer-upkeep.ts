@@ -24,6 +24,7 @@ const CLOCK_RECORD_KEY = 'clock'
 export interface TimerUpkeepOptions extends BrokerContext {
   readonly timerClock: TimerClock
   readonly counts: TimerCounts
+  /** Opening it raises the metadata version, which locks out the releases that cannot read schedules (repeating timers). */
   readonly scheduleGate: VersionGate
 }
 
@@ -80,7 +81,10 @@ export class TimerUpkeep {
     return hasChanged || deleted.length > 0 ? RETRY_MS : IDLE_MS
   }
 
-  /** A new topic with the same name has another id, and does not get these timers. */
+  /**
+   * Writes tombstones for some timers of a deleted target, and returns whether there were any. A new topic with the same name has another
+   * id, and does not get these timers.
+   */
   async #dropTimers(topicId: TopicId): Promise<boolean> {
     const { environment, counts } = this.#options
     const { index, role } = this.#log
@@ -118,7 +122,10 @@ export class TimerUpkeep {
     await this.#log.commitCopies(packTimers(timers, cpu).map((builder) => builder.build()))
   }
 
-  /** A broker distrusts a clock that is far ahead of its newest record, so on an idle cluster a far timer would never be due. */
+  /**
+   * Writes a tombstone with the current time if timers are pending and the newest record is a day old. A broker distrusts a clock that is
+   * far ahead of its newest record, so on an idle cluster a far timer would otherwise never be due.
+   */
   async #keepClockTrusted(): Promise<void> {
     const { environment, timerClock } = this.#options
     const { index } = this.#log

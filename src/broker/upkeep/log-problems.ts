@@ -1,4 +1,5 @@
-// Reports the damage that the scrubber, a read or the startup has found in this broker's logs. No I/O.
+// Describes the problems of this broker's logs as findings for the health check, each with a message and advice for the operator. It does
+// no I/O: the startup, a read or the scrubber, which verifies every log periodically, has already found them.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { operand, shellQuote } from '../../base/printable.ts'
 import {
@@ -31,6 +32,7 @@ export function* logProblems(
   yield* readProblems(nodeId, registry, scrub)
 }
 
+/** Logs with corrupt records, or else with a gap: offsets that are neither in the object store nor on the disk. */
 function* damageProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<NodeFinding> {
   const { topics, brokers } = registry.appliedImage
   for (const { topicId, partition } of registry.damagedLogs) {
@@ -80,6 +82,7 @@ function* damageProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<
   }
 }
 
+/** Elected leaders that cannot load their log from the object store, and logs that the scrubber cannot read. */
 function* readProblems(nodeId: NodeId, registry: PartitionRegistry, scrub: LogScrub): Iterable<NodeFinding> {
   const { topics } = registry.appliedImage
   for (const { topicId, partition, leader, remote } of registry.hostedPartitions) {
@@ -110,6 +113,7 @@ function* readProblems(nodeId: NodeId, registry: PartitionRegistry, scrub: LogSc
   }
 }
 
+/** A conflict means that a leader lacks committed records of this broker's replica, which refuses to truncate them. */
 function* conflictProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<NodeFinding> {
   for (const [key, { leaderId, offset, highWatermark }] of registry.conflicts.refusals) {
     const { topicId, partition } = partitionOfKey(key)
@@ -164,6 +168,10 @@ export function* unusedLogProblems(
   }
 }
 
+/**
+ * A saved tail is a file with records that a follower copied before it truncated them. They are doubtful if the follower could not tell
+ * whether they were committed, and given up if a forced recovery has dropped them.
+ */
 export function* savedTailProblems(
   nodeId: NodeId,
   { directory, registry }: { readonly directory: LogDirectory; readonly registry: PartitionRegistry },

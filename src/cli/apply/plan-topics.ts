@@ -1,5 +1,8 @@
-// Plans the topic changes of `vltava apply`: creations, added partitions, configs, replication factors and deletions. Permissions and
-// limits are checked here, so that a file that cannot be applied is refused before anything changes.
+// `vltava apply` makes a cluster match a file. This file compares the topics in that file (`desired`) with the cluster's (`actual`), and
+// adds the changes to the plan: creations, added partitions, configs, replication factors and deletions. Permissions and limits are checked
+// here, so that a file that cannot be applied is refused before anything changes.
+//
+// To prune is to delete what the file does not list, which happens only on request. Otherwise the plan lists it as an extra.
 import { operand } from '../../base/printable.ts'
 import { inheritedConfigs } from '../../core/metadata/settings/indexed-defaults.ts'
 import { addedPartitionsRefusal } from '../../core/metadata/settings/key-index-rules.ts'
@@ -278,6 +281,7 @@ class TopicPlanner {
     this.#add({ action: 'alter-replication-factor', topic: name, from, to, warnings: [warning] })
   }
 
+  /** Refuses the file and returns false if it asks for another number of observers, which apply does not change. */
   #checkObservers(topic: DesiredTopic, found: ActualTopic): boolean {
     const { name, replicationFactor, observers } = topic
     const { replicaCounts } = found
@@ -316,6 +320,7 @@ class TopicPlanner {
       )
   }
 
+  /** Counts the replicas of new partitions for `checkReplicasLimit`, or refuses the file if there are too few brokers for them. */
   #placeReplicas(
     { name, line }: { readonly name: string; readonly line: number },
     partitions: number,
@@ -331,6 +336,7 @@ class TopicPlanner {
       )
   }
 
+  /** Refuses the file if the topic's configs after the change would break a rule for topic configs. */
   #checkRules({ name, line, partitions }: DesiredTopic, found: ActualTopic | null, after: Configs): void {
     const resolved = (overrides: Configs): TopicConfigs => ({
       overrides,

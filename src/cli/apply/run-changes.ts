@@ -26,7 +26,10 @@ const PHASES: readonly { readonly actions: readonly Change['action'][]; readonly
   { actions: ['add-acl', 'remove-acl'], concurrency: 1 },
 ]
 
-/** Groups changes into requests. Neighboring ACL changes of one action share a request. */
+/**
+ * Groups changes into requests. Neighboring ACL changes of one action share a request, up to a limit. A removal that `mayLockOut` can take
+ * away the caller's own right to change ACLs, so it and all removals after it go into one final request.
+ */
 export function toRequests(changes: readonly Change[]): readonly (readonly Change[])[] {
   const requests: Change[][] = []
   let isFinalRequest = false

@@ -125,6 +125,7 @@ async function runBalance(
   }
 }
 
+/** Says what an interrupted or failed run has left behind, after checking the cluster for reassignments and a throttle. */
 async function describeStop(admin: Client['admin']): Promise<string> {
   const quick = { timeoutMs: 3_000 }
   const isClean = await Promise.all([

@@ -1,4 +1,5 @@
-// vltava cluster status: the brokers and the active controller of the local cluster, or of one that the command line names.
+// `vltava cluster status` shows the brokers and the active controller of the local cluster, or of one that the command line names. The
+// local cluster is the set of processes that `vltava cluster up` has started on this machine. It may include a gateway, which serves HTTP.
 import type { Command } from 'commander'
 import type { ClusterDescription } from '../../client/admin/admin.ts'
 import { createClient } from '../../client/node.ts'
@@ -145,6 +146,7 @@ async function gatewayStatus(cluster: LocalCluster, gateway: LocalNode): Promise
   }
 }
 
+/** The warnings in the `/readyz` responses of the running nodes. `fetchReadyz` returns a string if it gets no such response. */
 export async function fetchWarnings(
   cluster: LocalCluster,
   nodes = cluster.nodesAndGateway,

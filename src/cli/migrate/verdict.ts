@@ -75,7 +75,7 @@ type AddNote = (code: keyof typeof NOTES, subject: string) => void
 type Problem = keyof typeof PROBLEMS
 type AddProblem = (code: Problem, subject: string) => void
 
-/** Waiting does not solve these. */
+/** The problems that waiting does not solve. */
 const PERMANENT: readonly string[] = [
   'topic-missing',
   'partition-count',
@@ -245,6 +245,10 @@ function offsetsKey(group: GroupState | undefined): string {
     .join()
 }
 
+/**
+ * Compares a group's committed offsets on both clusters. A comparison's `translations` map an offset of the source to the same place in the
+ * target's log.
+ */
 function judgeOffsets(
   group: string,
   { source, target }: Snapshot,

@@ -91,6 +91,10 @@ export class Verifier {
     return { verdict: judge(before, comparisons, after, this.#options.allowsUnverified), snapshot: after }
   }
 
+  /**
+   * Compares one partition, or reuses the last result if nothing has changed. A compacted topic is compared by key. Any other is compared
+   * record by record, from where the previous comparison ended.
+   */
   async #compare(
     partition: TopicPartition,
     snapshot: Snapshot,

@@ -23,7 +23,7 @@ export interface ProduceRunOptions {
   readonly partition: number | undefined
   readonly terminal: Terminal
   readonly producer: Producer
-  /** Set with --keep-ids. */
+  /** Set with --keep-ids. It sends each record that has an id header as an append, so that the broker remembers the id. */
   readonly idSender?: IdKeepingSender | undefined
   readonly verb: 'sent' | 'acknowledged'
   readonly isJson: boolean
@@ -103,6 +103,7 @@ export class ProduceRun {
     }
   }
 
+  /** Sends the record as a timer, and reports the timer's id once it is acknowledged. */
   async #sendDelayed(
     record: ProducerRecord,
     delayed: Delayed,

@@ -191,6 +191,7 @@ export class Fetcher {
     return session
   }
 
+  /** Forgets a session that has no fetch in flight, and ends the requests of its partitions, so that they are planned again. */
   #dropSession(session: FetchSessionHandler): void {
     if (this.#hasFetchInFlight(session)) return
     if (this.#sessions.get(session.brokerId) === session) this.#sessions.delete(session.brokerId)
@@ -267,6 +268,7 @@ export class Fetcher {
         this.wakeAt(topic.evictPausedRecords(this.#nowMs()))
   }
 
+  /** The bytes that each topic may add to the buffer with the session's next fetch. A topic that may add none is left out. */
   #fetchLimitsByTopic(
     session: FetchSessionHandler,
     additions: AddedPartitions,
@@ -309,6 +311,10 @@ export class Fetcher {
     return allowances
   }
 
+  /**
+   * A connection allows only so many long polls. A fetch without a session may therefore wait for its turn in a lane, one for idle readers
+   * and one for those with a backlog.
+   */
   #send(inFlight: FetchInFlight, maxWaitMs: number): void {
     const { session, request, maxBytes } = inFlight
     const { minBytes, requestTimeoutMs } = this.#options.options
@@ -395,6 +401,7 @@ export class Fetcher {
     return matched
   }
 
+  /** Delivers the response. If it is empty and came before `maxWaitMs`, the next fetch pauses, so that the loop does not spin. */
   #handleResponse(inFlight: FetchInFlight, response: FetchResponse, maxWaitMs: number): void {
     const { session, sentAtMs } = inFlight
     const { body, payload } = response
@@ -417,6 +424,7 @@ export class Fetcher {
     response.pushes?.listen((push) => this.#handlePush(inFlight, push))
   }
 
+  /** A push that does not fit into the buffer is dropped, and its partitions are requested again. */
   #handlePush(inFlight: FetchInFlight, push: FetchResponse): void {
     const { session } = inFlight
     if (this.#loop === null) return

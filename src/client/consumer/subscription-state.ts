@@ -1,4 +1,9 @@
-// The assigned partitions of one topic, with their positions and the batches that the Fetcher buffers for RecordDelivery.
+// A consumer's assigned partitions of one topic, with their positions and their buffered batches. The Fetcher adds the batches, and
+// RecordDelivery takes them and hands their records to the application.
+//
+// A position has two offsets: that of the next record to deliver, and `fetchOffset`, after the buffered batches. Its `revision` grows with
+// each seek or reset, which voids a batch that was taken before. A partition is blocked while its next record waits for a record that it
+// causally depends on.
 import { assert } from '../../base/assert.ts'
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -16,6 +21,7 @@ export interface DequeuedBatch {
 const isDeliverable = ({ isPaused, blockedOn }: PartitionState): boolean => !isPaused && blockedOn === null
 
 export class SubscriptionState {
+  /** Tracks which partitions need a new request, so that the Fetcher need not scan them all. */
   readonly planQueue: PlanQueue = new PlanQueue()
   /** In fetch order: a partition that receives records moves to the end. */
   readonly #partitions = new Map<PartitionIndex, PartitionState>()

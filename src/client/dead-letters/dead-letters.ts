@@ -218,10 +218,18 @@ async function findDeadLetterTopic(call: DeadLetterCall, name: string): Promise<
   }
 }
 
+/**
+ * Replays store which letters are done as the committed offsets of progress groups: one for the whole dead-letter topic, and one for each
+ * source, which is a topic together with the group that failed.
+ */
 async function listProgressGroups({ admin, abort }: DeadLetterCall): Promise<readonly string[]> {
   return (await abort.step(() => admin.groups.list())).map(({ group }) => group).filter(isProgressGroup)
 }
 
+/**
+ * Letters before the committed offset of the topic's progress group are done. A later letter is pending, unless the progress group of its
+ * source has passed it, or it has a mark, which records a single letter that was done out of order.
+ */
 async function describeTopic(
   call: DeadLetterCall,
   name: string,

@@ -54,6 +54,7 @@ export class ReplayRun {
   readonly #writer: ReplayWriter | null
   /** The committed progress in the partition that is being scanned. */
   #progress = new PartitionProgress({ committedOffset: 0, marks: new Map(), canMark: false })
+  /** The number of letters that this call has chosen to replay or skip, whether or not that is committed yet. */
   #started = 0
   #heldBack: MaybeHeldBack = {}
   readonly #destinations = new Map<string, number>()
@@ -184,8 +185,8 @@ export class ReplayRun {
   }
 
   /**
-   * One refused copy fails all sends of its transaction. Halving the steps finds that letter, and commits everything before it, so
-   * that it can be skipped.
+   * Commits the copies of the steps together with the progress up to `nextOffset`. One refused copy fails all sends of its transaction.
+   * Halving the steps then finds that letter, and commits everything before it, so that it can be skipped.
    */
   async #commit(
     scan: LetterScan,
@@ -242,7 +243,11 @@ export class ReplayRun {
   }
 }
 
-/** @returns whether a wanted letter stays pending */
+/**
+ * Applies the steps to the progress. It has one offset for the whole topic, and one for each source: the topic and group that a letter
+ * failed in. A letter that is done while an earlier one of its source is pending gets a mark instead.
+ * @returns whether a wanted letter stays pending, because its mark cannot be stored
+ */
 function advance(progress: PartitionProgress, steps: readonly Step[], nextOffset: Offset): boolean {
   let staysPending = false
   for (const { letter, isWanted } of steps) {

@@ -1,5 +1,11 @@
-// The control plane of a GroupConsumer. It wires group membership, rebalancing and offset commits together, starts them on
-// first use, and shuts them down in order. Without a group, it assigns all partitions of the topics to the consumer.
+// The part of a GroupConsumer that handles no records. It wires these components together, starts them on first use, and shuts them down in
+// order:
+// - `TopicWatcher` follows the subscribed topics in the metadata, and `Membership` sends the heartbeats.
+// - `Rebalancer` takes and releases partitions until the consumer owns those that the group has assigned, its target.
+// - `StartOffsetResolver` finds where a newly assigned partition starts.
+// - A committer stores the offsets. `EarlyCommits` makes it commit at once when another client waits for an offset.
+//
+// Without a group, the consumer gets all partitions of its topics. A worker is a consumer that runs a handler for each record.
 
 import { assert } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'

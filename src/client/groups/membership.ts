@@ -19,7 +19,10 @@ export interface MembershipListener {
   onAssignment(partitions: readonly AssignedPartition[], missingTopics: readonly string[]): void
   /** Called when the group has removed the member. After this call, `ownedPartitions` must return nothing. */
   onMembershipLost(): void
-  /** Replaces the offsets that clients wait for this member to commit. */
+  /**
+   * Other clients can wait until the group has committed an offset, and the coordinator then tells the member. This call replaces the list
+   * of such offsets.
+   */
   onOffsetsAwaited(offsets: AwaitedOffsets): void
   readonly rebalanceTimeoutMs: number
 }
@@ -105,7 +108,7 @@ export class Membership {
       rebalanceTimeoutMs: this.#listener.rebalanceTimeoutMs,
       owned: groupByTopic(this.#listener.ownedPartitions()),
     }
-    // The coordinator repeats the offsets that are still awaited after each heartbeat.
+    // Clear the awaited offsets. After each heartbeat, the coordinator repeats those that are still awaited.
     this.#listener.onOffsetsAwaited([])
     const limitMs = this.#heartbeatTimeoutCapMs
     const times = { timeoutMs: Math.min(timeoutMs, limitMs), limitMs }

@@ -1,5 +1,5 @@
-// The part of `get` that the `KeyDispatcher` leaves to an API: it chooses the replica for each lookup by the rules of `client.read()`,
-// sends `get-keys` requests, and reads their responses.
+// Implements `topic.get()`, which reads the latest record of a key. The `KeyDispatcher` batches and retries such lookups. It calls this
+// class to choose the replica for each lookup, by the rules of `client.read()`, to send `get-keys` requests, and to read their responses.
 //
 // A replica responds only once it has reached certain log *positions*: those of the caller's consistency token (`after`), and the last
 // position that this client has written or read in the partition. If a follower fails or stays behind, the lookup goes to the leader.
@@ -41,6 +41,7 @@ const FOLLOWER_TIMEOUT_MARGIN_MS = 2_000
 export interface Lookup extends KeyCall {
   readonly key: Uint8Array
   readonly after: TokenPositions | null
+  /** Which replica may serve the lookup. A number is the id of a broker that the caller has named. */
   readonly readFrom: ReadFrom
   readonly linearizable: boolean
   /** Until when the chosen replica may catch up. */
@@ -83,6 +84,10 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     this.#routing = new ReadRoutingCache(context)
   }
 
+  /**
+   * Returns the broker to ask. If the lookup contradicts the cached metadata, it returns a function that checks the latest metadata
+   * instead.
+   */
   route(lookup: Lookup, topic: TopicView): Target | MetadataCheck {
     const { view } = this.#context.metadata
     const { key, after, readFrom, replicaFailure } = lookup
@@ -106,6 +111,7 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     }
   }
 
+  /** Decides what follows a failed attempt. `repeat` sends the lookup again without a backoff, which here means to the leader. */
   afterFailure(lookup: Lookup, error: VltavaError, target: Target): 'fail' | 'back-off' | 'repeat' {
     if (isTokenError(error)) return 'fail'
     const { readFrom, replicaFailure } = lookup
@@ -191,6 +197,10 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     return { calls, target, own, after }
   }
 
+  /**
+   * Settles the group's lookups. Each position has a verdict: the replica has `met` it or is `behind`, or the record is `lost` or was never
+   * written. A key with a negative `batchBytes` and no error did not fit into the response, and is requested again.
+   */
   #reportGroup({ calls, target, own, after }: Group, result: PartitionResult, payload: Uint8Array): void {
     const { lastPositions } = this.#context
     const { verdicts, committed, keys } = result

@@ -1,4 +1,8 @@
-// One transaction, from its callback to its commit or abort.
+// The `tx` that the callback of `client.transaction()` gets. It runs that callback, and then commits, or aborts if the callback has thrown
+// or any write has failed, even one whose error the callback has caught.
+//
+// The owner is the `TransactionalProducer` that the transaction has borrowed. It has the transactional id, and sends the requests to the
+// coordinator. The identity is the producer id and epoch that the transaction uses, which it gets at its first write.
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -17,7 +21,7 @@ import { notCommittedError, outcomeUnknownError, timedOutError } from './transac
 import type { ResolvedTransactionOptions } from './transaction-options.ts'
 import type { TransactionalProducer } from './transactional-producer.ts'
 
-/** Lets a consumer or a session take part in a transaction. */
+/** Lets other parts of the client take part in a transaction, such as a consumer that commits its offsets in it. */
 export interface TransactionListener {
   onReceipt?(receipt: Receipt): void
   /** Called once all writes are acknowledged. Throwing aborts the transaction. */
@@ -221,7 +225,10 @@ export class OpenTransaction implements Transaction, TransactionWriter {
     return this.#identity
   }
 
-  /** After a failure, the id and its Producer may already serve another transaction. */
+  /**
+   * Returns the Producer, and begins the transaction at the first record. Throws after a failure, because the id and its Producer may
+   * already serve another transaction.
+   */
   #beginSending(record: ProducerRecord): Producer {
     this.writes.throwIfFailed()
     if (this.#producer === null) {
@@ -249,13 +256,13 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   }
 
   #reportReceipt(receipt: Receipt): Receipt {
-    // Nobody reads the timer topic, so its offsets do not belong into a session.
+    // Listeners collect the receipts for later reads to wait for. Nobody reads the timer topic, so its receipts are left out.
     if (receipt.topic === TIMERS_TOPIC) return receipt
     for (const listener of this.#listeners) listener.onReceipt?.(receipt)
     return receipt
   }
 
-  /** One at a time, because the offset that the group stores last wins. */
+  /** Adds a group's offsets to the transaction. These commits run one at a time, because the offset that the group stores last wins. */
   #commitInOrder(resolving: GroupOffsets | Promise<GroupOffsets>, known?: Coordinator): Promise<void> {
     this.#lastOffsetCommit = Promise.all([resolving, this.#lastOffsetCommit]).then(async ([offsets]) => {
       this.writes.throwIfFailed()

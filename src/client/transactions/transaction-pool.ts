@@ -1,4 +1,6 @@
-// Runs the transactions of a client, a worker or a replay, each on a transactional id that no other uses meanwhile.
+// Runs the transactions of a client, a worker or a replay of dead letters. A transactional id serves one transaction at a time, so each
+// transaction borrows a producer with an id from a lender, and gives it back at its end. An explicit id, which the application has named,
+// has a lender of its own. One further lender has the automatic ids, which the client generates.
 
 import { randomId } from '../../base/random.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -41,6 +43,7 @@ export class TransactionPool {
   readonly #lenders = new Map<string | null, ProducerLender>()
   readonly #running = new Set<OpenTransaction>()
   readonly #changeNotifier: ChangeNotifier
+  /** Lengthens the default timeout on a slow cluster. */
   readonly #stretcher: TimeoutStretcher
   /** Calls that hold an id or wait for one. */
   #borrowerCount = 0
@@ -117,7 +120,7 @@ export class TransactionPool {
     if (listener !== undefined) tx.addListener(listener)
     this.#running.add(tx)
     const run = (): Promise<T> => tx.run(callback, () => this.#giveBack(producer, options))
-    // Only application code reads inside a transaction.
+    // The scope lets a read find out that it runs inside this transaction. Only application code reads there, so other pools need none.
     const scope =
       this.#options.writeTimeoutMs === undefined ? this.#context.environment.transactionScope : null
     try {

@@ -1,4 +1,9 @@
-// What `topic.send()` and `topic.sendAll()` accept, and how their results follow from their arguments.
+// The types of the arguments and results of `topic.send()` and `topic.sendAll()`. The result depends on the options: a plain send gives a
+// receipt, a send with an `id` an `AppendReceipt`, a delayed send the id of its timer, and a send in an `exactlyOnce` handler nothing.
+//
+// The compiler infers two views of an argument: `Given` is its own type, and `Fields` has its properties. The helpers are in
+// common/argument-inference.ts. `Exclusive` refuses options that are set together. `CheckedInLiterals` checks an object literal against all
+// options, but a variable only against the common ones. `IfCalled` chooses its first type in a call, and its second in `Parameters`.
 
 import type { Duration } from '../../base/units.ts'
 import type { AbortOptions } from '../common/abort.ts'
@@ -124,6 +129,7 @@ interface Results<Options> {
   readonly any: Options
 }
 
+/** `Then`, unless `Tx` is the output of an `exactlyOnce` handler, which is written later. */
 type IfWrittenNow<Tx, Then> = Tx extends unknown
   ? { now: Then; later: 'nothing' }[IfAny<
       Tx,
@@ -132,6 +138,7 @@ type IfWrittenNow<Tx, Then> = Tx extends unknown
     >]
   : never
 
+/** The name of the result for records without an id: `IfLater` if the options delay them, and otherwise `IfNow`. */
 type WithoutId<Options, IfLater, IfNow> = Options extends unknown
   ? { any: 'any'; known: IfDelayed<Options, IfLater, IfWrittenNow<OptionType<Options, 'tx'>, IfNow>> }[IfAny<
       Options,
@@ -140,6 +147,7 @@ type WithoutId<Options, IfLater, IfNow> = Options extends unknown
     >]
   : never
 
+/** The name of the result of `send`. */
 type OfRecord<Options> = Options extends unknown
   ? IfSet<
       OptionType<Options, 'id'>,
@@ -160,6 +168,7 @@ type OfAnyRecords<Options> = WithoutId<
   [Options] extends [{ readonly timeout: unknown }] ? 'receiptsOfIds' : 'receipts'
 >
 
+/** The name of the result of `sendAll`. */
 type OfRecords<Item, Options> = Item extends unknown
   ? {
       any: OfAnyRecords<Options>

@@ -1,4 +1,5 @@
-// JoinGroup and SyncGroup wait for other members, so each has a `RequestId` that gets exactly one reply, now or later.
+// The requests and results of Kafka's classic group protocol, in which one member, the group's leader, computes the assignment. JoinGroup
+// and SyncGroup wait for other members, so each has a `RequestId` that gets exactly one reply, now or later.
 import type { VltavaError } from '../../model/errors.ts'
 import type { ClassicMemberInfo, GenerationMember } from './group-records.ts'
 

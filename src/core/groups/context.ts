@@ -1,4 +1,5 @@
-// The group state machine is pure. Each operation gets a context that supplies the time and metadata and collects the effects. An
+// The group coordinator's core is a pure state machine. Each of its operations, such as a heartbeat or a commit, gets a
+// `CoordinatorContext`. That supplies the time, the topics and the settings, and collects the effects for the shell to carry out. An
 // operation that throws has changed nothing.
 import type { PartitionKey, TopicId, TopicName } from '../../model/ids.ts'
 import type { JoinOrSyncReply } from './classic-requests.ts'
@@ -61,6 +62,7 @@ export interface CoordinatorContext {
   /** Ids of the members to ask for an immediate heartbeat. */
   readonly notified: string[]
   readonly removed: { readonly memberId: string; readonly reason: string }[]
+  /** The responses to JoinGroup and SyncGroup requests that are due now, including those that have waited for other members. */
   readonly replies: JoinOrSyncReply[]
 }
 

@@ -9,7 +9,10 @@ import type { CoordinatorContext } from './context.ts'
 import { HEAP_BYTES_PER_SHARE_PARTITION } from './memory-sizes.ts'
 import { setOrDelete } from './queues/stored-share-group.ts'
 
-/** An entry lasts until the next group of the same name takes it over, or its topic is deleted. */
+/**
+ * Has one entry for each partition of a retry topic, in the form of a share partition's state. An entry lasts until the next group of the
+ * same name takes it over, or its topic is deleted.
+ */
 export class RetryProgress {
   readonly #groupId: string
   /** Created lazily, because few groups have any. */

@@ -1,3 +1,5 @@
+// Helpers for the subscriptions of a group's members, which name the topics that each member wants. They tell the coordinator which topics
+// the group reads, whether a subscription or a topic has changed, which assignor to use, and how long it must pause between runs.
 import { VltavaError } from '../../model/errors.ts'
 import type { AssignorName } from '../../model/group-names.ts'
 import type { TopicName } from '../../model/ids.ts'
@@ -26,6 +28,7 @@ export function subscribedTopics(members: Members): Set<TopicName> {
   return topics
 }
 
+/** The assignor that more members ask for; `uniform` in a tie. */
 export function selectAssignor(members: Members): AssignorName {
   const votes = (name: AssignorName): number =>
     members.filter(({ metadata }) => metadata.assignor === name).length

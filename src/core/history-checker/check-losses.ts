@@ -15,6 +15,7 @@ export interface LogCleanupState {
   readonly superseded: SupersededRecords
 }
 
+/** Whether retention or compaction may have removed the record, so that its absence is no loss. */
 function mayHaveBeenCleanedUp(
   log: ObservedLog,
   value: HistoryValue,

@@ -56,6 +56,10 @@ interface ConsecutiveSends {
   readonly to: SentRecord
 }
 
+/**
+ * `delta` is the distance of the two records among those observed in the log: 1 if `to` directly follows `from`, and below 1 if it does not
+ * come later. Returns null if the sends cannot be compared.
+ */
 function toConsecutiveRecords({ log, from, to }: ConsecutiveSends) {
   if (from === undefined || from.record === null || to.record === null || from.mayBeRetryDuplicate)
     return null

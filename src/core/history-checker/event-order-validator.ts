@@ -1,6 +1,8 @@
-// Validates the order of events: a process runs one operation at a time, and each completion matches its invocation. Shared by
-// the recorder, the file parser and the checker.
-// The input is a history: the list of what test clients did and observed. A process is one such client.
+// A history is the list of what test clients did and observed. A process is one such client. Each of its operations, whose kind is in the
+// field `f`, has one event that invokes it, and at most one that completes it.
+//
+// This file validates the order of those events: a process runs one operation at a time, and each completion matches its invocation. The
+// recorder, the file parser and the checker share it.
 import type { HistoryEvent, HistoryOperation, SendOrPollMicroOp } from './history.ts'
 
 export class EventOrderValidator {
@@ -63,7 +65,9 @@ function describeMismatch(invoked: HistoryOperation, completed: HistoryOperation
   return at === -1 ? null : `step ${at + 1} differs`
 }
 
-/** Whether two sends or polls are the same request, ignoring their resulting offsets and records. */
+/**
+ * Whether two sends or polls are the same request, ignoring their resulting offsets and records. A send is `['send', partition, value]`.
+ */
 function isSameSendOrPoll(invoked: SendOrPollMicroOp, completed: SendOrPollMicroOp): boolean {
   if (invoked[0] === 'poll' || completed[0] === 'poll') return invoked[0] === completed[0]
   return invoked[1] === completed[1] && invoked[2] === completed[2]

@@ -23,6 +23,7 @@ export class KeyTail implements OffsetRange {
   /** Every key and id from `startOffset` up to here has an entry. */
   endOffset: Offset
   #count = 0
+  /** The entries, with ENTRY_WORDS numbers for each. */
   #words = new Int32Array(0)
   /** The number of each bucket's newest entry, and of each entry's predecessor in its bucket; -1 for none. */
   #buckets = new Int32Array(0)
@@ -80,6 +81,9 @@ export class KeyTail implements OffsetRange {
     return this.#count === 0 ? -1 : this.#buckets[low & (this.#buckets.length - 1)]!
   }
 
+  /**
+   * Follows a bucket's chain to older entries. Returns the number of the first that has the hash and lies in the range; -1 if none does.
+   */
   #findFrom(first: number, hash: KeyHash, { startOffset, endOffset }: OffsetRange): number {
     for (let i = first; i >= 0; i = this.#links[i]!) {
       const offset = offsetAt(this.#words, i * ENTRY_WORDS)
@@ -95,6 +99,7 @@ export class KeyTail implements OffsetRange {
     return count
   }
 
+  /** Rebuilds the arrays and the hash table with only the entries from number `start` up to `end`. */
   #keep(start: number, end: number, capacityMin = end - start): void {
     const capacity = capacityMin === 0 ? 0 : Math.max(CAPACITY_MIN, 2 ** Math.ceil(Math.log2(capacityMin)))
     const kept = this.#words.subarray(start * ENTRY_WORDS, end * ENTRY_WORDS)

@@ -26,7 +26,10 @@ export interface AppliedBatch {
   readonly wallMs: number
 }
 
-/** Batches arrive in offset order, except those restored by a log repair. */
+/**
+ * Returns the entry after a batch of the producer. Batches arrive in offset order, except those restored by a log repair. Such an older
+ * batch does not move the next sequence, and only counts as activity if it is of another epoch.
+ */
 export function entryWithBatch(entry: ProducerEntry | undefined, applied: AppliedBatch): ProducerEntry {
   const { bytes, at } = applied
   const baseSequence = baseSequenceOf(bytes, at)
@@ -116,8 +119,8 @@ function lastOffsetOf({ batches, markerOffset = -1 }: ProducerEntry): Offset {
 }
 
 /**
- * The largest timestamp in the header that is by the producer's clock. A retry is recognised by it after an eviction, so it must
- * not be the append time, which is new for each attempt.
+ * The largest timestamp in the batch's header that is by the producer's clock. Once a producer's entry has been evicted from memory, a
+ * retry is recognised by this timestamp. So it must not be the append time, which is new for each attempt.
  */
 export function producerTimestampOf(bytes: Uint8Array, position: number): number {
   return isLogAppendTime(bytes, position) ? baseTimestampOf(bytes, position) : maxTimestampOf(bytes, position)

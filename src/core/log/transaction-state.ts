@@ -74,6 +74,7 @@ export class TransactionScan {
 
 export class TransactionState {
   readonly aborted: AbortedIndex
+  /** The offset ranges of the ended transactions. Old ones are merged into ranges with the producer id MERGED. */
   readonly #ended: EndedTransactions
   readonly #written = new TransactionScan((ended, isAborted) => {
     // A pending rebuild will come to this marker too, and must add the earlier ones first.
@@ -102,7 +103,7 @@ export class TransactionState {
     return this.#written.open
   }
 
-  /** -1 if there is none. After that marker is truncated, an upper bound. */
+  /** The offset of the log's last marker; -1 if there is none. After that marker is truncated, an upper bound. */
   get lastMarkerOffset(): Offset {
     return this.#written.lastMarkerOffset
   }
@@ -123,7 +124,10 @@ export class TransactionState {
     }
   }
 
-  /** May be below the log start offset. */
+  /**
+   * The first offset of the oldest transaction that has no marker below the high watermark, or else the high watermark. It may be below the
+   * log start offset.
+   */
   lastStableOffset(highWatermark: Offset): Offset {
     this.#lastHighWatermark = highWatermark
     return this.#firstOffsetOpenAt(highWatermark)

@@ -1,4 +1,7 @@
-// A copy-on-write builder for the next image. Each map or list is copied at its first change; the rest is shared.
+// Metadata records are applied to a draft, and `finish` turns it into the next immutable image. The draft is copy-on-write: each map or
+// list is copied at its first change, and the rest is shared with the previous image. A field that is null has not been copied yet.
+//
+// A topic's `overrides` are the configs that were set for it. Its `configs` also have the cluster-wide defaults that it inherits.
 
 import { assert } from '../../base/assert.ts'
 import { copyMapWithChanges } from '../../base/sharded-immutable-map.ts'
@@ -26,6 +29,7 @@ import {
 } from './settings/topic-defaults.ts'
 
 export class ImageDraft {
+  /** Users, ACLs and quotas. */
   readonly access = new AccessDraft()
   clusterId: ClusterImage['clusterId']
   voters: ClusterImage['voters']
@@ -112,6 +116,7 @@ export class ImageDraft {
     this.#writableTopics().set(topicId, isEmpty ? rest : { ...rest, replication })
   }
 
+  /** Sets the state of the check that an existing topic must pass before it gets a key index. */
   setKeyCheck(topicId: TopicId, keyCheck: KeyCheck | null): void {
     const topic = this.topic(topicId)
     assert(topic !== undefined, `key check of unknown topic ${topicId}`)
@@ -119,11 +124,13 @@ export class ImageDraft {
     this.#writableTopics().set(topicId, keyCheck === null ? rest : { ...rest, keyCheck })
   }
 
+  /** Sets the topic defaults on which the brokers' own configurations agree. */
   setStaticTopicDefaults(configs: ConfigMap): void {
     this.#staticTopicDefaults = configs
     this.#applyTopicDefaults()
   }
 
+  /** @param brokerId null for the configs of all brokers, which include topic defaults */
   setBrokerConfigs(brokerId: NodeId | null, configs: ReadonlyMap<string, string>): void {
     this.#brokerConfigs ??= new Map(this.#base.brokerConfigs)
     if (configs.size === 0) this.#brokerConfigs.delete(brokerId)

@@ -11,7 +11,10 @@ export interface ShareAcknowledgement extends BackoffOverrides {
   /** Inclusive. */
   readonly lastOffset: Offset
   readonly type: AcknowledgeType
-  /** Absent for Kafka's clients, whose acknowledgements count for any delivery to their member (Q-03). */
+  /**
+   * Identifies the delivery that is acknowledged. Absent for Kafka's clients, whose acknowledgements count for any delivery to their member
+   * (Q-03).
+   */
   readonly lockId?: number
   readonly error?: string | null
   readonly cause?: string | null
@@ -24,6 +27,7 @@ interface MemberAcknowledgements {
   readonly acknowledgements: readonly ShareAcknowledgement[]
 }
 
+/** Returns null if all are valid. `ranges` has the share partition's unfinished records, and `startOffset` is the oldest of them. */
 export function checkAcknowledgements(
   ranges: RecordRanges,
   startOffset: Offset,

@@ -44,7 +44,9 @@ export class DeadLetterBatch {
   }
 
   /**
-   * Returns false if the batch is full. A letter that cannot have its record says why in a header (Q-22).
+   * Adds the letter of the job at the offset, or returns false if the batch is full. A letter that is too large goes without the record's
+   * value and headers, and then also without its key. A letter that lacks its record says why in a header (Q-22).
+   * @param range the failed jobs that include this one, with their delivery count and the reason of their failure
    * @param record null if the log has lost it
    * @throws VltavaError RECORD_TOO_LARGE if not even the headers fit into a batch of the topic
    */

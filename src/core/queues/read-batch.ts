@@ -142,6 +142,7 @@ export class ReadBatch {
     return hashes
   }
 
+  /** Whether the runs are the whole batch, and it is uncompressed, so that it can be sent as it is stored. */
   #isStoredForm([first]: readonly OffsetRange[]): boolean {
     const isWhole = first?.firstOffset === this.baseOffset && first.lastOffset === this.lastOffset
     return isWhole && compressionOf(this.stored, 0) === 'none'

@@ -76,7 +76,7 @@ export interface AcquireRequest {
   /** Never used before for this share partition. */
   readonly lockId: number
   readonly maxRecords: number
-  /** Default: all. */
+  /** Which of the records whose last delivery was abandoned the member takes. Default: all. */
   readonly abandoned?: AbandonedFilter | undefined
   readonly nowMs: number
 }
@@ -104,6 +104,10 @@ export interface SharePartitionState {
   readonly history?: JobHistoryState | undefined
 }
 
+/**
+ * Records that a member could acquire next. A record whose last delivery was abandoned may have killed its worker, so it has a weight,
+ * which grows as its attempts run out. The weights that a member holds may not exceed MEMBER_WEIGHT_MAX, the weight of a last attempt.
+ */
 interface Candidate {
   readonly range: RecordRange
   readonly weight: number
@@ -134,6 +138,7 @@ export class SharePartition {
   lookaheadMax = SHARE_ORDERED_RECORDS_MAX
   /** Set in a test cluster, where a skip of exactly the backoff must end it. Due times are otherwise rounded up. */
   hasExactBackoffs = false
+  /** What became of past jobs, so that the status of a finished job can be looked up. */
   readonly history: JobHistory
   /** The attempts that have ended since this leader loaded the state. */
   readonly attempts: AttemptCounts = { succeeded: 0, failed: 0 }
@@ -172,7 +177,11 @@ export class SharePartition {
     this.#ranges.observer = this.#order
   }
 
-  /** null unless the policy orders by key. The shell reports each write to it. */
+  /**
+   * With order by key, only the oldest unfinished record of each key is ready for delivery. To know which those are, the leader scans the
+   * keys ahead of the deliveries. Ready records go out by offset, except in a turn, when the one that has waited longest goes first. The
+   * shell reports each write of the state to this object. null unless the policy orders by key.
+   */
   get order(): Pick<
     KeyOrder,
     'size' | 'readyCount' | 'turns' | 'onWriteStarted' | 'onWriteConfirmed'
@@ -635,6 +644,10 @@ export class SharePartition {
     }
   }
 
+  /**
+   * How an acknowledgement changes a range; a result of null finishes its records. `release` retries them after a backoff, `reject` fails
+   * them for good, and `return` gives them back without counting the delivery. `gap` says that the offsets have no record.
+   */
   #changeFor(acknowledgement: ShareAcknowledgement, nowMs: number): RangeChange {
     const { type, error, cause = null, delayMs } = acknowledgement
     const { policy } = this
@@ -707,6 +720,7 @@ export class SharePartition {
     return next
   }
 
+  /** Notes the range's due time in `#nextDueMs`, and returns the range. */
   #scheduled(range: RecordRange | null): RecordRange | null {
     if (range !== null && range.dueMs > 0) this.#nextDueMs = Math.min(this.#nextDueMs, range.dueMs)
     return range

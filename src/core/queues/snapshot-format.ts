@@ -1,5 +1,9 @@
-// The stored form of a share partition; docs/reference/storage-format.md describes its bytes. Locks are not stored: an acquired
-// record is written as it was before its delivery.
+// Encodes and decodes a snapshot, the state of a share partition as its coordinator stores it. docs/reference/storage-format.md describes
+// the bytes. A snapshot lists the unfinished records as ranges of offsets. Each range is available for delivery, in backoff before a retry,
+// or archiving: it has failed for good, and waits for its dead letter. The job history follows, which has the outcomes and attempts of past
+// jobs.
+//
+// Locks are not stored: a record that a member has acquired is written as it was before its delivery.
 import { assert } from '../../base/assert.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { readVarlong, VARLONG_MAX_BYTES, writeVarlong } from '../../formats/record/varint.ts'
@@ -16,13 +20,17 @@ import type { SharePartitionState } from './share-partition.ts'
 
 const VERSION = 0
 const STORED_STATES = ['available', 'backoff', 'archiving'] as const
+/** Set beside the state if the last delivery ended without an acknowledgement, as when the worker died. */
 const ABANDONED_BIT = 4
 /**
  * A snapshot has this number of the log's latest leader epochs. That is enough to find where the log diverges after as many unclean
  * elections without a stored change.
  */
 const EPOCHS_MAX = 8
-/** Reasons beyond this are kept only in memory, so that failures with long messages do not make every write large. */
+/**
+ * The reasons why archiving records have failed are stored up to this size. The rest is kept only in memory, so that long messages do not
+ * make every write large.
+ */
 const REASONS_MAX_BYTES = 64 * 1024
 const REASON_NOT_STORED: FailureReason = {
   error: "The worker's reason was lost in a leader change, because too many dead letters were pending.",
@@ -149,6 +157,7 @@ export function decodeShareState(
   return { endOffset, ranges, leaderEpoch, epochs, ...(history && { history: decodeHistory(history, cpu) }) }
 }
 
+/** Each error text of a list is written once, at its first use. Later entries refer to it by its index. */
 function encodeHistory(history: JobHistoryState, cpu: SnapshotContext['cpu']): Uint8Array {
   if (history.encoded !== undefined) return history.encoded
   const writer = new SnapshotWriter()

@@ -98,6 +98,7 @@ export function tickLeader(raft: RaftState): void {
     return
   }
   abortExpiredLeaderTransfer(raft)
+  // A learner, which has no vote, is caught up once it has the leader's last index of one to two election timeouts ago.
   const target = leadership.learnerCatchUpTarget
   if (nowMs >= target.advanceAtMs) {
     target.targetIndex = target.nextTargetIndex

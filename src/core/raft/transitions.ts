@@ -1,4 +1,5 @@
-// Role transitions: follower -> pre-candidate -> candidate -> leader, and from each back to follower.
+// The changes of a Raft node's role: follower -> pre-candidate -> candidate -> leader, and from each back to follower. A pre-candidate asks
+// whether the voters would elect it, and starts a real election only if a majority says so.
 import { assert } from '../../base/assert.ts'
 import { initialFollowers } from './followers.ts'
 import { voteOutcome } from './quorum.ts'
@@ -40,7 +41,7 @@ export function startPreVote(raft: RaftState): void {
   recordVote(raft, { voter: from, granted: true })
 }
 
-/** `forced` is set in a leadership transfer, where voters ignore the leader lease. */
+/** A voter normally refuses its vote while it hears from a leader. `forced` is set in a leadership transfer, and lifts that rule. */
 export function startElection(raft: RaftState, forced: boolean): void {
   assert(raft.mayCampaign, 'raft: only a voter whose log is on its disk campaigns')
   raft.term += 1
@@ -54,7 +55,10 @@ export function startElection(raft: RaftState, forced: boolean): void {
   // RaftNode.onPersisted counts the candidate's own vote once it is durable.
 }
 
-/** Counts the first response of each voter in a campaign. */
+/**
+ * Counts the first response of each voter in a pre-vote or an election. A node that wins its pre-vote starts the election, unless
+ * `mayLead`, a further condition that the node's owner can set, forbids it.
+ */
 export function recordVote(raft: RaftState, vote: { voter: number; granted: boolean }): void {
   const { roleState } = raft
   assert(

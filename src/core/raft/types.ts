@@ -1,4 +1,5 @@
-// The interface between RaftNode and the Raft driver.
+// The types that RaftNode, the pure core of Raft, exchanges with its driver, the shell. The node hands out its work in batches, each a
+// `Ready`. The driver writes them to the disk, sends their messages, applies their committed entries, and reports what has become durable.
 import type { Entry, Message, VoterKey } from './messages.ts'
 
 export type { Entry, VoterKey } from './messages.ts'

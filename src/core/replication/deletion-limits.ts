@@ -15,7 +15,7 @@ export interface TieredLog {
   readonly objectsEndOffset: Offset
   /** The ranges of the objects that may be damaged, in ascending order. */
   readonly untrustedRanges: readonly { readonly startOffset: Offset; readonly endOffset: Offset }[]
-  /** True for a follower that its leader has not confirmed. Its records may differ from those in the objects. */
+  /** True for a follower whose leader has yet to confirm that their logs match. Its records may differ from those in the objects. */
   readonly mayDiverge: boolean
 }
 
@@ -47,7 +47,8 @@ export function compactableBelow(highWatermark: Offset, point: PointLimits): Off
 
 /**
  * The first leader epoch of a forced recovery whose outcome a follower's log may not reflect yet; undefined if it does. A replica has
- * followed the recovery if it has been in the ISR since, and so has a standby with a point.
+ * followed the recovery if it has been in the ISR since, and so has a standby with a point. `discardableBelowEpoch` shows the former: the
+ * replica may discard committed records of lower epochs, and it loses that right when it joins the ISR.
  */
 export function recoveryToFollow(
   recoveryEpoch: LeaderEpoch,
@@ -76,7 +77,10 @@ export interface FollowerStart {
   readonly doubtfulBelow: Offset
 }
 
-/** The offset to which a follower has yet to advance the start of its log; null if there is none. */
+/**
+ * The offset to which a follower has yet to advance the start of its log; null if there is none. It follows its leader's log start, but a
+ * standby keeps the records of its point, except those below `doubtfulBelow`.
+ */
 export function pendingLogStartOffset(log: FollowerStart, point: PointLimits): Offset | null {
   const offset = Math.min(log.leaderLogStartOffset, Math.max(point.startOffset, log.doubtfulBelow))
   return offset > log.localLogStartOffset ? offset : null

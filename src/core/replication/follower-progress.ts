@@ -5,7 +5,10 @@ import type { BrokerEpoch, NodeId, Offset } from '../../model/ids.ts'
 /** An unknown offset or broker epoch. Compares lower than any real value. */
 export const UNKNOWN = -1
 
-/** A follower has stopped gaining on the leader after this many catch-up rounds that were hardly shorter than the one before. */
+/**
+ * A catch-up round is the time that a follower takes to reach an earlier log end of the leader. The follower has stopped gaining on the
+ * leader after this many rounds that were hardly shorter than the one before.
+ */
 const STEADY_ROUNDS_MIN = 3
 const GAINING_ROUND_RATIO = 0.9
 

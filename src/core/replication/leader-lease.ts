@@ -46,7 +46,10 @@ export class LeaderLease {
     return nowMs - this.#renewedAtMs < this.durationMs
   }
 
-  /** True from halfway through the lease, so that an outage of the controllers interrupts nothing. */
+  /**
+   * Whether to ask the other replicas for confirmations. That begins halfway through the lease, so that an outage of the controllers
+   * interrupts nothing.
+   */
   needsConfirmations(nowMs: number): boolean {
     return nowMs - this.#renewedAtMs >= this.durationMs / 2
   }

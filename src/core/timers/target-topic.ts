@@ -1,4 +1,5 @@
-// What a target topic demands of a timer. It is checked when the timer is written, and again when it is due, since configs change.
+// Checks whether a target topic would accept the record that a timer publishes: its partition, its key and its size. The check runs when
+// the timer is written, and again when it is due, since the topic's configs may have changed.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { type RecordInput, recordSizeBytes } from '../../formats/record/batch-builder.ts'
 import { HEADER_BYTES } from '../../formats/record/batch-format.ts'

@@ -26,10 +26,12 @@ export interface EventStreamServices {
 }
 
 export class EventStream implements PageListener, BodyListener {
+  /** The response's body. It calls `onSent` when a page has been sent, and `onEnd` when the response is over. */
   readonly body: PacedBody
   readonly encoding: EventEncoding
   readonly #services: EventStreamServices
   readonly #live: LiveRead
+  /** A value that the reader repeats in its next URL, so that no cache answers that request. */
   readonly #cursor: string
   #opening: { readonly resolve: () => void; readonly reject: (thrown: unknown) => void } | null = null
   #sentOffset = ''
@@ -54,6 +56,10 @@ export class EventStream implements PageListener, BodyListener {
     })
   }
 
+  /**
+   * A page is news if it has data, or says that the stream is closed or the reader has caught up. An offset that has moved without data is
+   * sent only in place of a keep-alive.
+   */
   onPage(page: Page, isLast: boolean): void {
     const nowMs = this.#services.environment.clock.monotonicMs()
     const isDue = isLast || nowMs >= this.#keepAliveAtMs || this.#opening !== null

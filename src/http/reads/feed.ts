@@ -109,8 +109,8 @@ export class Feed {
 
   /** Adds the feed's records of a batch that covers the log from `startOffset` to `end`. */
   add(records: readonly ConsumerRecord[], startOffset: Offset, end: EpochPosition): void {
-    // A consumer that also serves older feeds starts at an earlier position, so it has not checked that this feed's position has survived
-    // the change of the leader.
+    // Close the feed if a batch of a newer leader epoch begins before its end. A consumer that also serves older feeds starts at an earlier
+    // position, so it has not checked that this feed's position has survived the change of the leader.
     if (startOffset < this.end.offset && end.leaderEpoch > this.end.leaderEpoch) this.close()
     if (this.isClosed || end.offset <= this.end.offset) return
     const { offset: firstOffset } = this.end
@@ -119,6 +119,7 @@ export class Feed {
     if (records.length > 0) this.#keep(records.filter(({ offset }) => offset >= firstOffset).map(copyRecord))
   }
 
+  /** Stores the records as one chunk, and wakes the readers. An erasure marker among them evicts the earlier chunks. */
   #keep(added: readonly ConsumerRecord[]): void {
     if (added.length === 0) return
     const { end } = this

@@ -16,7 +16,10 @@ export interface PageListener {
   onError(thrown: unknown): void
 }
 
-/** The live reads of one router. */
+/**
+ * The live reads of one router. It runs those that are due, taking turns among their callers, so that a client with many readers cannot
+ * starve the others.
+ */
 export class LiveReads {
   readonly clock: Clock
   readonly open = new Set<LiveRead>()
@@ -48,6 +51,7 @@ export class LiveReads {
 
 export class LiveRead {
   readonly source: Source
+  /** This reader's share of the memory budget for pages. It also names the caller. */
   readonly memory: Reservation
   readonly #reads: LiveReads
   readonly #onClosed: () => void

@@ -104,7 +104,8 @@ export class ReadModes {
 
   /**
    * Reads until the page is full, because the protocol's clients may read only one page. The page stays short only at the end of the data,
-   * before a gap, or when the time is up.
+   * before a gap where data is missing, or when the time is up.
+   * @param memory the request's share of the memory budget for pages. Its `readBytes` is the size of the source's next read.
    */
   async #fillPage(request: Request, source: Source, memory: Reservation): Promise<Page> {
     const { clock } = this.#options.environment

@@ -155,6 +155,10 @@ class ConnectionLivenessChecker {
     return setTimerAfterIo(clock, delayMs, () => this.#checkLiveness())
   }
 
+  /**
+   * Pings a connection that expects a response and has shown no activity since the last check. If it stays silent for the ping timeout,
+   * this dials a replacement. A transport that `hidesProgress` is not checked, because its silence may be a large message in transit.
+   */
   #checkLiveness(): void {
     const { connection, clock, liveness } = this.#options
     const nowMs = clock.monotonicMs()

@@ -100,6 +100,7 @@ export class KafkaFetchSession {
     const reads: PartitionRead[] = []
     const failures: TopicPartitionResponse[] = []
     for (const cached of partitions) {
+      // The plan is a read for the broker's session, or the number of a Kafka error.
       const plan = translator.plan(cached.topic, cached.requested)
       if (typeof plan === 'number') {
         this.#forgetRead(cached)
@@ -148,7 +149,10 @@ export class KafkaFetchSession {
     return Array.from(this.#partitions.keys(), (key) => byKey.get(key)).filter((entry) => entry !== undefined)
   }
 
-  /** Records, errors and redirects repeat until the client changes or forgets the partition. */
+  /**
+   * Remembers the offsets that the client was told. `repeats` is true after records, an error or a redirect to another replica, which must
+   * be reported again until the client changes or forgets the partition.
+   */
   #onReported(cached: CachedPartition, response: PartitionResponse, repeats: boolean): void {
     cached.highWatermark = response.highWatermark ?? -1
     cached.lastStableOffset = response.lastStableOffset ?? -1

@@ -50,7 +50,7 @@ interface InFlightRequest {
   /** Only a summary is kept, because the frame's buffer may be reused while the response waits for earlier ones. */
   readonly frame: FrameSummary
   readonly response: PendingResponse
-  /** The response, or why to close the connection; null while the handler runs. */
+  /** The response's buffers, or why to close the connection, which has the field `looksLike`; null while the handler runs. */
   outcome: readonly Uint8Array[] | CloseReason | null
 }
 
@@ -169,6 +169,7 @@ export class KafkaConnection implements KafkaClientConnection {
     this.#stream.limitFrames?.(KAFKA_FRAME_MAX_BYTES)
   }
 
+  /** Returns the function that unmutes. Meanwhile the connection's requests do not count against the node's request memory limit. */
   mute(): () => void {
     this.#isMuted = true
     this.#stream.setThrottled?.(true)

@@ -100,6 +100,9 @@ export class KafkaThrottler {
   }
 }
 
+/**
+ * Runs the handler, charges the client's quotas, and sets the response's throttle time. The class `priority`, as of heartbeats, gets none.
+ */
 async function serveAndCharge(
   { api, call, handler, sizeBytes }: ThrottledCall,
   account: QuotaAccount,
@@ -115,6 +118,10 @@ async function serveAndCharge(
   return { ...(response as object), throttleTimeMs: Math.min(account.throttleMs(quotaUsage(quota)), maxMs) }
 }
 
+/**
+ * Serves a request that can wait no longer although its client is still over quota. A fetch gets an empty response, and any other request
+ * runs.
+ */
 function serveOverQuota(throttled: ThrottledCall, account: QuotaAccount): Response {
   if (kafkaQuotaClass(throttled.api) !== 'fetch') return serveAndCharge(throttled, account, 0)
   // The handler reads nothing, but a fetch session must see the request: franz-go never again uses sessions after losing one here.

@@ -112,7 +112,7 @@ export class ShareSessionCache {
     return session
   }
 
-  /** Counts the request in the member's session, which may belong to another connection. */
+  /** Finds the member's session, which may belong to another connection, and advances its epoch. */
   resume(member: ShareMember, epoch: number): KafkaShareSession {
     const session = this.#find(member)
     if (session === undefined)

@@ -2,7 +2,7 @@
 import { type Infer, struct } from '../../base/schema.ts'
 import { offsetSchema } from '../id-schemas.ts'
 
-/** The ranges in one set. Beyond it, neighbours merge, so a set may have more offsets than were added, but never fewer. */
+/** The most ranges in one set. Beyond it, the closest neighbours merge, so a set may have more offsets than were added, but never fewer. */
 export const OFFSET_RANGES_MAX = 8
 
 export const offsetRangeSchema = struct({

@@ -103,6 +103,7 @@ export class QuotaAccount {
     return { ...request, maxBytes, minBytes: Math.min(request.minBytes, Math.ceil(maxBytes / 2)), maxWaitMs }
   }
 
+  /** Charges the time that `work` takes synchronously to `request_percentage`, but at most one second's quota. */
   runAndChargeTime<T>(work: () => T): T {
     const quota = this.#currentQuotas.request
     if (quota === null) return work()

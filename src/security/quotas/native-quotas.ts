@@ -37,6 +37,7 @@ export class NativeQuotas implements QuotaEnforcer {
 
   /** Returns the throttle time. Connection limits are checked here too, so that a rejection can replace the login response. */
   recordResponse(call: MeteredCall, response: MeteredResponse): number {
+    // Only another node gets a proof of the cluster secret in response to its hello, and quotas do not apply to nodes.
     const claimsToBePeer = call.api === hello && (response.body as ResponseOf<typeof hello>).proof !== null
     if (claimsToBePeer) return 0
     const client = this.#clientState(call)
@@ -45,7 +46,10 @@ export class NativeQuotas implements QuotaEnforcer {
       : 0
   }
 
-  /** Returns null if the connection is closed or was rejected. */
+  /**
+   * Finds the connection's throttler. For a new connection or a new principal, it checks the connection limits, and creates one. Returns
+   * null if the connection is closed or was rejected.
+   */
   #clientState(call: MeteredCall): ClientState | null {
     const { connection } = call
     const { principal } = connection.login

@@ -14,6 +14,7 @@ const SESSION_WINDOW_BYTES = 1024 * 1024
 /** How long a client has to close its HTTP/2 connection after a GOAWAY. */
 const GOAWAY_TIMEOUT_MS = 2_000
 
+/** One connection of an HTTP client to the gateway, the process that serves topics over HTTP. */
 export interface HttpConnection {
   /** The TCP socket, also with TLS. */
   readonly socket: Socket

@@ -1,11 +1,14 @@
-// Measures the share groups that this broker coordinates, whether or not they have members.
+// Measures the queues that this broker coordinates for the metrics, whether or not they have members.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ShareGroupView, SharePartitionView } from '../../core/groups/queues/share-views.ts'
 import { largestLag, sumOfLags } from '../../model/group-lag.ts'
 import type { TopicName } from '../../model/ids.ts'
 import { selectWithinPartitionLimit } from './group-survey.ts'
 
-/** One group in one topic. A figure is null if a leader did not report its part. */
+/**
+ * One queue in one topic. Its jobs are `waiting` for a worker, `active` at one, in `backoff` before a retry, or `archiving`: they have
+ * failed for good, and wait for their dead letter. A figure is null if a leader did not report its part.
+ */
 export interface QueueFigures {
   readonly group: string
   readonly topic: TopicName
@@ -21,6 +24,7 @@ export interface QueueFigures {
 
 export interface QueueReport {
   readonly queues: readonly QueueFigures[]
+  /** Whether queues were left out, because only a limited number of partitions is measured. */
   readonly isTruncated: boolean
 }
 

@@ -1,11 +1,12 @@
-// Each standby is reported twice: by itself, which goes on after the loss of the cluster, and by the active controller, which goes
-// on after the loss of the standby.
+// The Prometheus metrics of standbys: whether each is connected, and how old its point is. Each standby is reported twice. It reports
+// itself, which goes on after the loss of the cluster. The active controller reports it too, which goes on after the loss of the standby.
 import type { StandbyStatus } from '../../model/standby/standby-status.ts'
 import { brokerGauge } from './broker-metrics.ts'
 import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 
 type Status = Pick<StandbyStatus, 'nodeId' | 'state' | 'pointAgeMs'>
 
+/** The standbys that this node reports. Only a standby has a `report` of its own. */
 function statusesOn({ broker, controller }: MetricsSource): readonly Status[] {
   const report = broker?.standby.keeper.report
   if (broker && report) {

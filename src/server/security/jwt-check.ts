@@ -1,4 +1,5 @@
-// Verifies JWTs with keys from the configured JWKS URL only; a token's `jku`, `x5u` and `jwk` are ignored (SEC-27).
+// Verifies the JWTs with which clients log in through SASL/OAUTHBEARER, and returns the user that a token names. Keys come from the
+// configured JWKS URL only; a token's `jku`, `x5u` and `jwk` are ignored (SEC-27).
 
 import { authenticationFailed } from '../../core/security/sasl-messages.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -28,7 +29,7 @@ export interface IdentityProvider extends JwksSource {
   readonly userClaim: string
 }
 
-/** jose is loaded lazily, on the first token. */
+/** The JWT library, jose, is loaded lazily, on the first token. */
 export function createJwtCheck(provider: IdentityProvider, deps: Dependencies): CheckJwt {
   const { issuer, audiences, userClaim } = provider
   let loading: Promise<{ readonly jose: Jose; readonly keys: ProviderKeys }> | null = null

@@ -17,9 +17,9 @@ export interface PartitionableChannelOptions {
 }
 
 /**
- * Wraps a channel so that a test can block it (a network partition) or kill it (a process crash). While it is blocked, messages
- * are buffered in both directions, as with TCP retransmission. If its owner closes it meanwhile, or KEEPALIVE_TIMEOUT_MS pass,
- * the owner sees the close immediately and the peer sees it after `resumeTraffic`.
+ * Wraps a channel, one end of a connection that carries messages, so that a test can block it (a network partition) or kill it (a process
+ * crash). While it is blocked, messages are buffered in both directions, as with TCP retransmission. If its owner closes it meanwhile, or
+ * KEEPALIVE_TIMEOUT_MS pass, the owner sees the close immediately and the peer sees it after `resumeTraffic`.
  */
 export class PartitionableChannel implements Channel {
   readonly #channel: Channel

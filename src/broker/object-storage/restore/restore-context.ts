@@ -23,6 +23,7 @@ const CHANGE_TIMEOUT_MS = 30_000
 
 export interface RestoreContext extends BrokerContext {
   readonly stores: Pick<ObjectStores, 'own' | 'open'>
+  /** Checks that this broker may rely on the cluster's own object store. */
   readonly probe: Pick<StoreProbe, 'requireReady'>
   readonly uploader: Pick<LogUploader, 'throttle'>
   readonly reader: RemoteLogReader
@@ -31,8 +32,10 @@ export interface RestoreContext extends BrokerContext {
   readonly spareBytes: () => number | null
 }
 
+/** What one broker reports about the restores in progress. */
 export type BrokerReport = ResponseOf<typeof reportRestores>
 
+/** Has the controller commit the change, and waits until this broker has applied it. */
 export async function commitRestoreChange(
   { controllerChannel, whenApplied }: RestoreContext,
   restoreId: string,
@@ -47,6 +50,7 @@ export async function commitRestoreChange(
   await whenApplied(metadataOffset, timeoutMs)
 }
 
+/** Like `commitRestoreChange`, for restored records that are read in place: from the object store, without a copy on the replicas. */
 export async function commitInPlaceChange(
   { controllerChannel, whenApplied }: RestoreContext,
   change: InPlaceChange,
@@ -56,6 +60,7 @@ export async function commitInPlaceChange(
   await whenApplied(metadataOffset, timeoutMs)
 }
 
+/** The backups, and their pins, in the store at this URL. */
 export function catalogAt({ stores, environment }: RestoreContext, url: string): BackupCatalog {
   return new BackupCatalog(stores.open(url), environment.cpu)
 }
@@ -65,7 +70,10 @@ export function newPinName({ environment, image }: RestoreContext, restoreId: st
   return `${restoreId}.${image().clusterId}.${environment.random.u32().toString(36)}`
 }
 
-/** Also removes the pins of attempts whose broker died. Resolves to false if one stays, because its bucket forbids deletions. */
+/**
+ * Removes the restore's pin, and the pins of its earlier attempts whose broker died. Resolves to false if a pin stays, because its bucket
+ * forbids deletions.
+ */
 export async function removePins(context: RestoreContext, restore: RestoreState): Promise<boolean> {
   if (restore.pin === null) return true
   const catalog = catalogAt(context, restore.url)

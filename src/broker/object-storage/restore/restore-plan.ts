@@ -25,11 +25,13 @@ const ENTRY_OVERHEAD_BYTES = 150
 const PARTITION_BYTES = 370
 const REPLICA_BYTES = 10
 /**
- * What a restore of a whole cluster adds to the leader epochs. It keeps its topic ids, and the original may have had elections after the
- * backup. Kafka's clients ignore a leader epoch below one that they have seen, and would take an equal one for the same records.
+ * What a restore of a whole cluster adds to the leader epochs. The restored cluster keeps its topic ids, and the original may have had
+ * elections after the backup. Kafka's clients ignore a leader epoch below one that they have seen, and would take an equal one for the same
+ * records.
  */
 const CLUSTER_EPOCH_GAP = 1_000
 
+/** `topic` is null for the restore of a whole cluster. Otherwise it names the one topic to restore, with its new name and id. */
 export type PlanOptions = Pick<RestoreState, 'clusterId' | 'backupId' | 'topic' | 'configs' | 'hasStore'>
 
 /**
@@ -162,7 +164,7 @@ function chunks<T>(entries: readonly T[], bytesOf: (entry: T) => number = entryB
   return all
 }
 
-/** The order of an image's maps is arbitrary. */
+/** Sorts by key, because the order of an image's maps is arbitrary, and every broker must arrive at the same steps. */
 function sortedValues<Key extends string, Value>(map: ReadonlyMap<Key, Value>): Value[] {
   return [...map.keys()].sort().map((key) => map.get(key)!)
 }

@@ -1,5 +1,6 @@
-// Brings back the progress of one topic's groups and queues: it replays the backup's `__consumer_offsets`, and sends each group's part
-// to its coordinator. The topic is created only afterwards, so a broker that takes over simply does it all again.
+// When a single topic is restored from a backup, this file brings back the progress of its groups and queues: their committed offsets and
+// the states of their share partitions. It replays the backup's `__consumer_offsets`, and sends each group's part to its coordinator. The
+// topic is created only afterwards, so a broker that takes over the restore simply does it all again.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { GroupRecord } from '../../../core/groups/group-records.ts'
 import { decodeRecord, encodeRecord } from '../../../core/groups/record-format.ts'
@@ -118,7 +119,7 @@ export async function restoreTopicProgress(
   }
 }
 
-/** The coordinator's side. */
+/** Runs at a group's coordinator, and stores the progress that `sendProgress` has sent. */
 export async function storeProgress(
   { groups, whenApplied }: RestoreContext,
   { groupId, topicId, metadataOffset, records }: ProgressRequest,
@@ -138,7 +139,7 @@ function offsetsPartitions({ contents }: Source): BackupPartition[] {
   return contents.partitions.filter(({ topicId }) => topicId === offsetsTopicId)
 }
 
-/** Holds the groups of one partition in memory, as their coordinator did. */
+/** Replays one partition of the backup's `__consumer_offsets` in memory, and returns each group's records about the restored topic. */
 async function readProgress(
   { stores, reader, environment, tasks }: RestoreContext,
   { url, clusterId, topic, contents }: Source,

@@ -1,9 +1,11 @@
-// A leader's repair of the missing or corrupt objects that the metadata records for its partition. It searches the replicas and the store
-// for other copies of their records, and reports the offsets without a copy as lost. It takes the lowest offsets first, a few objects in
-// each step, and keeps no durable state of its own.
+// Repairs the missing or corrupt objects of a remote log, at the partition's leader. The metadata lists the affected offsets in `damage`:
+// `damaged` ranges await their repair, and `lost` ranges had no copy at the last search. The repair searches the replicas and the store for
+// other copies of the records, and reports the offsets without a copy as lost. It takes the lowest offsets first, a few objects in each
+// step, and keeps no durable state of its own.
 //
-// A data object with an intact index gets the same bytes under the same key, which also heals the backups that share it. Anything else is
-// replaced by new objects under a new root manifest.
+// The manifests form a tree. A leaf is a data object, or a damaged manifest that hides the data objects below it. A data object with an
+// intact index gets the same bytes under the same key, which also heals the backups that share it. Any other leaf is replaced by new
+// objects under a new root manifest.
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
@@ -32,6 +34,7 @@ export interface RepairServices extends RemoteLogServices {
   readonly counters: { repairedObjects: number }
 }
 
+/** A leaf that cannot be repaired. Its offsets from `resumeOffset` on still have a copy. */
 interface Loss extends OffsetRange {
   readonly resumeOffset: Offset
   readonly problem: string
@@ -53,6 +56,10 @@ export class RemoteLogRepair {
     this.#services = services
   }
 
+  /**
+   * Whether to run a step, which needs a usable store. Damaged ranges are repaired at once. Lost ranges are searched for again after a
+   * pause, or when a replica is up that the last search could not ask.
+   */
   get isDue(): boolean {
     const { damage } = this.#writer.current
     if (damage === undefined || this.#services.probe.problem !== null || this.#nowMs < this.#retryAtMs)
@@ -66,7 +73,10 @@ export class RemoteLogRepair {
     )
   }
 
-  /** After an error, `isDue` waits out a backoff. */
+  /**
+   * Repairs the start of the first damaged range. If only lost ranges are left, it reports `log-retry`, which makes them damaged again.
+   * After an error, `isDue` waits out a backoff.
+   */
   async step(): Promise<void> {
     const { topicId, partition } = this.#role
     const { damage: reporter, image } = this.#services
@@ -84,7 +94,7 @@ export class RemoteLogRepair {
     const count = (this.#search?.count ?? 0) + (first === undefined ? 1 : 0)
     this.#search = after === undefined ? null : { count, atMs: this.#nowMs, replicas }
     this.#failureCount = 0
-    // The partition has yet to apply the report.
+    // If the damage is unchanged, the partition has yet to apply the report, so pause before the next step.
     if (after === before) this.#retryAtMs = this.#nowMs + BACKOFF.baseMs
   }
 
@@ -129,7 +139,10 @@ export class RemoteLogRepair {
     })
   }
 
-  /** Resolves to null if the object is back. */
+  /**
+   * Resolves to null if the object is back under its key, to a `Replacement` if new objects must be written, and to a `Loss` if its records
+   * have no complete copy.
+   */
   async #repairLeaf(leaf: Leaf, error: VltavaError): Promise<Replacement | Loss | null> {
     const { environment, uploader, counters, settings } = this.#services
     const { name, found, startOffset, endOffset } = leaf
@@ -145,7 +158,7 @@ export class RemoteLogRepair {
       keptObjects: () => this.#loadKeptObjects(),
       throttle: async (bytes) => {
         await throttle(bytes)
-        // A source in memory would otherwise keep producers waiting.
+        // Yield to the event loop. Copying from a source in memory would otherwise keep producers waiting.
         await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
       },
     })
@@ -161,6 +174,7 @@ export class RemoteLogRepair {
     return null
   }
 
+  /** The objects that were spared from garbage collection when this cluster took over the store or was recovered. They may have copies. */
   async #loadKeptObjects(): Promise<KeptObjects | null> {
     const { image, stores, environment } = this.#services
     const { keepId } = ownershipOf(image())

@@ -1,5 +1,6 @@
-// Retention for a log in two tiers. `retention.*` limits the whole log, and the leader applies it. `local.retention.*` limits the
-// copies on disk, and each replica applies it to its own segments.
+// Plans retention for a tiered log, whose older records are in data objects in the store, and whose newer ones are in local segments.
+// `retention.*` limits the whole log, and the leader applies it. `local.retention.*` limits the copies on disk, and each replica applies it
+// to its own segments.
 import {
   isExpired,
   planRetention,
@@ -29,10 +30,14 @@ interface RemotePart {
   readonly range: RemoteRange
   /** Oldest first. */
   readonly dataObjects: AsyncIterable<ManifestEntry> | Iterable<ManifestEntry>
+  /** Which objects are known to have existed since when, by the monotonic clock. */
   readonly known: KnownObjects
 }
 
-/** The log is its objects, followed by the local records after them. Returns null if nothing is to be deleted. */
+/**
+ * Finds the new log start offset. It goes through the objects, oldest first, and stops at the first that must stay. If all of them go, it
+ * continues with the local segments after them. Returns null if nothing is to be deleted.
+ */
 export async function planTieredRetention(
   role: LeaderRole,
   { range, dataObjects, known }: RemotePart,

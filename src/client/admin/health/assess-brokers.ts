@@ -1,4 +1,6 @@
-// The problems of single brokers: their state, disks and versions. No I/O.
+// Turns what a health check has observed into findings about single brokers: their state, disks and versions. It does no I/O. A broker's
+// `contact` is the result of asking it directly: it is `silent`, `starting` or `serving`. Where a broker gave no stats or problems, a
+// string says why, such as `denied` by ACLs or `unsupported` by its release. The same goes for the quorum.
 
 import { plural } from '../../../base/number-text.ts'
 import { printableLine } from '../../../base/printable.ts'

@@ -36,6 +36,7 @@ const STEPS = 5
 /** The part of a step that voters get to respond to the active controller. */
 const VOTER_WAIT_FRACTION = 0.5
 
+/** The result of asking one broker directly for its metadata, its stats and its problems. */
 interface Probe {
   readonly broker: BrokerView
   readonly contact: BrokerContact
@@ -60,7 +61,10 @@ interface QuorumRead {
   readonly committedOffset: MetadataOffset
 }
 
-/** @throws VltavaError ABORTED, CLOSED */
+/**
+ * `call.renewed(ms)` gives each step a deadline of its own.
+ * @throws VltavaError ABORTED, CLOSED
+ */
 export async function observeCluster(call: Call, timeoutMs: number): Promise<Observation> {
   const { environment } = call.context
   const startMs = environment.clock.monotonicMs()
@@ -183,6 +187,7 @@ function whyUnreported({ code }: VltavaError): 'unsupported' | 'no response' {
   return code === 'UNSUPPORTED_VERSION' ? 'unsupported' : 'no response'
 }
 
+/** Steps 2 and 3. `current` and `topics` are null if no broker is known to have the committed metadata. */
 async function observeMetadata(
   call: Call,
   serving: readonly Probe[],
@@ -207,6 +212,10 @@ async function observeMetadata(
   return { quorum, current, topics }
 }
 
+/**
+ * Step 2. It asks again until every voter has responded to the active controller, apart from the silent brokers, or the wait for voters is
+ * over.
+ */
 async function readQuorum(
   call: Call,
   serving: readonly Probe[],

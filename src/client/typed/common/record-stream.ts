@@ -236,6 +236,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     }
   }
 
+  /** Moves the cursor to the next batch. Without `follow`, the first call only looks up the offsets at which to stop. */
   async #advance(): Promise<void> {
     if (this.#keysEncoded !== undefined) await this.#keysEncoded
     const consumer = this.#consumer
@@ -280,7 +281,10 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     )
   }
 
-  /** A read up to the end that was cut short must not look complete. */
+  /**
+   * Ends the loop after the consumer has closed. Without `follow` it throws, unless the user has closed the stream, because a read that was
+   * cut short must not look complete.
+   */
   #endEarly(): null {
     const { follow, signal } = this.#options
     if (follow || this.#isClosedByUser) return null

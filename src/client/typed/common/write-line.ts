@@ -98,6 +98,7 @@ export class WriteLine {
     return submitting
   }
 
+  /** While the line is busy, `#drain` is registered with both engines, so that they wait for its writes before they close. */
   get #isBusy(): boolean {
     return this.#lastTurn !== null || this.#hasHeldWrites
   }
@@ -174,6 +175,7 @@ export class WriteLine {
     return { ...limits, deadlineMs: nowMs + CODEC_WAIT_MAX_MS + count * CODEC_WAIT_PER_RECORD_MS }
   }
 
+  /** Whether a write to this engine may have to be held: others are held already, or the other engine has unfinished writes. */
   #mayHold(engine: Engine): boolean {
     const { keys, topic } = this.#options
     if (engine === 'timers' || engine === 'transaction') return false

@@ -137,6 +137,7 @@ export class MergeChoice {
     return { expected, outputs, guarded, unchecked: [] }
   }
 
+  /** A doubt is a warning for the user that the stored result may not be what they meant. Each kind names one place. */
   #doubtsOf(reading: Reading, kept: readonly Untouched[], wanted: readonly Untouched[]): Doubts {
     const isKept = isWithin(pathsOf(kept))
     const dropped = wanted.filter(({ path }) => !isKept(path))
@@ -224,6 +225,10 @@ export class MergeChoice {
   }
 }
 
+/**
+ * Whether a candidate may be stored: no guarded place is transformed twice, and readers get the expected value. Places that read as the
+ * function returned them may differ from it, and so may values that the schema generates, such as the current time.
+ */
 function isAsIntended(
   reading: Reading,
   { expected, outputs, guarded, unchecked }: Intent,

@@ -120,6 +120,10 @@ export class Merge {
     this.possibleCopy = this.#findPossibleCopy(removed.filter(hasUnknownFields))
   }
 
+  /**
+   * Compares a value of the result with the part that it came from: the part with the same identity, or else the one at its path
+   * (`inPlace`). Then it compares the value's items or fields.
+   */
   #compare(inPlace: Part | undefined, value: unknown, path: Path, place: string): void {
     const part = inPlace?.output === value ? inPlace : (this.#base.partsByOutput.get(value) ?? inPlace)
     if (part === undefined) this.added.push({ value, path, place })
@@ -141,6 +145,7 @@ export class Merge {
     else if (hasToJson(value) && part?.fields !== undefined) this.#compare(part, value.toJSON(), path, place)
   }
 
+  /** Records that the function has returned an opaque part unchanged. */
   #passOn(part: Part, returned: unknown, path: Path): void {
     const { stored, isInner } = part
     if (stored !== undefined && !isSameValue(stored, returned))
@@ -227,6 +232,7 @@ export class Merge {
   }
 }
 
+/** The ways to match an item with a part, in the order in which they are tried: by equal output, by equal input, and by `id`. */
 const ITEM_LABELS: readonly (readonly [(part: Part) => string | undefined, (item: unknown) => string])[] = [
   [(part) => part.fingerprint, (item) => fingerprint(item)],
   [(part) => fingerprint(part.stored), (item) => fingerprint(item)],

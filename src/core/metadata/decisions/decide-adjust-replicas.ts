@@ -106,6 +106,7 @@ function isBeingChanged({ replication }: TopicImage): boolean {
 
 /**
  * The replication factor to aim for now. Automatic growth never lowers the factor, and settles for as many replicas as there are brokers.
+ * The settled factor is the one that the partition has once its reassignment, if any, has ended.
  */
 function goalOf(
   image: ClusterImage,
@@ -117,7 +118,7 @@ function goalOf(
   const current = settledReplicationFactor(partition)
   const expected = expectedReplicationFactor(image, topic, facts.internalFactors)
   if (current >= expected || facts.pausedTopics.has(topic.topicId)) return current
-  // A replica on a cordoned broker is about to leave, and the drain needs a broker without a replica for it.
+  // A cordoned broker takes no new replicas, and a drain is about to move its replicas away. So leave one broker free for each of them.
   const leaving = nonObserverReplicas(partition).filter(
     (id) => image.brokers.get(id)?.cordoned === true,
   ).length
@@ -236,8 +237,8 @@ class Step {
   }
 
   /**
-   * A growing partition stops waiting for a cordoned broker, whose drain could not move it otherwise. The move still ends with no fewer
-   * replicas than it began with, and all of them in sync.
+   * Removes cordoned brokers that are out of sync from the target of a growing partition. The move would otherwise wait for them, and their
+   * drain could not move the partition. It still ends with no fewer replicas than it began with, and all of them in sync.
    */
   #leaveOutCordoned({ topic, partition }: TopicAndPartitionImage): void {
     const { image } = this.#context
@@ -263,6 +264,7 @@ class Step {
     this.records.push(changeRecordIfDifferent({ topic, partition, cause }, after)!)
   }
 
+  /** Clears `replication.target`, the factor that an operator has asked for, once every partition has it. */
   #endChangeIfDone(topic: TopicImage): void {
     const { topicId, name, replication } = topic
     if (replication === undefined || replication.target === null) return

@@ -26,7 +26,12 @@ export interface AlterGroupConfigs {
   readonly validateOnly: boolean
 }
 
-/** As in Kafka, the group need not exist, and its configs outlive it: only its coordinator knows whether it exists. */
+/**
+ * The controller's decision on a change of the configs of a group or queue. It validates the values, and returns the metadata records that
+ * store them. A config that older releases would ignore or misread first needs a metadata version that locks those out.
+ *
+ * As in Kafka, the group need not exist, and its configs outlive it: only its coordinator knows whether it exists.
+ */
 export function decideAlterGroupConfigs(
   context: DecisionContext,
   { groupId, changes, validateOnly }: AlterGroupConfigs,
@@ -38,7 +43,8 @@ export function decideAlterGroupConfigs(
   const pin = pinChange === undefined ? before.get(QUEUE_PINNED_CONFIG) : pinChange.value
   const isPinned = pin?.trim().toLowerCase() === 'true'
   const after = changedConfigs(before, changes, (name, value) => {
-    // In a pinned queue, these configs replace options of the workers. Kafka's bounds do not limit those options, so they do not apply.
+    // While a queue is pinned, some of its configs override the options that its workers bring. Kafka's bounds do not limit those options,
+    // so they do not limit these configs either.
     const replacesOption = isPinned && PINNED_OPTIONS.some(([config]) => config === name)
     return checkGroupConfigValue(name, value, replacesOption ? null : bounds)
   })

@@ -1,4 +1,5 @@
-// Starts or cancels partition reassignments. Rejects any that could lose records or leave too few replicas.
+// The controller's decision to start or cancel partition reassignments. It rejects any that could lose records or leave too few replicas. A
+// cordoned broker takes no new replicas, and a drain is the set of reassignments that moves its replicas away.
 import type { MetadataOffset, NodeId, PartitionIndex, TopicId, TopicPartition } from '../../../model/ids.ts'
 import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
 import {
@@ -85,6 +86,7 @@ interface PartitionReassignContext {
   readonly isKnownDamaged: IsKnownDamaged
 }
 
+/** Returns the record that starts or cancels the reassignment, the error that refuses it, or null if nothing has to change. */
 function reassign(
   context: DecisionContext,
   { draft, replicaCounts, wanted, isKnownDamaged }: PartitionReassignContext,
@@ -174,7 +176,7 @@ function cancelReassignment(
       code: 'INVALID_REPLICA_ASSIGNMENT',
       detail: `${label} cannot go back to [${original.join(', ')}]: its log is damaged on [${isr.join(', ')}], so an added replica may have the last intact copy. Try again after the repair.`,
     }
-  // An added replica may hold the batch that crash recovery cut from the others.
+  // `droppedTails` lists the ELR members whose log crash recovery has truncated. An added replica may hold the batch that they lost.
   const isIntact = (id: NodeId): boolean => !partition.droppedTails.some(({ brokerId }) => brokerId === id)
   if (isr.length === 0 && !eligible.elr.some(isIntact)) return reject('none of them surely has all records.')
   // Cancelling must not remove replicas that are among the last few with all committed records.

@@ -1,6 +1,8 @@
-// The elections that the controller starts by itself although no live replica is known to be complete (ADR 67): where a topic has
-// unclean.leader.election.enable, and where crash recovery has truncated the logs of all ELR members. The same task runs the
-// elections of decide-log-comparison.ts.
+// Decides the elections that the controller starts by itself although no live replica is known to be complete (ADR 67). It first asks the
+// brokers for their logs, which is the survey, and waits a while for those that have not reported. There are three cases:
+// - A partition awaits a comparison: an ELR member could lead, but its disk may be an old copy. decide-log-comparison.ts elects its leader.
+// - Crash recovery has truncated the logs of all ELR members, which `droppedTails` lists. The longest log wins.
+// - The topic has unclean.leader.election.enable. The most recent log wins, even if it lacks committed records.
 import type { NodeId } from '../../../model/ids.ts'
 import { type ClusterImage, nonObserverReplicas, type PartitionImage } from '../cluster-image.ts'
 import {
@@ -59,7 +61,7 @@ export function* recoverablePartitions(image: ClusterImage): Generator<TopicAndP
   }
 }
 
-/** Whether a replica whose log is unknown may still report it in time. */
+/** Whether a replica whose log is unknown may still report it in time. A `silent` replica's broker runs, but has not reported yet. */
 export function waitsFor({ state }: ReplicaLog, { waitedMs, downWaitMs }: RecoveryWait): boolean {
   if (state === 'down') return waitedMs < downWaitMs
   const isRunning = state === 'starting' || state === 'silent'
@@ -97,6 +99,7 @@ export function recoverPartition(
   return leader === undefined ? null : electUnclean({ ...target, cause }, leader)
 }
 
+/** The ELR member with the longest log, if it could only be elected as a last resort because crash recovery has truncated it; else null. */
 function longestInElr(
   image: ClusterImage,
   { replicas, elr, droppedTails }: PartitionImage,

@@ -25,6 +25,10 @@ import { checkRequest } from './decide-damage.ts'
 
 type Begin = Extract<BackupChange, { readonly type: 'begin' }>
 
+/**
+ * A `begin` starts no second backup if one is running, or if one has the same token, the random part of its id, because the request was
+ * repeated. The response then names that backup.
+ */
 export function decideBackupChange(
   context: DecisionContext,
   { backupId, change }: { readonly backupId: string; readonly change: BackupChange },
@@ -99,6 +103,7 @@ function newBackup(
   return { backupId, status: 'running', isScheduled, isFull, startedAtMs, progress, manifest: null }
 }
 
+/** Returns null if the change does not apply in the backup's present state. */
 function changedBackup(
   backup: BackupState,
   change: Exclude<BackupChange, { readonly type: 'begin' | 'remove' }>,
@@ -119,7 +124,7 @@ function changedBackup(
         ? { ...backup, status: 'complete' }
         : null
     case 'fail':
-      // Once sealed, its manifest may land in the store at any time.
+      // A sealed backup cannot fail, because its manifest may land in the store at any time.
       return isUploading(backup)
         ? { ...backup, status: 'failed', progress: { ...change.progress, ...idle } }
         : null

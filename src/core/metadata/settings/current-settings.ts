@@ -15,6 +15,7 @@ import {
 import type { ConfigEntry } from './topic-configs.ts'
 import { isTopicDefault, TOPIC_DEFAULT_NAMES } from './topic-default-settings.ts'
 
+/** The settings with which the node was started. */
 export interface StaticSettings {
   readonly integers: Readonly<Record<IntegerSettingName, number>>
   readonly texts: Readonly<Record<TextSettingName, string | null>>
@@ -88,7 +89,10 @@ export class CurrentSettings {
     })
   }
 
-  /** Returns one component's settings as getters for the current values. A copy of the object would miss later changes. */
+  /**
+   * Returns one component's settings as getters for the current values. A setting's `usedAs`, of the form `component.field`, says where it
+   * belongs. Times are converted to milliseconds, and "no limit" to null. A copy of the object would miss later changes.
+   */
   forComponent<Component extends string>(component: Component): ComponentSettings<Component> {
     const settings = {}
     for (const [name, row] of Object.entries(NODE_SETTINGS) as [IntegerSettingName, NodeSetting][]) {

@@ -1,4 +1,6 @@
-// Every group config, which includes all of Kafka's.
+// Defines and validates the configs that can be set for a single group or queue, which include all of Kafka's. There are three kinds: those
+// here, which override a setting of the coordinator, further configs of queues (share-group-configs.ts), and inert ones, which Kafka has
+// and which are only stored.
 import { VltavaError } from '../../../model/errors.ts'
 import { GROUP_CONFIG_VALUE_MAX_CHARACTERS } from '../../../model/limits.ts'
 import { type GroupConfigSpec, INERT_GROUP_CONFIGS } from './inert-group-configs.ts'
@@ -7,7 +9,10 @@ import { SHARE_GROUP_CONFIGS } from './share-group-configs.ts'
 import { allowedValues, canonicalValue } from './topic-config-values.ts'
 import type { ConfigMap } from './topic-configs.ts'
 
-/** Each overrides the coordinator's setting of the same name with the prefix `group.`. */
+/**
+ * Each overrides the coordinator's setting of the same name with the prefix `group.`. `field` is that setting's name in the code, and
+ * `bounds` names the controller's settings for its minimum and maximum.
+ */
 const OVERRIDING_CONFIGS = {
   'consumer.session.timeout.ms': {
     field: 'sessionTimeoutMs',

@@ -1,4 +1,6 @@
-// The configs of share groups that override no node setting. The others are in group-configs.ts.
+// Defines the configs of queues that override no node setting, and parses a queue's configs into a `QueueConfig`. The other group configs
+// are in group-configs.ts. Workers also bring options of their own when they join a queue. Pinning the queue keeps them from changing the
+// stored options, and makes some configs override those.
 
 import type { TopicName } from '../../../model/ids.ts'
 import {
@@ -31,7 +33,7 @@ const OFFSET_RESET =
 
 const PAUSE_HINT = `to stop all deliveries, set ${QUEUE_PAUSED_CONFIG}`
 
-/** A node of a release without job controls would ignore these. */
+/** The configs that pause, pin, order and limit a queue. An older release would ignore them, so they are behind a gate. */
 export const JOB_CONTROL_CONFIGS = {
   [QUEUE_PAUSED_CONFIG]: {
     ...DISABLED,

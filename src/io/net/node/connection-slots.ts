@@ -7,8 +7,9 @@ export interface ConnectionSlotsOptions {
 }
 
 /**
- * Reserves part of the connection limit for other nodes, so that idle clients cannot lock them out. Sockets with a pending
- * handshake may use the reserve too; when it runs out, the oldest of them is disconnected.
+ * Limits the connections of a listener, and reserves part of the limit for peers, the other nodes of the cluster, so that idle clients
+ * cannot lock them out. Only the handshake shows whether a socket is a peer's. So sockets with a pending handshake may use the reserve too;
+ * when it runs out, the oldest of them is disconnected.
  */
 export class ConnectionSlots {
   readonly #options: ConnectionSlotsOptions

@@ -17,7 +17,10 @@ export class FrameHeaderParser {
   #awaitsFragment = false
   readonly #removesMasks: boolean
 
-  /** With `removesMasks`, `read` rewrites its chunks into the same frames with a masking key of zeros. */
+  /**
+   * A client XORs the payload of each frame with a masking key from its header. With `removesMasks`, `read` undoes that in place, and sets
+   * the key to zeros, so that its chunks are still valid frames.
+   */
   constructor({ removesMasks = false }: { readonly removesMasks?: boolean } = {}) {
     this.#removesMasks = removesMasks
   }

@@ -11,6 +11,10 @@ interface StreamHandle {
   readonly _parent?: StreamHandle
 }
 
+/**
+ * Observes the bytes that Node has buffered for one socket and the kernel has yet to accept. It tells the sender of a response when they
+ * have left, and whether a long write still makes progress.
+ */
 export class SocketSendQueue implements SendQueue {
   readonly isEncrypted: boolean
   readonly #socket: Socket
@@ -34,8 +38,10 @@ export class SocketSendQueue implements SendQueue {
     return (handle?.writeQueueSize ?? 0) + (handle?._parent?.writeQueueSize ?? 0)
   }
 
+  /** Calls back once, when the kernel has accepted all bytes written so far, or the socket has closed. */
   whenSent(callback: () => void): void {
-    // The kernel usually takes a small write at once, which leaves nothing to wait for. TLS always completes a write later.
+    // For a small write, first wait until the frame writer has uncorked the socket. The kernel usually takes it at once, which leaves
+    // nothing to wait for. TLS always completes a write later.
     if (this.#writer === null || this.isEncrypted || this.#socket.writableLength > SMALL_WRITE_MAX_BYTES)
       this.#whenWritesComplete(callback)
     else this.#writer.afterUncork(() => this.#whenWritesComplete(callback))

@@ -1,6 +1,6 @@
-// Delivers the messages of a socket read directly if the read consists of whole binary frames, as nearly all small ones do. That
-// skips two streams and three event emitters. Any other read goes to ws, which still handles fragments, control frames
-// and protocol errors (ADR 78).
+// A fast path around `ws`, the WebSocket library. It delivers the messages of a socket read directly if the read consists of whole binary
+// frames, as nearly all small ones do. That skips two streams and three event emitters. Any other read goes to ws, which still handles
+// fragments, control frames and protocol errors (ADR 78).
 import type { Readable } from 'node:stream'
 import { FrameHeaderParser } from './frame-header-parser.ts'
 import {
@@ -26,7 +26,8 @@ export interface WholeFrameHandlers {
 export function readWholeFramesDirectly(socket: Readable, handlers: WholeFrameHandlers): void {
   const { isMasked, isBetweenMessages, onMessage, onRead } = handlers
   const push = socket.push.bind(socket)
-  // ws skips its slower unmasking for a key of zeros. Bytes that arrived with the handshake may end within a frame.
+  // Unmask the reads that go to ws here, because ws skips its slower unmasking for a key of zeros. That is not possible if bytes have
+  // arrived with the handshake, because they may end within a frame.
   const unmasker =
     isMasked && socket.readableLength === 0 ? new FrameHeaderParser({ removesMasks: true }) : null
   socket.push = (chunk: Buffer | null): boolean => {

@@ -23,7 +23,7 @@ export interface Load<T> {
   readonly fetch: () => Promise<T>
   /** Corrects `sizeBytes` where that was an estimate. */
   readonly measure?: (value: T) => number
-  /** Called when the value leaves the cache, unless it is pinned then. */
+  /** Takes the value's buffer back for reuse. Called when the value leaves the cache, unless it is pinned then. */
   readonly recycle?: (value: T) => void
   /** Whether the value is a manifest other than a root. Their number grows with the history, so they have a limit of their own. */
   readonly isOlderManifest?: boolean
@@ -166,6 +166,7 @@ export class ObjectCache {
       this.#queue.shift()!.start()
   }
 
+  /** Evicts consumed entries before wanted ones, unless a wanted one has been unused for so long that its reader has probably left. */
   #evict(): void {
     while (this.sizeBytes > this.#capacityBytes) {
       const [wanted] = this.#wanted

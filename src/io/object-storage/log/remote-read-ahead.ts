@@ -1,6 +1,8 @@
 // Read-ahead for a consumer that reads a partition sequentially from the object store. It starts the GETs for the window, which is the next
 // `windowBytes` after the reader's position, in parallel and across the borders of objects. Nothing waits for these GETs, and their errors
 // are dropped: the read that needs the data fetches it again, and reports its own error.
+//
+// The index of an object divides it into blocks. A chunk is a run of blocks that one GET fetches, and the cache has one key for each block.
 import { andThen } from '../../../base/async/maybe-async.ts'
 import { firstEndingAfter } from '../../../core/object-storage/manifest.ts'
 import { blockPosition } from '../../../core/object-storage/object-index.ts'
@@ -69,7 +71,10 @@ export class RemoteReadAhead {
     }
   }
 
-  /** A failure closes the window, so that a store in trouble does not get a burst of requests for each read. */
+  /**
+   * If a GET fails, this resets the bytes that the reader has consumed, from which the size of its window follows. That closes the window,
+   * so that a store in trouble does not get a burst of requests for each read.
+   */
   #watch(result: unknown): void {
     if (!(result instanceof Promise)) return
     result.catch(() => {

@@ -1,5 +1,6 @@
-// The idempotent producers and the transactions of one log. ProducerState holds them in memory. This class connects it to the snapshots and
-// the replay that restore it after a restart (LogDerivedState).
+// The idempotent producers and the transactions of one log. ProducerState holds them in memory, and derives them from the log's batches.
+// After a restart, `snapshotManager` restores that state from a snapshot file, and replays the later batches. This class connects the two:
+// it passes each append, truncation and repair to the state, and encodes and decodes the snapshots.
 import type { Clock } from '../../../base/clock.ts'
 import type { ProducerBudget } from '../../../core/log/producer-budget.ts'
 import { NO_PRODUCERS, ProducerState } from '../../../core/log/producer-state.ts'
@@ -25,6 +26,7 @@ export interface TransactionUpkeep {
 export class LogProducers implements LogDerivedState {
   readonly state: ProducerState
   readonly snapshotManager: LogDerivedStateManager
+  /** The file that tells a startup that this log may have transactional batches. */
   readonly transactionsFlag: TransactionsFlag
   /** Set by the log, which is created after this object. */
   transactionUpkeep: TransactionUpkeep | null = null
@@ -56,6 +58,7 @@ export class LogProducers implements LogDerivedState {
     this.snapshotManager.markSnapshotStale()
   }
 
+  /** The periodic upkeep: drops the producers that have been idle for `expirationMs`, and lets the manager save a snapshot. */
   checkpoint(expirationMs: number): Promise<void> {
     this.transactionUpkeep?.maintainInBackground()
     this.state.expire(this.#clock.monotonicMs() - expirationMs)
@@ -94,6 +97,7 @@ export class LogProducers implements LogDerivedState {
     this.state.addEntriesOfOpenTransactions(this.#clock.monotonicMs())
   }
 
+  /** Whether a replay needs the batch's header to rebuild this state, so that compaction must keep it. */
   dependsOn(batch: Uint8Array): boolean {
     return this.state.hasRecentBatch(batch)
   }

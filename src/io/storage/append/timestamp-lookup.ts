@@ -44,7 +44,8 @@ const SCAN_CHUNK_BYTES = 64 * 1024
 const WRONG_CHECKSUM = 'its checksum is wrong'
 
 /**
- * For a batch that cannot be decompressed, returns its first offset and base timestamp, which may be earlier than requested.
+ * Finds the first record whose timestamp is at least the requested one. For a batch that cannot be decompressed, it returns the first
+ * offset and the base timestamp, which may be earlier than requested.
  * @returns null if no record below the end offset matches.
  * @throws VltavaError CORRUPT_MESSAGE if the match may be in a corrupt batch.
  */
@@ -102,7 +103,7 @@ async function scanFromIndex(
   const result = await scanFrom(open, search, start)
   const hasInvalidHeader = result.corruption !== null && result.corruption !== WRONG_CHECKSUM
   if (start.isTrusted || !hasInvalidHeader || result.end.position !== start.position) return result
-  // The index entry does not point at a batch.
+  // The index entry does not point at a batch, so drop the offset index, and scan without it.
   await open.dropOffsetIndex()
   return scanFrom(open, search, resume ?? { position: 0, offset: open.baseOffset })
 }

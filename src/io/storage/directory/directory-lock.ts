@@ -167,6 +167,10 @@ export class DirectoryLock {
     }
   }
 
+  /**
+   * Tries to link this starter's file as `lock`. If that exists and its owner is dead, it tries that owner's successor file, and so on
+   * along the chain of dead starters. It then renames the file that it has won to `lock`.
+   */
   async #tryAcquire(tempLockPath: string): Promise<Attempt> {
     const { fileSystem, directory } = this.#options
     const deadOwners: LockOwner[] = []

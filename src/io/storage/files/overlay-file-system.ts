@@ -36,6 +36,7 @@ class OverlayError extends Error {
 
 /** Renames only files, not directories. */
 export class OverlayFileSystem implements FileSystem {
+  /** The operating system's locks on files. The overlay sees those of other processes, but takes none. */
   readonly holds: FileHolds | undefined
   /** Reports the identity of the real file, whatever the overlay has changed. */
   readonly identify?: NonNullable<FileSystem['identify']>

@@ -118,6 +118,7 @@ export class JournalWriter {
     return round.written.promise
   }
 
+  /** Adds a fence, an entry that voids the log's earlier entries in the journal. Resolves when the round is written. */
   addFence(log: JournalProgress): Promise<void> {
     const round = this.#queuedRound ?? this.#beginRound()
     round.encoder.addFence(log.encodedKey)

@@ -72,6 +72,10 @@ export class LogReader {
     this.#readAhead?.close()
   }
 
+  /**
+   * Serves a large read, from the read-ahead if that has prefetched it. Then it announces the range that follows, unless the tail cache has
+   * it. That range is prefetched only if this read was expected too, which shows a sequential reader.
+   */
   async #readFilesAndAhead(range: ReadRange): Promise<Uint8Array[]> {
     const { tailCache, writer } = this.#options
     this.#readAhead ??= this.#createReadAhead()
@@ -152,6 +156,7 @@ export class LogReader {
     })
   }
 
+  /** Repeats the read until `generation`, which changes when segments are removed or replaced, has stayed the same throughout. */
   async #retryIfSegmentsChange<T>(endOffset: Offset, read: (endOffset: Offset) => Promise<T>): Promise<T> {
     const { segments, writer } = this.#options
     for (;;) {

@@ -1,4 +1,5 @@
-// The last bytes of an active segment while they are only in memory and in the journal.
+// A small append is made durable in the journal, and written to its segment file only later. Until then, its bytes wait in the write buffer
+// of the log's active segment, which is a growable array.
 
 const MIN_CAPACITY_BYTES = 512
 /** Small buffers grow by a factor of four, because allocating one costs more than filling it. */

@@ -59,7 +59,9 @@ export class AbortedIndexFiles {
     return read
   }
 
-  /** After a failure this does nothing until `update` has succeeded, so that appends do not all retry. */
+  /**
+   * Starts an `update` in the background. After a failure this does nothing until `update` has succeeded, so that appends do not all retry.
+   */
   startUpdate(): void {
     if (!this.#hasUpdateFailed) this.#queueUpdate()
   }
