@@ -291,6 +291,10 @@ async function produce(command: ProduceCommand): Promise<number> {
   })
 }
 
+/**
+ * Reads JSON records that are copied into a topic with a key index, where the key decides the partition. Warns if they have ids that the
+ * copy would forget.
+ */
 function readCopy(command: ProduceCommand, parsed: ParsedOptions): ReturnType<typeof partitionedByKey> {
   return partitionedByKey(readInput(command, parsed), () => {
     if (command.options.keepIds !== true && parsed.append === null)

@@ -169,7 +169,8 @@ export class AdminHandlers {
     const { resource, name, changes, validateOnly } = body
     return this.#runNonIdempotent(body, (context) => {
       try {
-        // Only a broker can check that the client may read the topics of the group.
+        // Refuse a client that is connected directly, and so has no node `identity`. Only a broker can check that the client may read the
+        // topics of the group.
         if (connection.identity === null && newDeadLetterTopic(body) !== null)
           throw new VltavaError(
             'INVALID_REQUEST',
@@ -294,6 +295,9 @@ export class AdminHandlers {
     return { body: await this.#options.controller.run(decide, timeoutMs) }
   }
 
+  /**
+   * For a command that must not run twice. If the controller loses its leadership midway, the client learns that the outcome is unknown.
+   */
   async #runNonIdempotent<Response>(
     { timeoutMs }: { readonly timeoutMs: number },
     decide: DecideCommand<Response>,

@@ -103,7 +103,7 @@ async function postRecords(call: AnyCall, options: HeaderOptions): Promise<Reply
     )
   const view = await topic.view()
   const isLines = JSON_LINES_PATTERN.test(mediaTypeOf(contentTypeOf(request) ?? '') ?? '')
-  // An append is atomic, and is the only write that a token for some keys allows.
+  // Prefer an append: it is atomic, and is the only write that a login token limited to some keys allows.
   const isAppend = delay === undefined && (isGuarded || hasKeyIndex(view.configs))
   const body = await readBody(call, () => topic.requireWrite(call.key, isAppend ? 'append' : 'send'))
   const stored = storedHeadersOf(request, options)
@@ -127,7 +127,10 @@ async function postRecords(call: AnyCall, options: HeaderOptions): Promise<Reply
   )
 }
 
-/** Linearizable, because a caller has no session, and its last write may have gone through another gateway. */
+/**
+ * Returns the key's latest value. The read is linearizable, because a caller has no session, and its last write may have gone through
+ * another HTTP gateway.
+ */
 async function getKey({ request, topic, key, caller, budgets }: Call): Promise<Reply> {
   const { environment } = topic.context
   const memory = new Reservation(budgets.pages, caller)
@@ -174,6 +177,10 @@ async function deleteKey(call: Call, options: HeaderOptions): Promise<Reply> {
   return { status: 204, headers: {}, body: null }
 }
 
+/**
+ * Appends under the guards. For `If-Match: *`, it reads the key's version and appends on that condition, again and again while other
+ * writers change the key.
+ */
 async function append(
   { topic, key }: AnyCall,
   { values, headers }: Write,

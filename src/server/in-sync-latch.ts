@@ -32,7 +32,7 @@ export class InSyncLatch {
     this.#isNewDisk = options.isNewDisk
   }
 
-  /** The reason names no topic, because the endpoint needs no authentication. */
+  /** Why the node is not in sync yet; null once it is. The reason names no topic, because the health endpoint needs no authentication. */
   outOfSyncReason({ broker, controller }: InSyncRoles): string | null {
     const voteReason = controller === null ? null : this.#voteReason(controller.ownVote)
     if (broker === null || this.#hasBeenInSync) return voteReason
@@ -52,6 +52,10 @@ export class InSyncLatch {
     return broker?.brokerEpoch === brokerEpoch && isBrokerUnfenced(broker) && this.#isrReason(image) === null
   }
 
+  /**
+   * Only a `pending` vote is waited for. `voter` and `removed` settle the matter; `standby` means that no vote is due now, but may be
+   * later.
+   */
   #voteReason(vote: OwnVote): string | null {
     if (this.#isVoteSettled) return null
     if (vote.state === 'pending') return vote.reason

@@ -48,6 +48,7 @@ export class LeaseKeeper {
     this.#lease = new LeaderLease(options.nodeId, options.durationMs)
   }
 
+  /** Whether the lease holds for every partition, or this node needs none. If not, it can still hold for single partitions. */
   get coversAllPartitions(): boolean {
     return !this.#needsLease || this.#lease.coversAllPartitions(this.#options.clock.monotonicMs())
   }
@@ -104,6 +105,7 @@ export class LeaseKeeper {
     this.#lease.renew(renewal.requestedAtMs)
   }
 
+  /** Asks a peer whether it has newer metadata, and reads its leaders if so. Its response then counts as a *confirmation* of the lease. */
   async #poll(peerId: NodeId): Promise<void> {
     const { clock, peers, durationMs: timeoutMs } = this.#options
     const requestedAtMs = clock.monotonicMs()
@@ -141,6 +143,9 @@ export class LeaseKeeper {
     this.#peerMetadata = { metadataOffset: body.metadataOffset, leaderships }
   }
 
+  /**
+   * What the lease's rules need to know of a partition: its leader, who could be elected, and what the peers report. null if it is unknown.
+   */
   #describe(target: TopicPartition): LeasedPartition | null {
     const topic = this.#image.topics.get(target.topicId)
     const partition = topic?.partitions[target.partition]

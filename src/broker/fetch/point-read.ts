@@ -1,4 +1,6 @@
-// Handles the `read` API: waits until this replica has the records that the client's consistency token requires, then reads.
+// Handles the `read` API, a *point read*: a single read of one partition, without a consumer. It waits until this replica has the records
+// that the client's consistency token requires, and then reads. The response has one verdict for each position in the token, and has
+// records only if all verdicts are `met`.
 
 import { totalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -100,7 +102,10 @@ function pointReadPriority({ from, after }: Request): ReadPriority {
   return from.type === 'last' || after.length > 0 ? 'tailing' : 'backlog'
 }
 
-/** Checks readiness again, because the role may have changed while the request was queued. */
+/**
+ * Reads one page of records. It first checks again that the replica is ready, because its role may have changed while the request was
+ * queued.
+ */
 async function readNow(
   partition: Partition,
   request: Request,
@@ -144,6 +149,7 @@ async function readNow(
   }
 }
 
+/** The offset at which the read begins. `place` is an explicit offset. A search in the log may return a promise. */
 function resolveStartOffset(
   replica: ReadableReplica,
   { from: start, isolation, limit, waitsForStore }: Request,

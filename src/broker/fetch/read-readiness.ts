@@ -20,7 +20,12 @@ type Request = Pick<
 
 interface ReadyReplica {
   readonly replica: ReadableReplica
+  /**
+   * One for each position in `after`. `met`: committed here. `behind`: may still arrive, so the read waits. `lost` (in a change of leader)
+   * and `unwritten` (never written) end the wait.
+   */
   readonly tokenCheckResults: readonly ConsistencyTokenStatus[]
+  /** Set if the reader's start position is not in this log's history: where the two diverge. */
   readonly divergence: EpochPosition | null
 }
 
@@ -67,7 +72,10 @@ export function requireReadyReplica(partition: Partition, request: Request): Rea
   return ready
 }
 
-/** Returns the replica, or the reason why it cannot serve the read yet. Throws if waiting would not help. */
+/**
+ * Returns the replica, or a string with the reason why it cannot serve the read yet. Throws if waiting would not help. A `from` of type
+ * `place` is an explicit offset with its leader epoch.
+ */
 function checkReplicaReady(
   partition: Partition,
   { currentLeaderEpoch, after, from, isolation }: Request,

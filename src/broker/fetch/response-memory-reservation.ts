@@ -43,7 +43,10 @@ export class ResponseMemoryReservation {
     this.resize(0)
   }
 
-  /** Releases the memory at once if `response` is null, as for a caller without a connection. */
+  /**
+   * Holds the memory until the response is sent, and twice as much with TLS, which keeps an encrypted copy. Releases it at once if
+   * `response` is null, as for a caller without a connection.
+   */
   releaseWhenSent(response: PendingResponse | null): void {
     if (response === null || this.#reservedBytes === 0) {
       this.release()

@@ -54,12 +54,13 @@ export class ReplicaFetchers implements LeaderFetchers {
     return count
   }
 
+  /** Makes the next fetch report the replica's current offsets to its leader. */
   markChanged(partition: Partition): void {
     const leaderId = this.#leaderIds.get(partition)
     if (leaderId !== undefined) this.#fetchers.get(leaderId)?.markChanged(partition)
   }
 
-  /** Returns whether any leader's fetch response is overdue. */
+  /** Lets each fetcher send a keepalive if it needs one and its leader is reachable. Returns whether any fetch response is overdue. */
   checkLeaders(unreachable: ReadonlySet<NodeId>): boolean {
     let isOverdue = false
     for (const [leaderId, fetcher] of this.#fetchers)
@@ -74,7 +75,7 @@ export class ReplicaFetchers implements LeaderFetchers {
     return lost
   }
 
-  /** Call it when the throttle, or the set of throttled replicas, has changed. */
+  /** Call it when the rate limit for reassignments, or the set of replicas that it applies to, has changed. */
   wake(): void {
     for (const fetcher of this.#fetchers.values()) fetcher.wake()
   }

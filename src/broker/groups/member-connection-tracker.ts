@@ -4,7 +4,7 @@ import type { AwaitedOffsets } from '../../formats/protocol/groups/await-offsets
 export interface MemberConnection {
   /** Asks the member to heartbeat now. Absent for Kafka clients, whose protocol has no server push. */
   notify?(groupId: string, memberId: string): void
-  /** Asks the member to commit as soon as it reaches one of the offsets. Also absent for Kafka clients. */
+  /** Asks the member to commit as soon as it reaches one of the offsets, for which a client waits. Also absent for Kafka clients. */
   notifyAwaited?(groupId: string, memberId: string, offsets: AwaitedOffsets): void
   /** Calls back at once if the connection is already closed. Returns a function that unsubscribes. */
   onClose(callback: () => void): () => void
@@ -22,7 +22,10 @@ export function memberKey(groupId: string, memberId: string): string {
   return `${groupId}\n${memberId}`
 }
 
-/** Tracks the connection of each member's latest heartbeat, and reports only the close of that one. */
+/**
+ * Lets a group coordinator notify the members of its groups, and learn when one disconnects. It tracks the connection of each member's
+ * latest heartbeat, and ignores the close of earlier connections.
+ */
 export class MemberConnectionTracker {
   readonly #trackedMembers = new Map<string, TrackedMember>()
   readonly #onConnectionClosed: (groupId: string, memberId: string) => void

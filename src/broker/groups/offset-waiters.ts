@@ -102,6 +102,7 @@ export class OffsetWaiters {
     for (const { waiters } of this.#groups.values()) for (const { end } of waiters) end()
   }
 
+  /** A wait ends once any of its offsets is committed, or if the topic is gone or the group is a queue (`share`). */
   #isOver({ groupId, topicId, offsets }: OffsetWait): boolean {
     const topic = this.#options.catalog().byId(topicId)
     const group = this.#options.find(groupId)
@@ -112,6 +113,7 @@ export class OffsetWaiters {
     })
   }
 
+  /** Ends the waits that are over, and tells each member the lowest offset that is still awaited in each of its partitions. */
   #check(groupId: string, awaited: AwaitedGroup): void {
     const { catalog, find, notify } = this.#options
     const lowest = new Map<PartitionKey, AwaitedOffsets[number]>()

@@ -58,7 +58,8 @@ export class JobCopies {
     const hashOf = (name: string): number => crc32c(environment.cpu.encodeUtf8(name)) >>> 0
     const copies: Copy[] = []
     let nextOffset = fromOffset
-    // The index is consulted in the queue of reads, so that concurrent searches do not each read what is new.
+    // A step reads the next range that may have a copy, and indexes it if it is new. The inspector runs steps in its queue of reads, and a
+    // step consults the index only in its turn, so that concurrent searches do not each read what is new.
     const step = async (waitsForStore: boolean): Promise<void> => {
       const range = index.nextRange(hashOf(wanted), Math.max(nextOffset, role.log.logStartOffset))
       nextOffset = range.firstOffset

@@ -15,6 +15,7 @@ import type { JobTimer } from '../timers/job-timer-client.ts'
 const RECORDS_BY_DUE_TIME_MAX = 100
 
 type Send = NonNullable<RequestOf<typeof findJobs>['send']>
+/** The offset of the job's record, or its timer if it is not published, or null if the job is unknown. */
 type Found = Offset | JobTimer | null
 
 export interface JobsOfId {
@@ -32,7 +33,10 @@ export async function findLatestJob(jobs: JobsOfId): Promise<Found> {
   return entry !== null && entry.offset >= (jobs.timer?.freeBelow ?? 0) ? entry.offset : jobs.timer
 }
 
-/** Finds the job of a delayed send, and never another one with its id. */
+/**
+ * Finds the job of a delayed send, and never another one with its id. That is the timer if it has this send id, and is cancelled or still
+ * the latest job. Otherwise it is the record that the key index has under the send id.
+ */
 export async function findSentJob(jobs: JobsOfId, { sendId, dueMs }: Send): Promise<Found> {
   if (sendId === null) return await findByDueTime(jobs, dueMs)
   const { source, timer } = jobs
@@ -42,7 +46,10 @@ export async function findSentJob(jobs: JobsOfId, { sendId, dueMs }: Send): Prom
   return (await latestRecord({ ...jobs, hash }, source.replica.bounds.highWatermark))?.offset ?? null
 }
 
-/** For a receipt of 0.5.0, which has no send id. */
+/**
+ * Identifies the job by its due time, for a receipt of release 0.5.0, which has no send id. A published job has its due time in a header.
+ * `readEntry` returns a number instead of a record if no record counts at that offset.
+ */
 async function findByDueTime(jobs: JobsOfId, dueMs: number): Promise<Found> {
   const { cpu, lookup, source, timer } = jobs
   if (timer?.state !== 'cancelled' && timer?.dueMs === dueMs && (await findLatestJob(jobs)) === timer)

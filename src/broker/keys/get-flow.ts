@@ -84,6 +84,11 @@ export class GetHandler {
     )
   }
 
+  /**
+   * Waits until the replica has the records of the client's token (`after`), and its key index has reached the high watermark. Then takes
+   * the snapshot for the partition's keys. `verdicts` says for each position of the token whether the replica has it; unless all are `met`,
+   * no key is read. A `linearizable` request first proves that this broker is still the leader.
+   */
   async #prepare(
     target: Request['partitions'][number],
     { maxWaitMs, linearizable }: Request,
@@ -141,6 +146,7 @@ export class GetHandler {
     }
   }
 
+  /** Looks up the keys until the response is full. `batchBytes` is 0 for an absent or deleted key, and -1 for one that was not read. */
   async #readAll(
     prepared: readonly PreparedPartition[],
     maxBytes: number,

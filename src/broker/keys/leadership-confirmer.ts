@@ -15,7 +15,7 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 
 /** After this wait for the followers, the controller is queried too. A silent follower of an idle partition can stay in the ISR. */
 const CONTROLLER_FALLBACK_MS = 100
-/** For each witness. Further confirmations wait, and then share a request. */
+/** The most requests in flight to each witness. Further confirmations wait, and then share a request. */
 const REQUESTS_IN_FLIGHT_MAX = 2
 
 type Witness = NodeId | 'controller'
@@ -68,6 +68,9 @@ export class LeadershipConfirmer {
     return { follows }
   }
 
+  /**
+   * Asks all successors, and the controller too if one of them disagrees or is slow. Resolves to whichever confirms first, or to `failed`.
+   */
   async #runRound(role: LeaderRole, successors: readonly NodeId[], timeoutMs: number): Promise<Outcome> {
     const {
       environment: { clock },

@@ -223,8 +223,8 @@ export class PartitionRegistry {
   }
 
   /**
-   * Makes the partitions converge on the image. A busy partition skips to the newest image (REP-42). An image older than this
-   * broker's registration is never applied (REP-27).
+   * Makes the partitions converge on the image. A busy partition skips to the newest image (REP-42). An image older than this broker's
+   * registration, whose metadata offset is the broker epoch, is never applied (REP-27).
    */
   apply(image: ClusterImage): void {
     if (this.#stopping !== null) return
@@ -499,7 +499,10 @@ export class PartitionRegistry {
     return this.#assignment(key)?.image.leader === this.#options.nodeId
   }
 
-  /** The controller commits this broker's reports of truncated logs when it unfences the broker. */
+  /**
+   * Whether the controller has stored `logsTruncatedByRecovery`, so that the logs may forget their truncation. It commits those reports
+   * when it unfences the broker.
+   */
   get #areTruncationsReported(): boolean {
     const { nodeId, brokerEpoch } = this.#options
     return (this.#targetImage.brokers.get(nodeId)?.unfencedEpoch ?? -1) >= brokerEpoch()!

@@ -42,6 +42,7 @@ export class NextPoint {
   partitions: Partitions | null = null
   /** The partitions whose logs are not yet known to have reached the cut. */
   readonly awaited = new Set<PartitionKey>()
+  /** Set if a log was repaired meanwhile. `store` then refuses the cut. */
   isVoid = false
 
   setCut(cut: StandbyCut): void {
@@ -89,7 +90,7 @@ export class PointGuard {
   /** No record from `startOffset` on may be deleted, and none from `lastStableOffset` on may make compaction remove another. */
   limitsOf(key: PartitionKey): PointLimits {
     const limits = this.#limitsOfLog(key)
-    // An erasure must not count as done while the copy may have its records.
+    // Stop all compaction of a copied log, because an erasure must not count as done while the copy may have its records.
     return this.#copied.has(key) ? { ...limits, lastStableOffset: 0 } : limits
   }
 
@@ -99,7 +100,8 @@ export class PointGuard {
   }
 
   /**
-   * Await it before the log loses its records from `offset` on, or any that `limitsOf` protects. Returns null if nothing is at stake.
+   * Copies the point's records of the log, or else removes the point. Await it before the log loses its records from `offset` on, or any
+   * that `limitsOf` protects. Returns null if neither the point nor the next one is affected.
    * @param source the log, if it still has the point's records. If its copy is cancelled, the caller must discard nothing.
    */
   beforeDiscard(key: PartitionKey, offset: Offset, reason: string, source?: Source): Promise<void> | null {
@@ -109,7 +111,7 @@ export class PointGuard {
     if (isNextAffected && next.partitions?.has(key)) next.awaited.add(key)
     const isAffected = (): boolean => this.#isFileInDoubt || offset < this.committedEndOf(key)
     if (!isNextAffected && !isAffected()) return null
-    // The next point may be on its way to the disk.
+    // Decide in the queue of file changes, because the next point may be on its way to the disk.
     return this.#fileChanges.run(async () => {
       if (!isAffected()) return
       const fields = { ...partitionOfKey(key), reason }

@@ -1,4 +1,5 @@
-// A partition leader's requests to the coordinators that store its share partitions.
+// A partition's leader delivers the jobs of a queue, but the queue's group coordinator stores their state (the share partition). With this
+// class the leader loads that state and writes its changes. Writes to the same broker share a request.
 
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
@@ -22,8 +23,9 @@ export interface SharePartitionId extends TopicPartition {
 export type ShareStateWrite = RequestOf<typeof writeShareState>['writes'][number]
 
 export interface ConfirmedWrite {
-  /** The group's current policy. */
+  /** The queue's current settings. */
   readonly policy: QueuePolicy
+  /** For a queue with a concurrency or rate limit: the coordinator's *permits*, each of which lets the leader deliver one job. */
   readonly grant?: PermitGrant | undefined
 }
 

@@ -41,7 +41,8 @@ export async function requireStoreForTiering({
     await requireStore()
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
-    // The controller refuses this case itself, and then also keeps the topic from being auto-created without its configs.
+    // Let the request through if the cluster has never had a store. The controller refuses it, and then also keeps the topic from being
+    // auto-created without its configs.
     if (error.code === 'INVALID_CONFIG' && image().objectStoreId === null) return
     if (error.code !== 'INVALID_CONFIG' && !hasStoreCheckFailed())
       throw new VltavaError('BROKER_FENCED', error.message, { definite: true })

@@ -1,4 +1,4 @@
-// The times of a cron pattern. croner only calculates here: it starts no timer, and reads no clock.
+// Calculates when a schedule's cron pattern is next due, with the library croner. Here it starts no timer, and reads no clock.
 import { Cron } from 'croner'
 import { quoted } from '../../core/timers/due-time.ts'
 import { invalidPattern } from '../../core/timers/schedule-headers.ts'

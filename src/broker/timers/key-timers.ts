@@ -43,7 +43,7 @@ export async function endKeyTimers(
   log: TimerLog,
   { items, confirmLeadership }: KeyTimersRequest,
 ): Promise<KeyTimersResponse> {
-  // A deposed leader lacks the newest timers.
+  // Prove first that this broker still leads, because a deposed leader lacks the newest timers.
   await confirmLeadership(log.role)
   const remaining = new Set<Item>()
   for (const [topicId, ofTopic] of groupBy(items, ({ topicId }) => topicId))
@@ -80,12 +80,15 @@ class TopicErasure {
       await this.#end(timers)
       unread = unread.slice(count)
     }
-    // The index may no longer have these timers, because a cancellation can come too late.
+    // Timers that are being published make their items remain. The index may no longer have them, because a cancellation can come too late.
     for (const entry of this.#log.publishing(this.#topicId)) this.#keep(entry)
     return this.#remaining
   }
 
-  /** An entry stays in place when its timer is written again, so the search misses none while the index changes. */
+  /**
+   * Finds the index entries that an item may end. An entry stays in place when its timer is written again, so the search misses none while
+   * the index changes.
+   */
   async #search(): Promise<IndexedTimer[]> {
     const { clock } = this.#options.environment
     const search = new KeySearch(this.#itemsByHash.keys())
@@ -103,8 +106,9 @@ class TopicErasure {
   }
 
   /**
-   * Whether the item may end the timer. If not, it also marks the item as remaining, unless the timer is certainly one that a client wrote
-   * after the erasure began.
+   * Whether the item may end the timer; with a null `endBelow` it only looks timers up. If not, it also marks the item as remaining, unless
+   * the timer is certainly one that a client wrote after the erasure began. Below `copiedBelow`, a timer may be an old one that a broker
+   * wrote again.
    */
   #covers(item: Item, { offset }: IndexedTimer): boolean {
     const { endBelow } = item
@@ -113,13 +117,17 @@ class TopicErasure {
     return false
   }
 
+  /** If the timer was written again since the search, the record that was read is outdated, so its items remain. */
   #keepIfReplaced(entry: IndexedTimer): void {
     const current = this.#current(entry)
     if (current === null || current.offset === entry.offset) return
     for (const item of this.#itemsOf(current)) if (this.#covers(item, current)) this.#remaining.add(item)
   }
 
-  /** Appends before its first await, so that the index is still as it was checked. */
+  /**
+   * Ends the timers: a pending job is stored as cancelled, and any other timer gets a tombstone. It appends before its first await, so that
+   * the index is still as it was checked.
+   */
   async #end(read: readonly ReadTimer[]): Promise<void> {
     const { environment, timerClock } = this.#options
     const { cpu, clock } = environment

@@ -80,7 +80,10 @@ export class PublisherPool {
     this.#onIdle()
   }
 
-  /** If it throws, the outcome is unknown, and the caller must reset the publisher. */
+  /**
+   * Commits the publisher's transaction, and gives it back. After a slow response the markers may not be written yet, so the id is reset,
+   * which waits for them. If it throws, the outcome is unknown, and the caller must reset the publisher.
+   */
   async commit(publisher: Publisher): Promise<void> {
     const { clock } = this.#options.environment
     const { transactionalId, producerId, producerEpoch, number } = publisher

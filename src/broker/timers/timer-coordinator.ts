@@ -75,6 +75,7 @@ export class TimerCoordinator implements BatchConverter {
     return { topicId, partitions: this.#options.registry.appliedImage.topics.get(topicId)!.partitions.length }
   }
 
+  /** Gets the batches that clients produce to the timer topic, in place of the log. The shard's writer turns them into stored timers. */
   append(role: LeaderRole, append: ConverterAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
     const shard = this.#shardOf(role)
     if (shard !== undefined) return shard.writer.append(append)
@@ -84,7 +85,7 @@ export class TimerCoordinator implements BatchConverter {
     )
   }
 
-  /** Call right after a marker was appended to any partition. */
+  /** Call right after a transaction's commit or abort marker was appended to any partition. */
   onMarker(role: LeaderRole, marker: TransactionMarker, appended: LeaderAppendResult): void {
     if (role.limits.topicName === TIMERS_TOPIC) this.#shardOf(role)?.onMarker(marker, appended)
   }
@@ -117,7 +118,10 @@ export class TimerCoordinator implements BatchConverter {
     for (const shard of this.#shards.active()) yield* shard.count()
   }
 
-  /** A partition gets its role a moment before the broker is notified, and its shard must not miss an append in between. */
+  /**
+   * Finds the role's shard, and creates it if it is still missing. A partition gets its role a moment before this class is notified, and
+   * its shard must not miss an append in between.
+   */
   #shardOf(role: LeaderRole): TimerShard | undefined {
     const find = (): TimerShard | undefined => [...this.#shards.active()].find((shard) => shard.role === role)
     if (find() === undefined) this.#shards.onMetadataImageApplied()

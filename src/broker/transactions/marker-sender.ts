@@ -1,5 +1,5 @@
-// Carries out the commits and aborts that the coordinator has stored. It sends a marker to the current leader of each of the transaction's
-// partitions, and retries until the marker is committed.
+// Carries out the commits and aborts that the transaction coordinator has stored. It sends a *marker*, the control batch that ends a
+// transaction in one partition, to the current leader of each of the transaction's partitions, and retries until the marker is committed.
 
 import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import type { Task, TaskScope } from '../../base/async/task-scope.ts'
@@ -55,7 +55,10 @@ export class MarkerSender {
     this.#warnings = new RateLimitedLog(options.environment)
   }
 
-  /** Resolves when every partition has its marker, or when the coordinator's leadership has ended. */
+  /**
+   * Resolves when every partition has its marker, or when the coordinator's leadership has ended.
+   * @param gate is told which partitions still lack their marker, because a cut must wait for those
+   */
   async send(
     prepared: TransactionMetadata,
     leadership: Leadership,

@@ -1,6 +1,7 @@
 // The transaction coordinator (docs/adr/0056-the-stored-decision-ends-a-transaction.md). For each partition of __transaction_state that
 // this broker leads, it has a shard with that partition's transactional ids in memory, and routes requests to it. It is protocol-neutral:
 // native-transactions.ts and kafka/transactions translate.
+// A transaction ends when its *decision*, commit or abort, is stored. Each of its partitions then gets a *marker*, Kafka's control batch.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import { skippedMs } from '../../base/time-skips.ts'
@@ -135,7 +136,10 @@ export class TransactionCoordinator {
     await this.#apply(this.#partitionsOperation(request, addPartitions))
   }
 
-  /** Serves a leader that is about to append a transaction's first batch to these partitions. */
+  /**
+   * Serves a leader that is about to append a transaction's first batch to these partitions. In transaction version 2 (KIP-890) this adds
+   * them to the transaction. In version 1 it checks that the client has added them.
+   */
   async verify(request: VerifyRequest, partitions: readonly TopicPartition[]): Promise<void> {
     const transition = request.version === 2 ? addPartitions : checkPartitions
     await this.#apply(
@@ -151,7 +155,8 @@ export class TransactionCoordinator {
       transactionalId,
       transition: (stored, ctx) => endTransaction(stored, request, ctx),
     })
-    // A backup that lacks this commit must also lack what the producer does once it learns of it.
+    // Delay the response while `holdMarkers` is in effect. A backup that lacks this commit must also lack what the producer does once it
+    // learns of it.
     if (this.#gate.whenReleased !== null) await this.#gate.whenReleased
     return currentProducer(ended)
   }

@@ -1,4 +1,5 @@
-// The coordinator's memory budget. It only rejects growth: stored ids always load, and an open transaction can always end.
+// Limits the memory that the transaction coordinator uses for transactional ids. It only rejects growth: stored ids always load, and an
+// open transaction can always end.
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { TransactionView } from '../../core/transactions/transaction-metadata.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -20,7 +21,10 @@ export class TransactionMemory implements MemoryUse {
     this.#warnings = new RateLimitedLog(environment)
   }
 
-  /** @throws VltavaError POLICY_VIOLATION */
+  /**
+   * Checks that a change of a transactional id fits into the budget. `before` is undefined for a new id.
+   * @throws VltavaError POLICY_VIOLATION
+   */
   admit(before: TransactionView | undefined, after: TransactionView, idsInShard: number): void {
     const remedy = 'Reuse transactional ids, or lower transactional.id.expiration.ms'
     if (before !== undefined) {

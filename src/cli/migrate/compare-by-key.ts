@@ -83,6 +83,7 @@ async function readLatest(
 
 /** Adds up the comparisons of all shards into the result for the partition. */
 class KeyTotals {
+  /** Counts the records that only the target has, such as superseded values, which a comparison of the latest records misses. */
   readonly unmatched: UnmatchedRecords
   readonly #pair: PartitionPair
   readonly #tally: { -readonly [Field in keyof Tally]: Tally[Field] } = { ...EMPTY_TALLY }
@@ -92,6 +93,7 @@ class KeyTotals {
   readonly #matchedOnSource = emptyRange()
   #firstMatchOnTarget = Infinity
   #matchedBytes = 0
+  /** The target offset for each committed offset of the source; null if the target lacks a record that the group has yet to read. */
   readonly #translations: Map<number, number | null>
   /** The committed offsets whose first unread record has not been seen, in descending order. */
   readonly #upcoming: number[]
@@ -140,6 +142,10 @@ class KeyTotals {
     }
   }
 
+  /**
+   * A key is `trimmed` if retention explains why one side lacks it, `stale` if the target lacks its latest record, and `foreign` if only
+   * the target has it. Stale and foreign keys make the partition unequal.
+   */
   result(): Comparison {
     const pair = this.#pair
     const [onSource, onTarget, matched] = [this.#onlyOnSource, this.#onlyOnTarget, this.#matchedOnSource]

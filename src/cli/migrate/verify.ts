@@ -42,7 +42,10 @@ export function runVerify(options: VerifyOptions, terminal: Terminal): Promise<n
   })
 }
 
-/** Verifies once, or with --wait until no problem is left, one is permanent, or the time is up. */
+/**
+ * Verifies once, or with --wait until no problem is left, one is permanent (waiting cannot fix it), or the time is up. The command's
+ * `problemsOf` says what counts as a problem, and its `finish` acts on the last round and returns the exit code.
+ */
 export function withVerification(
   options: VerifyOptions,
   terminal: Terminal,

@@ -141,13 +141,17 @@ export class QueueReader {
         if (signal.aborted || toVltavaError(thrown).retriable) return 'waiting'
         throw thrown
       })
-      // Active records may be on their way to this command, so they get another interval to arrive.
+      // Active records may be on their way to this command, so they get another interval to arrive. `quietSince` is the number of records
+      // taken at the previous check, if no record was waiting then.
       const hasEnded = state === 'empty' || (state === 'active' && quietSince === this.#takenCount)
       if (hasEnded && this.#writtenCount === this.#takenCount) return
       quietSince = state === 'waiting' ? null : seenCount
     }
   }
 
+  /**
+   * `waiting`: the queue may have records to deliver. `active`: it has only records that a worker has acquired. `empty`: it has neither.
+   */
   async #backlog(
     workers: readonly QueueWorker[],
     names: readonly string[],

@@ -1,3 +1,4 @@
+// `vltava user create | update | list | delete`: manages the users that log in with a password (SCRAM).
 import type { Command } from 'commander'
 import { shellQuote } from '../../base/printable.ts'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'

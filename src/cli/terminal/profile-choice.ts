@@ -33,7 +33,10 @@ export interface ChosenProfile {
   readonly chosenBy: '--profile' | 'VLTAVA_PROFILE' | 'vltava profile use'
 }
 
-/** The options override the environment, which overrides the current profile. The file is read only if a profile may apply. */
+/**
+ * The options override the environment, which overrides the *current* profile, the one that `vltava profile use` saved. Returns null if no
+ * profile applies. The profiles file is read only if one may apply.
+ */
 export function chooseProfile(
   flags: { readonly bootstrap: string | undefined; readonly profile: string | undefined },
   terminal: Environment,

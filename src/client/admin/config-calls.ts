@@ -1,3 +1,4 @@
+// The admin calls that read and change the configs of topics, brokers and groups: their options, the validation of those, and the requests.
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import {
   alterConfigs,
@@ -154,6 +155,10 @@ export async function fetchGroupConfigs(
   return all
 }
 
+/**
+ * Commits the change, and waits until the brokers know it. With `key.index=true`, it also waits for their check of the topic's existing
+ * keys.
+ */
 export async function changeConfigs(
   call: Call,
   request: RequestBody<RequestOf<typeof alterConfigs>>,

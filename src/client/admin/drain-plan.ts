@@ -118,6 +118,9 @@ function withoutReplacement(
     : `its replica on broker ${down.brokerId} is down; start that broker, or keep only live replicas with vltava topic alter --replication-factor`
 }
 
+/**
+ * The number of replicas on each broker that could take more: one that is live, not drained, and not *cordoned* (closed to new replicas).
+ */
 function countReplicas({ drainedBrokerId, brokers, topics }: DrainInput): Map<NodeId, number> {
   const eligible = brokers.filter(
     ({ brokerId, fenced, cordoned }) => !fenced && !cordoned && brokerId !== drainedBrokerId,

@@ -25,7 +25,10 @@ const SILENCE_MIN_MS = 1_000
 export type BrokerRequest<T, C = Connection> = (connection: C, timeoutMs: number) => Promise<T>
 
 export interface MetadataOptions {
-  /** For a caller that marks stale results. Others are sent on by a cut-off broker. */
+  /**
+   * Lets a broker that is cut off from the controller respond, for a caller that marks stale results. Otherwise it sends the client
+   * elsewhere.
+   */
   readonly allowsStale: true
 }
 
@@ -57,7 +60,7 @@ export interface AnyBrokerRequest<T, C> {
 
 interface SilentBroker<C> {
   readonly address: BrokerAddress
-  /** The one that gave no response. A later one shows that the broker is back. */
+  /** The connection that gave no response. A newer connection shows that the broker is back. */
   readonly connection: C | null
   probe?: Promise<unknown>
 }
@@ -143,6 +146,7 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
     throw new VltavaError(isBootstrap ? 'BOOTSTRAP_UNREACHABLE' : 'CONNECTION_FAILED', message)
   }
 
+  /** Removes and returns the next address. A new client prefers one that `#dial` has connected meanwhile. */
   #takeNext(untried: BrokerAddress[]): BrokerAddress {
     const { connections, view } = this.#options
     const open = view.clusterId === null ? untried.findIndex((one) => connections.connectedTo(one)) : 0
@@ -199,7 +203,10 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
     )
   }
 
-  /** Otherwise a client would stay with a standby, or with a stale broker, after the other brokers have returned. */
+  /**
+   * Sends each silent address a metadata request in the background, and clears its silence if it responds. Otherwise a client would stay
+   * with a standby, or with a stale broker, after the other brokers have returned.
+   */
   #probeSilent(timeoutMs: number): void {
     for (const [url, silent] of this.#silent)
       silent.probe ??= this.#options.connections

@@ -169,7 +169,10 @@ export class TopicMatcher {
   }
 }
 
-/** The coordinator rejects a member that subscribes to a topic that it may not read, so one such topic would stop all others. */
+/**
+ * Returns the topics that the client may not read, which are left out of the matches. The coordinator rejects a member that subscribes to
+ * such a topic, so one would stop all others.
+ */
 async function findUnreadable(
   connection: Connection,
   names: readonly string[],

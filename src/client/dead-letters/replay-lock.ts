@@ -49,6 +49,9 @@ export class ReplayLock {
     this.#onLost = onLost
   }
 
+  /**
+   * Joins the group, and resolves once all partitions of the topic are assigned to this member. Heartbeats keep the lock until `release`.
+   */
   acquire(): Promise<void> {
     this.#heartbeatLoop = this.#runHeartbeatLoop().catch((thrown: unknown) => {
       const error = this.explain(thrown)
@@ -58,7 +61,10 @@ export class ReplayLock {
     return this.#acquired.promise
   }
 
-  /** The member to commit as. Only the topic's progress group has one; the groups that hold the progress of single sources do not. */
+  /**
+   * The member as which a replay commits offsets in this group. null for any group but the topic's progress group: a replay commits there
+   * without a membership.
+   */
   memberIn(groupId: string): { readonly memberId: string; readonly memberEpoch: number } | null {
     return groupId === this.#groupId
       ? { memberId: this.#memberId, memberEpoch: this.#lastHeartbeat!.memberEpoch }

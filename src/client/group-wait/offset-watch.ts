@@ -170,6 +170,10 @@ export class OffsetWatch {
     return new Map(body.positions.map((position) => [position.partition, position]))
   }
 
+  /**
+   * Drops the targets that are reached. The next poll backs off if this one returned early without progress, or the broker has no long
+   * polls.
+   */
   #handleResponse(poll: Poll, committed: Committed): void {
     const hasProgress = this.#dropTargets(this.#waiters.keys(), (target) =>
       hasPassed(committed.get(target.partition), target),

@@ -1,5 +1,6 @@
-// The part of an append that the `KeyDispatcher` leaves to an API. It routes each *item* (the records of one append, with their id and
-// condition) to its leader, sends `append` requests, and turns the outcomes into receipts and errors. Erasures of keys take the same path.
+// Sends the client's appends: writes that the leader deduplicates by their id, and stores only if their condition holds. The
+// `KeyDispatcher` queues and retries them. This class routes each *item* (the records of one append, with their id and condition) to its
+// leader, sends `append` requests, and turns the outcomes into receipts and errors. Erasures of keys take the same path.
 
 import { toByteString } from '../../base/byte-string.ts'
 import { concatBytes } from '../../base/bytes.ts'
@@ -62,6 +63,10 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     this.#versions = new Versions(context)
   }
 
+  /**
+   * Returns the item's partition and leader, or a function that must check fresh metadata before the item is routed again.
+   * @param mayBeStored whether an earlier attempt may have appended the item
+   */
   route(item: AppendItem, topic: TopicView, mayBeStored: boolean): Target | MetadataCheck {
     const { view } = this.#context.metadata
     const { condition, lastTarget, dependsOn } = item
@@ -88,6 +93,7 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     return item.lastTarget
   }
 
+  /** Sends the items in one request. Resolves to a function that reports each item's outcome. */
   async send(connection: Connection, calls: readonly Sent[], remainingMs: number): Promise<() => void> {
     requireSupport(connection, append)
     const unsupported = jobIdsUnsupportedError(connection)
@@ -113,6 +119,7 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     }
   }
 
+  /** Settles one item. The second argument of `fail` says what was stored: `none` by this attempt, `never` by any attempt, or `unknown`. */
   #report(sent: Sent, result: ItemResult): void {
     const { outcome, error, nextOffset: offset, leaderEpoch } = result
     const { topic, partition } = sent.target

@@ -1,8 +1,11 @@
-// One member of a share group, which calls a handler for raw records. It owns the startup, the loop and the shutdown of:
+// One member of a queue (a share group), which calls a handler for raw records. A leader *locks* each record for the member that fetches
+// it, until the member acknowledges it or the lock expires. This class owns the startup, the loop and the shutdown of:
 // - QueueMembership: the heartbeats at the coordinator.
 // - QueuePartitions: which broker leads which partitions.
 // - ShareFetcher: the fetches, and a ShareSession at each leader, which renews locks and sends acknowledgements.
 // - HandlerPool: the running handlers.
+// A record whose earlier worker was lost may have crashed that process. So a client's workers take turns, through the `LastAttemptGate`, to
+// acquire such records for their last attempt.
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -160,6 +163,7 @@ export class QueueConsumer {
     await this.closed
   }
 
+  /** For tests that skip time: reports the work that this consumer has in progress, and the topics from which it would take jobs. */
   #skipListener(): SkipListener {
     const { group, topics } = this.#context.options
     return {
@@ -189,6 +193,7 @@ export class QueueConsumer {
     if (!wasClosing) this.#shutDown().then(() => this.#closed.resolve(this.#fatalError), this.#closed.reject)
   }
 
+  /** Retries the worker's `prepare` step, which creates its topics. Only then does the loop look up partitions and join the queue. */
   async #start(): Promise<void> {
     const { client, options } = this.#context
     await prepareWorker(client, options.prepare, {
@@ -205,6 +210,7 @@ export class QueueConsumer {
     this.#loop.wake()
   }
 
+  /** One pass of the loop: updates the leaders, renews locks, starts handlers, sends acknowledgements, and fetches more records. */
   #run(startMs: number, metadataUpdated: boolean): void {
     try {
       const leadersChanged = this.#isPrepared && this.#updatePartitions(startMs, metadataUpdated)
@@ -229,7 +235,7 @@ export class QueueConsumer {
   #updatePartitions(nowMs: number, metadataUpdated: boolean): boolean {
     try {
       const hasChanged = this.#partitions.update(nowMs, metadataUpdated)
-      // Joining creates the group, which a misspelled topic must not leave behind.
+      // Join only once all topics are known. Joining creates the group, which a misspelled topic must not leave behind.
       if (hasChanged && !this.isClosing && this.#partitions.areAllKnown) this.#membership.start()
       return hasChanged
     } catch (thrown) {

@@ -1,4 +1,5 @@
-// Tracks the calls made on one `tx`, so that neither a missing `await` nor a caught error lets part of a transaction commit.
+// Tracks the calls made on one `tx`, the object through which an application writes in a transaction. The commit waits for all of them and
+// fails if any has failed, so that neither a missing `await` nor a caught error lets part of a transaction commit.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { refuseAppendOptions } from '../common/append-only-options.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'

@@ -38,7 +38,10 @@ export class ProducerLender {
   readonly #all = new Set<TransactionalProducer>()
   /** Most recently used last. */
   #idle: TransactionalProducer[] = []
-  /** Automatic ids that are new or may be blocked. They are not in `#all`, so that new ids can take their places. */
+  /**
+   * Automatic ids that are new or may be *blocked*: their coordinator, or a partition of their last transaction, may be unavailable. They
+   * are not in `#all`, so that new ids can take their places.
+   */
   readonly #initializing = new Set<TransactionalProducer>()
   readonly #waiters = new Set<Waiter>()
   #lastReturnAtMs = Number.NEGATIVE_INFINITY
@@ -50,7 +53,10 @@ export class ProducerLender {
     this.#factory = factory
   }
 
-  /** Rejects with CONCURRENT_TRANSACTIONS, ABORTED or CLOSED. */
+  /**
+   * Prefers an idle producer that can begin without a request, then one that has no epoch yet, then a new id. At the limit of ids, it takes
+   * any idle producer, or waits. Rejects with CONCURRENT_TRANSACTIONS, ABORTED or CLOSED.
+   */
   borrow(options: ResolvedTransactionOptions): Promise<TransactionalProducer> {
     this.dropStale()
     const setUp = this.#idle.findLastIndex((producer) => producer.isSetUpFor(options))

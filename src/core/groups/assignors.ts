@@ -1,8 +1,10 @@
-// Computes the target assignment. Priorities: balance, then rack locality, then stickiness. Given its own result, an assignor
-// returns it unchanged, so a new coordinator moves no partition even though the target is not stored.
+// Computes the target assignment: which member of a consumer group should own each partition. Priorities: balance, then rack locality, then
+// stickiness. Given its own result, an assignor returns it unchanged, so a new coordinator moves no partition even though the target is not
+// stored.
 //
-// `uniform` balances across all partitions. `range` balances each topic, and gives one member the same partition index of all
-// topics with equal subscribers and partition counts (co-partitioning).
+// `uniform` balances across all partitions. `range` balances each topic, and gives one member the same partition index of all topics with
+// equal subscribers and partition counts (co-partitioning). A *unit* is a set of partitions that go to one member, and a *pool* has the
+// units of the topics with the same subscribers.
 import type { AssignorName } from '../../model/group-names.ts'
 import type { PartitionKey, TopicName } from '../../model/ids.ts'
 import type { PartitionInfo, TopicCatalog, TopicInfo } from './context.ts'
@@ -115,6 +117,7 @@ function groupCoAssignedPartitions(
   return units
 }
 
+/** Decides how many units each member gets from each pool, but not yet which. */
 function balanceMemberLoads(pools: readonly SameSubscribersTopicPool[]): void {
   for (const { units } of pools)
     for (const { previousOwner } of units)
@@ -150,6 +153,10 @@ function addPartitionSetsToReceive(candidate: CandidateMember, units: number): v
   candidate.load.units += units
 }
 
+/**
+ * Gives each unit to the first of these that has room: its previous owner if that is rack-local, a member in the rack of one of its
+ * replicas, its previous owner, or any member.
+ */
 function assignPoolPartitions(
   { candidates, units }: SameSubscribersTopicPool,
   target: Map<PartitionKey, string>,

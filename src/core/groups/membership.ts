@@ -1,5 +1,6 @@
 // The members of a consumer-protocol group (KIP-848). The assignor computes a target assignment, and each heartbeat moves one member
-// towards it. Native clients and Kafka clients can both be members.
+// towards it. Native clients and Kafka clients can both be members. The methods do no I/O: they add to `ctx` the records to store, and the
+// members to notify.
 //
 // Invariant: each partition has at most one owner. A member that regains a partition gets it in a higher epoch, which fences its earlier
 // commits.
@@ -464,6 +465,10 @@ export class Membership {
       this.#storeAssignment(member, { ...emptyAssignment(STATIC_LEAVE_EPOCH), assigned }, ctx)
   }
 
+  /**
+   * Raises the group epoch, and computes a new target assignment. If the assignor may not run yet, the target is stale until `expire` calls
+   * this again.
+   */
   #rebalance(ctx: CoordinatorContext): void {
     this.#epoch++
     this.#epochChangedAtMs = ctx.wallMs
@@ -485,6 +490,7 @@ export class Membership {
     }
   }
 
+  /** Whether the member has a partition to give up, or can take one that has no owner. */
   #canReconcile({ target, current: { assigned } }: Member): boolean {
     const missing = target.filter((key) => !assigned.has(key))
     return (

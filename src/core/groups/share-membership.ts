@@ -242,7 +242,10 @@ export class ShareMembership {
     )
   }
 
-  /** Runs only for a heartbeat, since Kafka's members learn of an assignment no sooner. */
+  /**
+   * Assigns partitions to Kafka's members if the group epoch has changed, at a limited rate. No timer calls it, since they learn of an
+   * assignment only with a heartbeat.
+   */
   #assignIfDue({ nowMs, catalog, settings }: CoordinatorContext): void {
     if (this.#assignmentEpoch === this.#epoch || nowMs < this.#nextAssignorRunAtMs) return
     this.#assignmentEpoch = this.#epoch

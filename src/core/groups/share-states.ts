@@ -116,13 +116,17 @@ export class ShareStates {
       )
     this.requireSpaceFor([request], ctx)
     const epochs = { stateEpoch: newStateEpoch(), leaderEpoch, loadSequence: sequence, writeSequence: -1 }
-    // The previous leader can use its permits until its lease ends. The new one waits for that before it reports.
+    // Keep the stored permits, because the previous leader can use them until its lease ends. The new leader waits for that before it
+    // reports its own.
     const loaded = { ...epochs, state: before.state ?? request.initialState ?? null, permits: before.permits }
     this.#put(request, loaded, ctx)
     return loaded
   }
 
-  /** Never refused for lack of memory: the acknowledgements that shrink a state need a write too. */
+  /**
+   * Stores a leader's change, and returns the permits that it is granted. A null `state` changes no job, and a write that a later one has
+   * overtaken changes nothing. It is never refused for lack of memory: the acknowledgements that shrink a state need a write too.
+   */
   write(request: ShareStateWrite, limits: QueueLimits, ctx: CoordinatorContext): GrantedPermits {
     const { topicId, partition, stateEpoch, sequence, state } = request
     const key = partitionKey(topicId, partition)
@@ -157,6 +161,7 @@ export class ShareStates {
     }
   }
 
+  /** The resets that still need `stampReset`. Their state has an empty snapshot, because a snapshot begins with the leader epoch. */
   resetsWithoutEpoch(): UnstampedReset[] {
     const resets: UnstampedReset[] = []
     for (const [key, { state }] of this.#partitions)

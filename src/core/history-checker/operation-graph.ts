@@ -1,5 +1,9 @@
-// The graph of operations. An edge means that one operation must precede another (CHK-15, after Elle by K. Kingsbury).
-// The input is a history: the list of what test clients did and observed. A process is one such client.
+// Builds the graph in which the checker of a test looks for cycles. The input is a history: the list of what test clients did and observed.
+// A process is one such client. An edge means that one operation must precede another (CHK-15, after Elle by K. Kingsbury):
+// - `ww`: it wrote a record at a lower offset of the same partition.
+// - `wr`: it wrote a record that the other read.
+// - `process`: the same client ran it first, and it succeeded (`ok`).
+// - `realtime`: it succeeded before the other began.
 import type { HistoryValue, TopicPartitionKey } from './history.ts'
 import type { HistoryIndex, IndexedOperation } from './history-index.ts'
 import type { CompressedSparseRowGraph } from './strong-components.ts'

@@ -8,8 +8,9 @@ export interface CompressedSparseRowGraph {
 }
 
 /**
- * Tarjan's algorithm for strongly connected components, over the edges whose kind is in the mask. It does not recurse, because a
- * history can be a path of 200,000 operations.
+ * Finds the cycles in the graph of a test's operations, where a cycle means that no order of them is consistent. This is Tarjan's algorithm
+ * for strongly connected components, over the edges whose kind is in the mask. It does not recurse, because a graph can be a path of
+ * 200,000 operations.
  * @returns the component number of each node; -1 for a node that is on no cycle
  */
 export function strongComponents(graph: CompressedSparseRowGraph, mask: number): Int32Array {

@@ -12,7 +12,10 @@ interface Run {
 /** Limits the runs that are merged at once, because each needs a read buffer, and a comparison for every entry that is written. */
 const MERGE_INPUTS_MAX = 8
 
-/** The runs that cover the log from its start without a gap. A crash can leave a merged run beside its inputs. */
+/**
+ * The runs that cover the log from its start without a gap, and that hash keys with the same `seed`. A run whose last leader epoch differs
+ * from the log's is ignored. The longest run wins, because a crash can leave a merged run beside its inputs.
+ */
 export function selectRuns<R extends Run>(
   found: readonly R[],
   log: {

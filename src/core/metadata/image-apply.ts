@@ -49,6 +49,9 @@ export function applyBatch(
   return draft.finish(metadataOffset)
 }
 
+/**
+ * Also raises the metadata version to the one that the record needs. For the `*-enabled` records, that is their only effect on the image.
+ */
 export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
   draft.metadataVersion = Math.max(draft.metadataVersion, metadataVersionNeeded(record))
   applyByType(draft, record, metadataOffset)
@@ -324,11 +327,16 @@ function applyPartitionCreated(draft: ImageDraft, record: MetadataRecordOf<'part
   const none = { leaderEpoch, partitionEpoch: 0, elr: [], lastKnownElr: [], droppedTails: [] }
   const created = { partition, replicas, isr, leader, synced, observers, reassignment: null, ...none }
   assertValidIsr(created)
-  // The replicas of such a partition may still have logs from the lost history, so not even its first ISR counts as rejoined.
+  // `acceptedLoss` marks the last decision that may have given up committed records, and lists the replicas that have been in the ISR
+  // since. The replicas of such a partition may still have logs from the lost history, so not even its first ISR counts as rejoined.
   const acceptedLoss = { leaderEpoch, rejoined: [] }
   draft.setPartition(topicId, leaderEpoch === 0 ? created : { ...created, acceptedLoss })
 }
 
+/**
+ * Applies a new leader, ISR or list of replicas. An election is *suspect* if the winner's disk may be an old copy. The image keeps its
+ * epoch, so that followers do not assume that what this leader lacks was never committed.
+ */
 function applyPartitionChanged(draft: ImageDraft, record: MetadataRecordOf<'partition-changed'>): void {
   const previous = draft.partition(record)
   const label = `partition ${record.topicId}/${record.partition}`

@@ -13,7 +13,10 @@ import type { Cause, MetadataRecord } from './metadata-records.ts'
 type RecordType = MetadataRecord['type']
 type RecordWithCause = Extract<MetadataRecord, { readonly cause: Cause }>
 
-/** What one metadata version added: a record type, a record field, or a new kind for the `cause` field of records. */
+/**
+ * What one metadata version added: a record type, a record field, or a new kind of `cause`, the reason that is stored with a change. Older
+ * nodes get the kind `before` instead. A field needs the new version unless its value is `without`.
+ */
 export type FormatChange =
   | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
   | { readonly record: RecordType; readonly field: string; readonly without: unknown }

@@ -80,6 +80,7 @@ export function elrMembersAwaitedAsLeader({
   return intact.length > 0 ? intact : longestLogs(dropped).map(({ brokerId }) => brokerId)
 }
 
+/** Among the truncated ELR members that may lead now, the one with the longest log. Unlike `electFromElr`, it waits for no other member. */
 export function electableReplicaWithLongestLog(election: ElrElection): NodeId | undefined {
   const alive = truncationsOfElrMembers(election.tails, election.elr).filter(({ brokerId }) =>
     election.mayLead(brokerId),

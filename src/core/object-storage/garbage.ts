@@ -16,9 +16,14 @@ export type ObjectOwner =
   | { readonly leaderEpoch: LeaderEpoch; readonly remoteLog?: RemoteLog | undefined }
   | 'deleted'
 
+/**
+ * Whether the object's writer may still lead, and the remote log has not reached the version for which the object was uploaded. The objects
+ * of a backup have no such version, and no backup is running.
+ */
 function mayStillBeCommitted({ leaderEpoch, version }: WriterTag, owner: ObjectOwner): boolean {
   if (owner === 'deleted') return false
-  // A restore copies objects under the names of another cluster, which prove nothing here.
+  // Keep everything while the partition is being restored (`source`). A restore copies objects under the names of another cluster, which
+  // prove nothing here.
   if (owner.remoteLog?.source) return true
   if (version === 'backup') return false
   return leaderEpoch >= owner.leaderEpoch && version > (owner.remoteLog?.version ?? 0)
@@ -53,8 +58,8 @@ export class GarbageCandidates {
   }
 
   /**
-   * Keeps an object. Returns true for a manifest whose entries the caller must then keep too. Every name starts with the base
-   * offset of its entry, so a manifest of other offsets cannot refer to a candidate.
+   * Keeps an object, and also its index if it is a data object (level 0). Returns true for a manifest whose entries the caller must then
+   * keep too. Every name starts with the base offset of its entry, so a manifest of other offsets cannot refer to a candidate.
    */
   keep({
     name,

@@ -36,6 +36,7 @@ export interface ObjectIndex {
 const BLOCK_COLUMNS = ['endPosition', 'endOffset', 'maxTimestampMs', 'checksum'] as const
 const ABORTED_COLUMNS = ['producerId', 'firstOffset', 'lastOffset'] as const
 
+/** Encodes the two tables, and *seals* them: adds a checksum that also covers the object's name. */
 export function encodeIndex(
   name: string,
   { blocks, aborted }: ObjectIndex,

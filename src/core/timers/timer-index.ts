@@ -49,7 +49,7 @@ interface Change extends IdHash {
   readonly offset: Offset
   /** null ends the timer. */
   readonly dueMs: number | null
-  /** null unless it is a schedule. */
+  /** For a *schedule*, a timer that repeats: the time up to which its runs are done. Otherwise null. */
   readonly doneUntilMs: number | null
   readonly isCancelledJob: boolean
   /**
@@ -172,7 +172,10 @@ export class TimerIndex {
     return producerId === null ? firstDueMs : Number.POSITIVE_INFINITY
   }
 
-  /** Ends a producer's transaction; a repeated marker changes nothing. The result means the same as that of `addBatch`. */
+  /**
+   * Applies the commit or abort marker that ends a producer's transaction; a repeated marker changes nothing. The result means the same as
+   * that of `addBatch`.
+   */
   addMarker({ producerId, commit }: Pick<TransactionMarker, 'producerId' | 'commit'>): number {
     const transaction = this.#transactions.get(producerId)
     if (transaction === undefined) return Number.POSITIVE_INFINITY
@@ -190,7 +193,8 @@ export class TimerIndex {
   }
 
   #begin(producerId: number, first: RecordCursor): OpenTransaction {
-    // The leader stores no header of a client on a tombstone.
+    // A publisher's transaction begins with a tombstone that has its number in a header. A client cannot forge that, because the leader
+    // stores no header of a client on a tombstone.
     const [header] = first.valueBytes < 0 ? first.headers(this.#cpu) : []
     const publisher = header?.key === PUBLISHER_HEADER ? Number(this.#cpu.decodeUtf8(header.value!)) : null
     const transaction = { changes: [], publisher }
@@ -198,6 +202,7 @@ export class TimerIndex {
     return transaction
   }
 
+  /** Keeps a record of an open transaction aside until its marker, and holds its timer meanwhile. */
   #hold(record: Change, transaction: OpenTransaction): void {
     const isPublishing = transaction.publisher !== null && record.dueMs === null
     const published = isPublishing && this.tables.get(record.topicId)?.get(record)

@@ -48,6 +48,7 @@ export interface InitRequest {
   readonly transactionTimeoutMs: number
   /** The caller's id and epoch (KIP-360); null takes the transactional id from whoever has it. */
   readonly current: ProducerIdAndEpoch | null
+  /** Whether the client generated the transactional id. Such an id may expire sooner. */
   readonly automatic: boolean
 }
 
@@ -65,6 +66,10 @@ type Stored = TransactionMetadata | undefined
 
 const ALLOCATE_PRODUCER_ID: Transition = { kind: 'allocate-producer-id' }
 
+/**
+ * Kafka's InitProducerId: aborts any ongoing transaction, and then raises the producer epoch. `stored.previous` is the producer's earlier
+ * id and epoch, with the cause of the change (`init`, `end` or `abort`), by which a retry is told from a fenced producer.
+ */
 export function initProducer(stored: Stored, request: InitRequest, ctx: TransitionContext): Transition {
   const { transactionalId, transactionTimeoutMs: timeoutMs, current, automatic } = request
   if (stored !== undefined) {
@@ -128,6 +133,7 @@ export function checkPartitions(found: Stored, request: AddPartitionsRequest): T
   )
 }
 
+/** Stores the decision to commit or abort. A repeated request gets the stored outcome. */
 export function endTransaction(found: Stored, request: EndRequest, ctx: TransitionContext): Transition {
   if (found !== undefined && hasEndedEpoch(found, request)) return repeatOutcome(found, request, ctx)
   const stored = requireCurrent(found, request)

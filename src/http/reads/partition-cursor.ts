@@ -45,6 +45,7 @@ export class PartitionCursor {
   #listener: () => void = () => {}
   #isAtEnd = false
   #hasBacklog = false
+  /** Whether the feed lacked the cursor's position at the last `follow`. The first miss reads the log at once, and later ones poll. */
   #wasUncovered = false
 
   constructor(services: ReadServices, address: CursorAddress, position: PartitionCursor['position']) {
@@ -55,7 +56,8 @@ export class PartitionCursor {
   }
 
   /**
-   * Reads the next records, without waiting for new ones, and reserves their memory.
+   * Reads the next records, without waiting for new ones, and reserves their memory. A large page that more records may join reserves at
+   * least `memory.readBytes`, the size of a full read.
    * @param isAlone whether the response has no other partition
    */
   async next(memory: Reservation, isAlone = true): Promise<RecordPage> {
@@ -103,6 +105,7 @@ export class PartitionCursor {
     return typeof this.position === 'string' ? null : (this.#feed?.read(this.position) ?? null)
   }
 
+  /** Reads one page from the brokers. It first takes one of the `turns`, which limit the reads in flight to the partition's leader. */
   async #readLog({ caller, readBytes }: Reservation): Promise<RecordPage> {
     const { topic, partition, key, after } = this.address
     const { metadata, environment } = topic.context

@@ -27,6 +27,7 @@ const OFFSET_PATTERN = /^\d{16}_(\d{1,10})((?:_\d{1,5}-\d{1,15}-\d{1,9}){0,64})$
 
 type Positions = ReadonlyMap<PartitionIndex, EpochPosition>
 
+/** Checks the request's key, partition and offset against the topic, and returns a source with one cursor for each partition to read. */
 export async function openRecords(
   services: ReadServices,
   { topic, key: keyText, url }: Call<string | null>,
@@ -114,6 +115,7 @@ class RecordSource implements Source {
     }
   }
 
+  /** Calls the listener whenever there may be new records. Returns how many milliseconds the reader may wait for that. */
   follow(listener: () => void): number {
     return Math.min(...this.#cursors.map((cursor) => cursor.follow(listener)))
   }

@@ -61,6 +61,10 @@ export function decideCreate(head: StreamHead | null, { data, closes, ...config 
   return 'done'
 }
 
+/**
+ * A producer is the tuple [id, epoch, sequence]. `seq` is unrelated: it is the header Stream-Seq, a text that must ascend across all
+ * writers. `state.closed` is the id of the producer that closed the stream, or true.
+ */
 export function decideAppend(head: StreamHead | null, request: AppendRequest): Decision {
   if (head === null) return streamNotFound()
   const { state } = head

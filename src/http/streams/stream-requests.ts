@@ -1,4 +1,6 @@
-// Parses the headers and bodies with which the Durable Streams protocol creates a stream (PUT) and appends to it (POST).
+// Parses the headers and bodies with which the Durable Streams protocol creates a stream (PUT) and appends to it (POST). A stream is an
+// append-only sequence of data at a URL. Two kinds of optional headers guard a write: Producer-Id, Producer-Epoch and Producer-Seq make a
+// retry harmless, as for Kafka's idempotent producers, and Stream-Seq is a text that must ascend from write to write.
 import { concatBytes } from '../../base/bytes.ts'
 import { showValue } from '../../client/common/options.ts'
 import { HttpError } from '../common/reply.ts'
@@ -82,7 +84,7 @@ function dataOf(body: Uint8Array, type: string): Uint8Array | null {
   return concatBytes([Uint8Array.of(0x5b), text, Uint8Array.of(0x5d)])
 }
 
-/** The protocol demands that any other value counts as no header. */
+/** Whether the request closes the stream. The protocol demands that any value but `true` counts as no header. */
 function closes({ headers }: Request): boolean {
   return headers.get('stream-closed')?.toLowerCase() === 'true'
 }
@@ -103,7 +105,7 @@ function producerOf(request: Request): ProducerState | null {
   return [id, parseInteger(epoch, 'Producer-Epoch'), parseInteger(sequence, 'Producer-Seq')]
 }
 
-/** `Date.parse` would also accept times without a zone, and 30 February. */
+/** Parses an RFC 3339 time. `Date.parse` would also accept times without a zone, and 30 February. */
 function parseTimeMs(text: string): number {
   const parts = RFC_3339_PATTERN.exec(text) ?? []
   const field = (index: number): number => Number(parts[index] ?? 0)

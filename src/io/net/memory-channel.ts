@@ -8,8 +8,8 @@ import type { Channel, ChannelHandlers, CloseReason } from './transport.ts'
 type Packet = { readonly bytes: Uint8Array } | { readonly close: CloseReason }
 
 /**
- * One end of an in-process channel. Messages are copied and delivered in order through Clock.afterPendingIo, never synchronously,
- * so two ends that respond to each other immediately cannot starve the event loop.
+ * One end of an in-process channel, which carries messages as a WebSocket does, but without a socket. Messages are copied and delivered in
+ * order through Clock.afterPendingIo, never synchronously, so two ends that respond to each other immediately cannot starve the event loop.
  */
 export class MemoryChannel implements Channel {
   readonly remoteAddress: string

@@ -123,6 +123,9 @@ function encodeClientHello(options: OpenOptions): Uint8Array {
   })[0]!
 }
 
+/**
+ * Between the two proofs, `history.checkDialed` compares the forced recoveries that the two nodes know, and throws if they must stay apart.
+ */
 async function performHandshake(
   options: OpenOptions,
   connection: Connection,

@@ -1,6 +1,6 @@
-// Serves Kafka's Fetch. The handler plans each requested partition, which yields a read or an error (fetch-partitions.ts). It passes the
-// reads to the broker's fetch handler, which native clients use too, and translates the results. In a fetch session (KIP-227), only the
-// partitions that may have changed are planned again.
+// Serves Kafka's Fetch. The handler plans each requested partition (fetch-partitions.ts). A *plan* is a read or, if it is a number, Kafka's
+// error code. The handler passes the reads to the broker's fetch handler, which native clients use too, and translates the results. In a
+// fetch session (KIP-227), only the partitions that may have changed are planned again.
 import { groupBy } from '../../base/group-by.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { FetchResult } from '../../broker/fetch/fetch-handler.ts'
@@ -24,6 +24,10 @@ import { BROKER_SESSION_ID, FetchSessionSlot, NO_SESSION_ID } from './fetch-sess
 import { checkPartitionsCount, clamp } from './request-bounds.ts'
 import { StandbyReads } from './standby-reads.ts'
 
+/**
+ * Each connection has a *slot* for one session. `resolve` returns that session, null for a fetch without one, or an error code. A fetch
+ * that is over its quota (`isThrottled`) gets a response without partitions.
+ */
 export function addFetchHandler(router: KafkaRouter, broker: BrokerServices): void {
   const slots = new WeakMap<KafkaClientConnection, FetchSessionSlot>()
   const standbyReads = new StandbyReads(broker)
@@ -74,6 +78,10 @@ async function fetchWithoutSession(
   return { responses, nodeEndpoints: translator.hints.nodeEndpoints }
 }
 
+/**
+ * Passes the session's changes to a session of the broker's own handler, whose `about` lists the partitions that have news. If the broker
+ * has no room for a session, it *declines*, and serves this fetch without one.
+ */
 async function fetchInSession(
   broker: BrokerServices,
   call: FetchCall,

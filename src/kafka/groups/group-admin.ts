@@ -129,7 +129,10 @@ function nameFilter(names: readonly string[]): (name: string) => boolean {
   return (name) => wanted.size === 0 || wanted.has(name.toLowerCase())
 }
 
-/** As in Kafka, a group that only stores offsets is classic, with no protocol type. */
+/**
+ * `share` is set for a queue, and `members` has an epoch above 0 in a group of the consumer protocol. Any other group is classic. As in
+ * Kafka, so is one that only stores offsets, with no protocol type.
+ */
 function toGroupListing({
   groupId,
   classic,

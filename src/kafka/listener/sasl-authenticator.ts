@@ -1,4 +1,6 @@
-// Sits between a connection and the handlers, and allows only ApiVersions and SASL until the client is authenticated.
+// Sits between a Kafka client's connection and the request handlers, and allows only ApiVersions and SASL until the client is *admitted*:
+// authenticated, and within its user's limit of connections. A client that skips SASL is authenticated at its first other request, by its
+// TLS certificate or as anonymous, if the settings allow that. `LoginSession` checks the credentials.
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import { viewOf } from '../../base/bytes.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
@@ -87,6 +89,7 @@ export class SaslAuthenticator {
     this.#connection.onClose(() => timer.cancel())
   }
 
+  /** Begins a login with this mechanism. An admitted client may log in again unless it is anonymous, and so has no `grant`. */
   #handshake(mechanism: string, version: number): ResponseOf<typeof saslHandshakeApi> {
     const { authenticator } = this.#broker.guard
     const channel = { tls: this.#connection.tls, kafkaListener: this.#connection.listener.name }

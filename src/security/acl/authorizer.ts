@@ -43,11 +43,14 @@ export class Authorizer implements AclSource {
     throw new VltavaError('BROKER_FENCED', 'This node has not loaded the rules yet; try again.')
   }
 
-  /** Whether this client needs authorization checks. An auth token's scopes apply even while ACLs are disabled. */
+  /**
+   * Whether this client needs authorization checks. A login token's *scopes* limit what it allows, and apply even while ACLs are disabled.
+   */
   needsAuthorization({ principal, scopes }: Login): boolean {
     return scopes !== null || this.#isSubjectToAcls(principal)
   }
 
+  /** null if no ACL restricts the principal: ACLs are off, or it is a super user, or the *operator*, who has the cluster secret. */
   aclsFor(principal: string): AclIndex | null {
     if (!this.#isSubjectToAcls(principal)) return null
     const { acls } = this.image
@@ -81,6 +84,7 @@ export class Authorizer implements AclSource {
     return this.isOn && principal !== OPERATOR_PRINCIPAL && !this.#isSuperUser(principal)
   }
 
+  /** A principal with "=" may be the subject of a certificate, which has several spellings. So its result is cached. */
   #isSuperUser(principal: string): boolean {
     if (!principal.includes('=')) return this.superUsers.has(principal)
     let isSuperUser = this.#superUserCache.get(principal)

@@ -1,5 +1,6 @@
-// Reads the token or password of a request to the gateway, and the identity that it claims. The gateway verifies neither; the brokers do.
-// No error message quotes a token or a password.
+// The *gateway* is an HTTP server in front of the brokers. This file reads the token or password of a request to it, and the identity that
+// it claims. The gateway verifies neither; the brokers do. A token is a JWT, either from an identity provider or a *cluster token*, which
+// Vltava has signed. No error message quotes a token or a password.
 import { HttpError } from '../../http/common/reply.ts'
 import { badRequest, parameter } from '../../http/common/request.ts'
 import type { Scope } from '../../model/login.ts'

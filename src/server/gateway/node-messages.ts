@@ -55,12 +55,16 @@ function bodyOf(req: Incoming): { getReader(): BodyReader } {
   return { getReader: () => ({ read, cancel: () => Promise.resolve() }) }
 }
 
-/** Node ends the body of a reset stream without an error, so a part of it would be stored as the whole. */
+/**
+ * Yields the body, and throws if the stream was reset. Node ends such a body without an error, so a part of it would be stored as the
+ * whole.
+ */
 async function* http2BodyOf(req: Http2ServerRequest): AsyncGenerator<Uint8Array> {
   yield* req.iterator({ destroyOnReturn: false })
   if (req.aborted) throw new Error('The stream was reset.')
 }
 
+/** Reads and drops the rest of a request's body. If it has not ended after LINGER_MS, this closes the connection or the HTTP/2 stream. */
 export function discardUnreadBody(req: Incoming, clock: Clock): void {
   const stream = req instanceof Http2ServerRequest ? req.stream : null
   if (stream === null ? req.complete : stream.endAfterHeaders || req.readableEnded) return
@@ -101,7 +105,7 @@ export function sendReply(
     output.end()
     onEnd()
   }
-  // Node keeps the head as a chain of its parts, 1 kB for each live reader, unless it has been sent on its own.
+  // Send the headers on their own. Otherwise Node keeps them as a chain of strings, 1 kB for each long-lived response.
   const socket = res instanceof Http2ServerResponse ? null : res.socket
   socket?.cork()
   if (socket !== null) output.flushHeaders()

@@ -1,4 +1,6 @@
-// Names and meanings follow Kafka's MBeans, as the Prometheus JMX exporter writes them.
+// Defines a broker's Prometheus metrics of replication, requests and traffic, and the helpers with which other files define theirs. The
+// names that begin with `kafka_` follow Kafka's MBeans, as the Prometheus JMX exporter writes them. `broker` is null on a node that is only
+// a controller.
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicCounters } from '../../broker/common/broker-counters.ts'

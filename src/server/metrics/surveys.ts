@@ -1,4 +1,5 @@
-// Handles the web console's statistics requests, from the same sources as the metrics.
+// Handles *surveys*: the requests with which the web console gets the statistics of a broker, or of many topics, logs or groups at once.
+// They use the same sources as the metrics.
 
 import { sharedWhileRunning } from '../../base/async/shared-while-running.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -83,6 +84,9 @@ function visibleQueueLags({ queues }: QueueReport, permissions: Permissions): Gr
     }))
 }
 
+/**
+ * `probe` is the broker's test of its object store. Its failure is reported, unless the cause is that the cluster does not own the store.
+ */
 function brokerStats({
   broker,
   directory,
@@ -146,6 +150,9 @@ function replicationCondition(spareReplicas: number, lacksReplica: boolean): Top
   return spareReplicas === 0 ? 'at minimum' : 'under-replicated'
 }
 
+/**
+ * The sizes of the logs that this broker leads or, with `everyReplica`, hosts. A survey of all topics' leaders has one row for each topic.
+ */
 async function logStats(
   broker: BrokerNode,
   { topic: wanted, everyReplica }: RequestOf<typeof surveyLogs>,
@@ -211,6 +218,7 @@ function* visibleGroups(
   }
 }
 
+/** Measures the groups' lags. On the wire, the status `falling behind` is `catching up` with the flag `isFallingBehind`. */
 async function groupLags(broker: BrokerNode, views: Iterable<GroupView>): Promise<GroupLagsResponse> {
   const { hasUnavailableGroups } = broker.groups
   const report = await measureGroupLag(broker, views)

@@ -1,4 +1,5 @@
-// Coordinators count transactions. Partition leaders report what consumers wait for, which includes hanging transactions.
+// Defines a broker's Prometheus metrics of transactions. As a coordinator, it counts them. As a partition leader, it reports the open
+// transactions that consumers wait for, which include any that no coordinator will end.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { brokerCounter, brokerGauge } from './broker-metrics.ts'
 import { countWhere, leaderPartitions, partitionLabels } from './hosted-partitions.ts'

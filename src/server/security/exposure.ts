@@ -1,4 +1,5 @@
-// Security checks and warnings for the listeners on a non-loopback address (SEC-06).
+// A listener is *exposed* if it is on a non-loopback address. This file warns of exposed listeners that lack TLS or need no login. It also
+// refuses to start one without TLS on a node that otherwise uses security, unless the operator has allowed that (SEC-06).
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
 import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'

@@ -61,7 +61,10 @@ export class ProviderKeys {
     })
   }
 
-  /** Returns a token's public key. Throws SASL_AUTHENTICATION_FAILED or LOGIN_UNAVAILABLE. */
+  /**
+   * Returns the public key that verifies a token. It refreshes the keys if they are missing or old, or lack the token's key id (`kid`).
+   * Throws SASL_AUTHENTICATION_FAILED or LOGIN_UNAVAILABLE.
+   */
   async find(...lookup: KeyLookupArguments): Promise<Key> {
     if (this.#lastGoodKeys === null) await this.#refresh('done')
     else if (!this.#remoteKeySet.fresh && !this.#refreshFailedWithin(JWKS_REFRESH_COOLDOWN_MS))

@@ -1,4 +1,5 @@
-// Wires up one simulation: virtual time, trace, network, cluster and fault injection. Shared by `simulate` and `npm run sim`.
+// Wires up one simulation, which runs a whole cluster in memory and is determined by its seed. The *kernel* runs all events on virtual
+// time, the *trace* records them, and the *nemesis* injects faults into the network and the nodes. Shared by `simulate` and `npm run sim`.
 
 import { createNodeCpu } from '../../io/platform/node/node-cpu.ts'
 import { createNodeDigest } from '../../io/platform/node/node-crypto.ts'

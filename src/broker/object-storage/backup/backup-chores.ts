@@ -108,7 +108,10 @@ export class BackupChores {
       }
   }
 
-  /** A backup that is running when the store's URL is removed must still fail, or it would pause compaction for ever. */
+  /**
+   * Whether this broker does the chores. It does so even without a store while a backup is uploading: a backup that is running when the
+   * store's URL is removed must still fail, or it would pause compaction for ever.
+   */
   get #isOnDuty(): boolean {
     const { stores, settings, registry, image, nodeId } = this.#context
     const hasWork = stores.own !== null || settings.backup.intervalMs > 0 || this.#backups.some(isUploading)
@@ -129,6 +132,7 @@ export class BackupChores {
     return [...this.#context.image().backups.values()]
   }
 
+  /** Runs each chore that is due once. Resolves to the milliseconds until the next round. */
   async #doChores(task: TaskRun): Promise<number> {
     if (!this.#isOnDuty) return NEVER
     const recheckMs = backoffDelayMs(RECHECK, ++this.#roundsSinceChange)
@@ -166,7 +170,7 @@ export class BackupChores {
 
   #msUntilScheduled(): number {
     const { settings, environment, image } = this.#context
-    // A new cluster may be waiting for a restore, and its empty backup would be the latest in the store.
+    // A cluster without topics schedules no backup. It may be waiting for a restore, and its empty backup would be the latest in the store.
     if (image().topics.size === 0) return Number.POSITIVE_INFINITY
     return msUntilScheduledBackup(this.#backups, settings.backup, environment.clock.wallMs(), () =>
       [...image().topics.values()].every(({ partitions }) =>
@@ -189,7 +193,10 @@ export class BackupChores {
     )
   }
 
-  /** The metadata has fixed the manifest, so every broker writes the same bytes. */
+  /**
+   * Writes the manifest to the store, and then marks the backup as complete. The metadata has fixed the manifest, so every broker writes
+   * the same bytes.
+   */
   async #publish(manifest: BackupManifest): Promise<void> {
     const { backupId, sizeBytes } = manifest
     await (await readyCatalog(this.#context)).write(manifest, MANIFEST_NAME, MANIFEST_FILE, manifest)
@@ -199,7 +206,7 @@ export class BackupChores {
     else log.warn('backup-partial', { backupId, sizeBytes, lacks: describeAffected(manifest.omissions) })
   }
 
-  /** A pinned backup stays complete, so that its restore can be started again. */
+  /** Changes an expired backup's status to `deleting`. A pinned backup stays complete, so that its restore can be started again. */
   async #expire(backupId: string): Promise<void> {
     const context = this.#context
     const { clusterId } = context.image()
@@ -213,6 +220,9 @@ export class BackupChores {
       await commitBackupChange(context, backupId, { type: 'delete' })
   }
 
+  /**
+   * Writes the deletion mark, and then removes the backup from the metadata unless it is pinned. `#deleteUnusedFiles` deletes its files.
+   */
   async #remove(backupId: string): Promise<void> {
     const context = this.#context
     const pins = await (await readyCatalog(context)).markForDeletion({
@@ -224,10 +234,13 @@ export class BackupChores {
     context.environment.log.info('backup-deleted', { backupId })
   }
 
-  /** Lists first and reads the metadata afterwards, so the metadata has every backup that this cluster has begun. */
+  /**
+   * Deletes the files that no backup needs. It lists them first and reads the metadata afterwards, so the metadata has every backup that
+   * this cluster has begun.
+   */
   async #deleteUnusedFiles(): Promise<void> {
     const context = this.#context
-    // No backup can have begun before the probe has succeeded once.
+    // `objectStoreId` is null until a broker has reached the store, and no backup can have begun before that.
     if (context.image().objectStoreId === null || this.#deletionsWait) return
     const catalog = await readyCatalog(context)
     const clusterId = context.image().clusterId!

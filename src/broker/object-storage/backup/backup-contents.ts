@@ -27,8 +27,9 @@ export interface EarlierUploads {
 }
 
 /**
- * Loads the prefixes from this backup's checkpoint, or else from the latest complete backup. Their objects stay even if that backup is
- * deleted now, because no garbage is collected while a backup is running.
+ * Loads the prefixes from this backup's checkpoint (a file with its progress so far), or else from the latest complete backup. Their
+ * objects stay even if that backup is deleted now, because no garbage is collected while a backup is running. If the files are unreadable
+ * for good, it returns no prefixes, and everything is uploaded again.
  */
 export async function loadPrefixes(
   context: BackupContext,
@@ -97,6 +98,9 @@ export function contentsOf({ image }: ClusterCut, uploaded: readonly UploadedPar
   }
 }
 
+/**
+ * Summarizes the contents. The *omissions* are the offsets that a partial backup lacks, as of a partition that was unavailable at the cut.
+ */
 export function manifestOf(
   fields: Pick<BackupManifest, 'clusterId' | 'backupId' | 'cutAtMs' | 'contents'>,
   { image, partitions }: BackupContents,

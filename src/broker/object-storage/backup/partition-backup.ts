@@ -42,7 +42,10 @@ interface Upload extends ManifestContext {
   readonly checkCancelled: () => void
 }
 
-/** Uploads one object below the cut's last stable offset, or everything above it. */
+/**
+ * Uploads the next object of the stable prefix or, as the last step, the whole tail. The result has the prefix to go on from, which is null
+ * if there is none to reuse. The outcome `outdated` means that the log has changed so that the backup needs a new cut.
+ */
 export async function takeUploadStep(
   context: PartitionBackupContext,
   request: RequestOf<typeof backUpPartition>,

@@ -36,6 +36,7 @@ export interface CheckPassOptions {
   readonly onChecked: () => void
 }
 
+/** The objects that one backup has of one partition. */
 interface BackedUpRange {
   readonly backupId: string
   readonly topic: string
@@ -123,6 +124,10 @@ export class CheckPass {
     }
   }
 
+  /**
+   * Checks the objects of the partition's remote log, unless it is being restored (`source` is set), and then those of each backup. If
+   * offsets that were recorded as lost show no damage now, `log-retry` asks the leader to examine them again.
+   */
   async #checkPartition(target: TopicPartition, backedUp: readonly BackedUpRange[]): Promise<void> {
     const { image, damage: reporter } = this.#context
     const check = this.#rangeCheckOf(target)
@@ -165,6 +170,10 @@ export class CheckPass {
     )
   }
 
+  /**
+   * Adds damage to a backup's findings, and records them in the metadata. They are not sent again once they have `hasMore`, which says that
+   * any other partition may be affected too.
+   */
   async #addFindings(backupId: string, found: BackupFindings): Promise<void> {
     const before = this.#findings.get(backupId)
     const findings = mergeFindings(before, found)
@@ -187,6 +196,7 @@ export class CheckPass {
     })
   }
 
+  /** Whether the backup is still complete in the newest metadata, and so not being deleted. */
   #isListed(backupId: string): boolean {
     return this.#context.image().backups.get(backupId)?.status === 'complete'
   }

@@ -44,11 +44,17 @@ interface OpenStore {
   callsInFlight: number
 }
 
-/** The object stores of one broker: its own, and the sources of restores. All their writes and deletions pass one gate. */
+/**
+ * The object stores of one broker: its own, and the sources of restores. It opens them on demand and counts their requests. All their
+ * writes and deletions pass one `StoreGate`, which keeps a cluster from changing objects that another cluster owns.
+ */
 export class ObjectStores {
   /** The store of `remote.storage.url`; null without that setting. */
   readonly own: ObjectStore | null
-  /** The same store without the gate. The gate's decision rests on test objects and ownership claims, so their writes must bypass it. */
+  /**
+   * The same store without the gate. The gate's decision rests on objects that test the store, and on *claims*, the objects that say which
+   * cluster owns it. So their writes must bypass the gate.
+   */
   readonly ungated: ObjectStore | null
   readonly counters: StoreCounters = {
     requests: zeroPerOperation(),
@@ -153,7 +159,7 @@ export class ObjectStores {
     try {
       return await call(store.adapter)
     } catch (error) {
-      // A body also throws when its leader resigns, which is no error of the store.
+      // Count only the store's own errors. The streamed body of an upload also throws, when the partition's leader resigns.
       if (error instanceof VltavaError && error.code.startsWith('REMOTE_')) this.counters.errors[operation]++
       throw error
     } finally {

@@ -40,7 +40,7 @@ export interface Garbage {
 }
 
 interface Search extends GarbageSearch {
-  /** Whether everything counts that the metadata does not reach, even if a commit could still name it. */
+  /** Set by `findUnknownObjects`: every object that no manifest reaches is returned, even one that a leader could still commit. */
   readonly findsUnknown?: boolean
 }
 
@@ -49,7 +49,10 @@ interface ListedPartition extends Omit<Garbage, 'key'> {
   readonly candidates: GarbageCandidates
 }
 
-/** @throws VltavaError if the contents of a backup cannot be read, since they could refer to any object. */
+/**
+ * Returns the keys that may be deleted. The `owner` of each is its partition in the metadata, or `deleted` if the topic is gone.
+ * @throws VltavaError if the contents of a backup cannot be read, since they could refer to any object.
+ */
 export async function findGarbage(search: Search, keys: readonly string[]): Promise<Garbage[]> {
   const { store, cpu, clusterId } = search
   const byDirectory = groupByPartition(search, keys)
@@ -86,7 +89,10 @@ export function findUnknownObjects(
   return findGarbage({ ...search, onUnreadable, findsUnknown: true }, keys)
 }
 
-/** Includes the complete backups that the metadata has never had, because nobody has asked to delete those. */
+/**
+ * The manifests of the backups whose objects must stay. They include the complete backups that the metadata has never had, because nobody
+ * has asked to delete those.
+ */
 async function* keptBackups(
   catalog: BackupCatalog,
   { clusterId, image }: GarbageSearch,
@@ -135,6 +141,7 @@ function findOwner(image: ClusterImage, partition: TopicPartition): ObjectOwner 
   return deletedTopics.has(partition.topicId) || deletedTopics.size >= DELETED_TOPICS_MAX ? 'deleted' : null
 }
 
+/** Removes from the candidates every object that the range's manifests reach. If a manifest is unreadable, it removes all candidates. */
 async function keepRange(
   { store, cpu, onUnreadable, onLostManifest, findsUnknown }: Search,
   { directory, candidates }: ListedPartition,

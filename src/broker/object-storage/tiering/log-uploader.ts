@@ -15,7 +15,10 @@ import { UPLOAD_READ_BYTES } from '../../../model/object-storage/upload-limits.t
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { Replica } from '../../partition/replica-read.ts'
 
-/** Without its own `read` and `abortedIn`, an upload must end at or below the last stable offset. */
+/**
+ * The offsets to upload. `read` and `abortedIn` can supply the batches and their aborted transactions in place of the log. Without them, an
+ * upload must end at or below the last stable offset.
+ */
 export interface Upload
   extends Pick<WriteContext, 'objects' | 'tag'>,
     Partial<Omit<ObjectSource, 'throttle' | 'release'>> {
@@ -81,7 +84,7 @@ export class LogUploader {
     return (bytes, pass) => {
       hasChecksumPass ||= pass === 'checksum'
       const share = pass === 'send' && !hasChecksumPass ? 2 / 3 : 1 / 3
-      // A store ends a request that makes no progress.
+      // Limit the waits after the scan, because a store ends a request that makes no progress.
       const waitMaxMs = pass === 'scan' ? undefined : this.#options.settings.remote.access.timeoutMs / 4
       return this.throttle(bytes * share, waitMaxMs)
     }
@@ -97,7 +100,10 @@ export async function readForUpload(
   return (await replica.read({ ...PIECE, offset, endOffset, isolation: 'highWatermark' })).batches
 }
 
-/** Takes the aborted transactions from the reads of the first pass, because the log's index forgets those of deleted records. */
+/**
+ * Reads an upload's batches from the replica. It takes the aborted transactions from the reads of the first pass, because the log's index
+ * forgets those of deleted records.
+ */
 function logSource(
   replica: Replica,
   { collectsAborted }: { readonly collectsAborted: boolean },

@@ -31,9 +31,13 @@ export class TestObjects {
     return this.#refusal
   }
 
-  /** Resolves to the key of an object that exists, and that is new unless too many are left. */
+  /**
+   * Deletes the earlier test objects, writes a new one, and resolves to its key. If too many could not be deleted, it resolves to the key
+   * of one of those instead.
+   */
   async write(): Promise<string> {
-    // A directory store does not exist before its first write. Any other failure comes again below.
+    // Ignore a failed first listing: a store in a local directory does not exist before its first write. Any other failure comes again
+    // below.
     if (!this.#hasListed) await this.#list().catch(() => {})
     await this.deleteAll()
     if (this.#keys.size >= LEFTOVERS_MAX) await this.#list()

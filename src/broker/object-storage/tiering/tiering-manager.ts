@@ -1,5 +1,8 @@
-// Runs the uploads and the retention of a broker's tiered partitions (Kafka: RemoteLogManager). The periodic check never waits for
-// the store: it only queues the partitions that have work, and a limited number of them run at once.
+// Runs the uploads and the retention of a broker's tiered partitions (Kafka: RemoteLogManager). A periodic check, which never waits for the
+// store, queues two kinds of work:
+// - Each partition led here has a `TieredLeader`, whose *steps* upload, repair or expire objects. A limited number of steps run at once.
+// - *Local retention* deletes a replica's old segments, on followers too, after reading the objects that have the same records.
+// Local retention pauses while the `probe`, this broker's test of the store, reports a problem.
 
 import { AssertionError } from '../../../base/assert.ts'
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
@@ -48,7 +51,7 @@ export class TieringManager {
   readonly #leaders = new Map<Partition, TieredLeader>()
   readonly #loadingLeaders = new WeakMap<Partition, LoadingLeader>()
   readonly #queue = new Set<TieredLeader | LoadingLeader>()
-  /** The replicas with expired segments, whose objects have yet to be confirmed. */
+  /** The replicas with segments that local retention may delete, once it has read their objects and found them intact. */
   readonly #expired = new Set<Partition>()
   readonly #localDeletions: TaskLoop
   #runningSteps = 0
@@ -119,7 +122,10 @@ export class TieringManager {
     return leader?.deleteBefore(offset).finally(() => this.#schedule(leader)) ?? null
   }
 
-  /** A leadership keeps its TieredLeader after tiering is turned off, because one of its commits may still be in flight. */
+  /**
+   * Returns the partition's TieredLeader, and creates it on first use. null unless this broker leads a partition that is tiered or has
+   * objects. A leadership keeps its TieredLeader after tiering is turned off, because one of its commits may still be in flight.
+   */
   #leaderOf(partition: Partition): TieredLeader | null {
     const { leader: role, remote } = partition
     if (role === null) return null
@@ -132,6 +138,10 @@ export class TieringManager {
     return leader
   }
 
+  /**
+   * A *loading leader* is elected, but cannot take its role, because objects that it must load first are damaged. Its steps repair them.
+   * Returns null unless this broker is in that state for the partition.
+   */
   #loadingLeaderOf(partition: Partition): LoadingLeader | null {
     if (partition.remote?.remoteLog.damage === undefined || partition.remote.problem === null) return null
     const known = this.#loadingLeaders.get(partition)
@@ -202,6 +212,7 @@ export class TieringManager {
     return NEVER
   }
 
+  /** The offset below which the local retention limits let the replica delete its segments; null if all stay. */
   async #expiredBelow(partition: Partition, time: RetentionClockReading): Promise<Offset | null> {
     const configs = this.#tieredConfigsOf(partition)
     return configs === null
@@ -209,7 +220,10 @@ export class TieringManager {
       : await planLocalRetention(partition, { ...localRetentionOf(configs), time })
   }
 
-  /** Resolves to whether another step is due. */
+  /**
+   * Deletes the oldest expired segments whose objects are intact. It deletes nothing unless the cluster owns its part of the store, because
+   * another owner could delete the objects. Resolves to whether more segments are due.
+   */
   async #applyLocalRetention(partition: Partition): Promise<boolean> {
     const { clockCheck, guard, probe } = this.#options
     const plannedBelow = await this.#expiredBelow(partition, await clockCheck.now())
@@ -217,7 +231,7 @@ export class TieringManager {
     const stepEnd = await endOfFirstSegments(partition.log, LOCAL_DELETION_STEP_BYTES)
     const expiredBelow = Math.min(plannedBelow, stepEnd)
     const storedBelow = await guard.deletableBelow(partition.log, expiredBelow)
-    // The store may have been slow enough for an operator to raise the limits.
+    // Plan again, because an operator may have raised the retention limits while the objects were read.
     const offset = Math.min(storedBelow, (await this.#expiredBelow(partition, await clockCheck.now())) ?? 0)
     const previousStartOffset = partition.log.localLogStartOffset
     await partition.remote?.deleteLocalBefore(offset)
@@ -234,6 +248,7 @@ export class TieringManager {
     this.#services.warnings.warn('retention-failed', { topicId, partition, error })
   }
 
+  /** Queues the leader if it has work, and starts the steps of queued leaders up to the limit of concurrent uploads. */
   #schedule(leader: TieredLeader | LoadingLeader): void {
     if (this.#options.tasks.isStopped) return
     if (leader.hasWork) this.#queue.add(leader)

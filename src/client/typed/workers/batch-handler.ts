@@ -62,6 +62,10 @@ class BatchCall {
     this.#isReplay = first.topic !== parts.options.topic
   }
 
+  /**
+   * Before a retry or a replay of dead letters, it first finds the records whose key was erased meanwhile. Returns a promise only if a step
+   * is asynchronous.
+   */
   run(): unknown {
     if (!this.#isReplay && this.#context.isRetry !== true) return this.#deliver()
     const { context, options } = this.#parts
@@ -121,6 +125,7 @@ class BatchCall {
     return andThen(this.#decode(source), (record) => Object.assign(record, { raw }))
   }
 
+  /** Leaves the record at `index` and all later ones to the next call. If it is the first record, this call fails for it alone. */
   #endAtUndecodable(index: number, thrown: unknown): unknown {
     this.#context.batch?.shortenCall(Math.max(1, index))
     if (index > 0) return undefined

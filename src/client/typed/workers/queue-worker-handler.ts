@@ -1,4 +1,6 @@
-// Adapts a typed handler and its callbacks to a queue consumer, which knows only raw records.
+// Adapts a typed handler and its callbacks to a queue consumer, which knows only raw records. A `Deliver` function decodes one record and
+// calls the handler. Its `raw` is the record as fetched, and `source` is the same object unless the record is a *replay*: a dead letter
+// that was sent back for another try. Then `source` describes the original.
 import { isPromiseLike } from '../../../base/async/maybe-async.ts'
 import type { Log } from '../../../base/log.ts'
 import { describeThrown } from '../../groups/failure-reason.ts'
@@ -57,6 +59,7 @@ export interface QueueHandlerParts extends Omit<DeliveryParts, 'decoder'> {
   readonly resultWriter: ResultWriter | null
 }
 
+/** With the option `results`, wraps the handler so that its progress and its result are written to the results topic. */
 function createResultDeliver(parts: DeliveryParts, resultWriter: ResultWriter | null): Deliver {
   if (resultWriter === null) return createDeliver(parts, { isQueue: true })
   return (source, raw, context) => {
@@ -65,6 +68,7 @@ function createResultDeliver(parts: DeliveryParts, resultWriter: ResultWriter | 
   }
 }
 
+/** A replay whose key could be erased runs under a `ReplayWatch`, which cancels the handler if the original is erased meanwhile. */
 function createQueueDeliver(parts: DeliveryParts, resultWriter: ResultWriter | null): Deliver {
   const deliver = createResultDeliver(parts, resultWriter)
   const deliverReplay: Deliver = async (source, raw, context) => {

@@ -1,5 +1,11 @@
-// The records of share groups in __consumer_offsets (docs/reference/storage-format.md). They are framed like Kafka's, with key
-// types far above those that Kafka has assigned, so that its tools skip them.
+// Encodes and decodes the records in which the coordinator stores queues (share groups) in __consumer_offsets. They are framed like
+// Kafka's, with key types far above those that Kafka has assigned, so that its tools skip them. docs/reference/storage-format.md has the
+// layout.
+//
+// A queue has one record for its epoch, and one for each member, for each topic (its options, and where it starts), and for each share
+// partition. The last has a *snapshot* of its jobs' states, which is opaque here; a *patch* is a change of that snapshot. `permits` counts
+// what the leader may deliver under a concurrency or rate limit. `retry-progress` is a group's progress in its topic of replayed dead
+// letters.
 
 import type { Decoder } from '../../../formats/kafka-wire/codec/decode.ts'
 import { Encoder, ON_HEAP_BUFFER_MAX_BYTES } from '../../../formats/kafka-wire/codec/encode.ts'

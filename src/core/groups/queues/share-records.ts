@@ -1,4 +1,5 @@
-// The records that persist a share group. As for other groups, only the last value of each key matters.
+// The types of the records in which the coordinator stores a queue (a share group) in __consumer_offsets. As for other groups, only the
+// last value of each key matters.
 import type { LeaderEpoch, TopicId, TopicName, TopicPartition } from '../../../model/ids.ts'
 import type { QueueProtocol } from '../../../model/queues/queue-config.ts'
 import type { QueueOptions, QueueStart } from '../../../model/queues/queue-policy.ts'
@@ -13,7 +14,10 @@ export interface ShareMemberMetadata {
   readonly topics: readonly TopicName[]
 }
 
-/** `start` applies only to the partitions that existed at the first subscription. All others begin at the log start (Q-20). */
+/**
+ * Where a queue begins to read a topic. `start` applies only to the partitions that existed at the first subscription, as given by
+ * `topicId` and `partitionCount`. All others begin at the log start (Q-20).
+ */
 export interface StartRule {
   readonly topicId: TopicId | null
   readonly partitionCount: number
@@ -56,6 +60,7 @@ export interface StoredPermits {
 }
 
 export interface StoredSharePartition {
+  /** Rises with each load by a leader and with each reset. The coordinator refuses writes with another state epoch. */
   readonly stateEpoch: number
   /** With `loadSequence`, identifies the last time that a leader loaded the state. Both are -1 before the first load. */
   readonly leaderEpoch: LeaderEpoch
@@ -84,7 +89,10 @@ export type ShareRecord = { readonly groupId: string } & (
   | ({ readonly type: 'share-patch'; readonly value: StoredSharePartition | null } & PatchSlot)
 )
 
-/** The progress that a group of either kind has left in a retry topic. A committed offset is stored as a state that starts there. */
+/**
+ * The progress that a consumer group or a queue has left in a *retry topic*, through which its replayed dead letters reach it. A committed
+ * offset is stored as a state that starts there.
+ */
 export interface RetryProgressRecord extends TopicPartition {
   readonly type: 'retry-progress'
   readonly groupId: string

@@ -3,7 +3,7 @@
 // voters, and then its new directory is added.
 //
 // Each step is one committed change, and follows from the metadata and from which controllers respond. So a new active controller continues
-// where the previous one stopped.
+// where the previous one stopped. The image's `voteChanges` has the last change of each node's vote.
 import type { DirectoryId, NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
 import { AUTO_JOIN_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
@@ -125,6 +125,10 @@ export function canRecordVoteChanges({ nodesBelowVersion }: QuorumContext): bool
   return nodesBelowVersion(AUTO_JOIN_METADATA_VERSION).length === 0
 }
 
+/**
+ * Says why each learner has no vote. Only one that is `joining` gets a vote. `removed` is an operator's choice. The state `standby` is
+ * unrelated to standby nodes: it means that one more voter would not make the quorum safer.
+ */
 function learnerStates(
   context: QuorumContext,
   { controllers, configured, initialVoters }: QuorumObservation,

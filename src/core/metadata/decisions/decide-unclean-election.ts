@@ -76,6 +76,10 @@ export function* selectPartitions(
   }
 }
 
+/**
+ * Chooses the leader, and lists what each replica and standby would lose. A replica `isEligible` if it is known to have every acknowledged
+ * record: it is in the ELR, and crash recovery has not truncated its log (`droppedTails`).
+ */
 export function planUncleanElection(
   image: ClusterImage,
   { target, wanted, survey }: UncleanElection,
@@ -141,7 +145,10 @@ export function decidePlannedElections(
   return electionsDecision(context, results)
 }
 
-/** The caller has seen no plan, so a named replica is refused if a running one has more, or may soon report more. */
+/**
+ * Elects in a single request. The caller has seen no plan, so a named replica is refused if a running one has more, or may soon report
+ * more.
+ */
 export function electWithoutPlan(context: DecisionContext, election: UncleanElection): ElectionOutcome {
   const { target, survey } = election
   const plan = planUncleanElection(context.image, election)
@@ -219,6 +226,7 @@ function chooseLeader(
   return refusal(target, `${conflict} To give them up, name the replica to elect (--to ${choice.brokerId}).`)
 }
 
+/** Chooses the named replica if it can lead, or else the one with the most recent log. It refuses to choose among observers alone. */
 function chooseReplica(
   target: TopicAndPartitionImage,
   logs: readonly ReplicaLog[],

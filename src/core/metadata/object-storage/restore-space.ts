@@ -1,4 +1,5 @@
-// Decides which restored topics fit on the disks of the brokers that get their replicas.
+// A restored topic is either *downloaded* to the disks of its replicas, or *left in place*: brokers then read its records from the object
+// store. This file decides which topics fit on the disks. A restore creates its partitions in *steps*, each a batch of metadata records.
 import { groupBy } from '../../../base/group-by.ts'
 import { type NodeId, partitionKey, type TopicId } from '../../../model/ids.ts'
 import type { DiskBudget } from '../../../model/object-storage/restore-change.ts'
@@ -23,9 +24,9 @@ export function downloadableBytes(spareBytes: number): number {
 }
 
 /**
- * Turns on the download of the candidates that fit, smallest first. A topic fits with all partitions of the step, or not at all.
- * Unfinished downloads count in full, since the metadata does not have their progress. Unknown free space is no limit.
- * @param records those of a step, in which only the topics that must be downloaded are marked
+ * Turns on the download of the candidates that fit, smallest first. A topic fits with all partitions of the step, or not at all. Unfinished
+ * downloads count in full, since the metadata does not have their progress. Unknown free space is no limit.
+ * @param records the records of one step. So far only the topics that must be downloaded are *marked*, with `source.download`.
  */
 export function downloadWhatFits(
   image: ClusterImage,
@@ -93,6 +94,7 @@ function downloadsOf(records: readonly MetadataRecord[]): (Download & { readonly
   })
 }
 
+/** The partitions that a running restore downloads, and those that were left in place and are being downloaded now. */
 function* unfinishedDownloads({ topics }: ClusterImage): Iterable<Download> {
   for (const { topicId, partitions, configs } of topics.values())
     for (const { replicas, remoteLog } of partitions)

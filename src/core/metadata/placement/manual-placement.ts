@@ -12,6 +12,10 @@ interface ExpectedCounts {
   readonly replicationFactor: number
 }
 
+/**
+ * Validates the replicas that a request names for new partitions, in place of the controller's own placement. Returns them with the
+ * inactive brokers moved to the end, where enough others are active.
+ */
 export function checkedAssignments(
   image: ClusterImage,
   assignments: Assignments,

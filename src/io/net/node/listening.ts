@@ -1,3 +1,5 @@
+// What a node's listeners have in common: their *capacity*, the limits on connections and memory that several of them can share, and the
+// binding of a port.
 import type { AddressInfo, Server } from 'node:net'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'

@@ -81,6 +81,9 @@ export class ReceiveBufferPool implements ReceiveBuffers {
     this.#spareIfUnused(buffer, use)
   }
 
+  /**
+   * Copies batches into one buffer of their own, and reports the originals as written. A single part that nearly fills its buffer stays.
+   */
   move(parts: readonly Uint8Array[]): Uint8Array {
     const sizeBytes = parts.reduce((sum, { length }) => sum + length, 0)
     if (parts.length === 1 && parts[0]!.buffer.byteLength <= sizeBytes * OVERSIZE_FACTOR_MAX) return parts[0]!
@@ -104,6 +107,7 @@ export class ReceiveBufferPool implements ReceiveBuffers {
     return loan
   }
 
+  /** Lends a copy in a buffer of its own, which becomes a spare when the loan ends. */
   lendCopy(view: Uint8Array): Uint8Array {
     const copy = this.take(view.length)
     copy.set(view)

@@ -43,6 +43,7 @@ export interface WsChannelOptions {
   readonly corkMode: CorkMode
   readonly remoteAddress: string
   readonly dialedUrl?: string | null
+  /** The client's first message, if it came with the HTTP upgrade request. */
   readonly earlyHello?: Uint8Array | undefined
   readonly clock: Clock
   readonly codecs: GeneratedCodecs
@@ -181,6 +182,9 @@ export class WsChannel implements Channel, LivenessSignals {
     return this.#memoryAccount ?? undefined
   }
 
+  /**
+   * Reserves a connection slot for a client or another node (`peer`), and starts to count a client's request memory. False if none is free.
+   */
   admit(caller: 'client' | 'peer'): boolean {
     if (this.#reserveConnectionSlot?.(caller) === false) return false
     if (caller === 'client' && this.#memoryPool !== undefined) {

@@ -1,5 +1,7 @@
-// Tunnels between two nodes through a third. The relaying node connects to the target and forwards messages without decoding
-// them. When either side closes it closes the other, so the target detects a dead caller as quickly as on a direct connection.
+// Tunnels between two nodes through a third, as for a broker that cannot reach the active controller directly. The *carrier* is the
+// caller's connection to the relaying node, and can hold several tunnels. The relaying node connects to the target and forwards messages
+// without decoding them. When either side closes it closes the other, so the target detects a dead caller as quickly as on a direct
+// connection.
 import type { Clock } from '../../../base/clock.ts'
 import { closeRelay, openRelay, relayMessage } from '../../../formats/protocol/relay.ts'
 import { VltavaError } from '../../../model/errors.ts'

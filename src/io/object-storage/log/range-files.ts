@@ -1,5 +1,8 @@
 // Verifies whole objects of a partition's log in the object store, and copies the objects of a restored partition from the backup (its
 // source) to its own directory. Both bypass the cache: the cache would hide a lost object, and these reads would evict everything else.
+//
+// A *range* is a tree of manifests. Its leaves, at level 0, are the *data objects* with the batches. Each has an `.index` object, which
+// divides it into checksummed blocks.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import {
   decodeManifest,

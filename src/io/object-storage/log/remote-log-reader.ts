@@ -70,6 +70,7 @@ export class RemoteLogReader {
   readonly buffers: ReadBuffers
   readonly #environment: RemoteLogReaderOptions['environment']
   readonly #cache: ObjectCache
+  /** Recognizes consecutive reads of a partition as one *stream*, and decides how many bytes to fetch ahead of it (its window). */
   readonly #streams: ReadStreams
   readonly #counters = { hits: 0, misses: 0, fetchedBytes: 0 }
 
@@ -185,7 +186,10 @@ export class RemoteLogReader {
     return new CachedObjects(context, this.#cache, this.#counters)
   }
 
-  /** A chunk counts as consumed only once a read starts after it, because a fetch may repeat its read. */
+  /**
+   * Moves the stream past a read, and tells the cache that its previous chunk is consumed. A chunk counts as consumed only once a read
+   * starts after it, because a fetch may repeat its read.
+   */
   #advance(stream: ReadStream, { batches, nextOffset }: RemoteRead, chunkKey: string): void {
     if (stream.chunkKey !== null && stream.chunkKey !== chunkKey) this.#cache.markConsumed(stream.chunkKey)
     stream.chunkKey = chunkKey

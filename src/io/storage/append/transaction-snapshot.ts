@@ -17,6 +17,11 @@ const ABORT_COLUMNS = ['producerId', 'firstOffset', 'lastOffset'] as const
 const FILE_COLUMNS = ['firstOffset', 'baseOffset', 'endOffset', 'checksum'] as const
 const REBUILD_COLUMNS = ['fromOffset', 'validBelow'] as const
 
+/**
+ * `open` and `ended` are the offset ranges of transactions. The index of aborted transactions has its recent entries in `aborted`, and the
+ * older ones in the `.txnindex` files that `indexFiles` lists. `rebuild` is the part of the state that must be read from the log again. An
+ * open transaction wholly below `unconfirmedBelow` may never get its commit or abort marker.
+ */
 export function encodeTransactions(snapshot: TransactionSnapshot): unknown {
   const { open, ended, aborted, pendingRebuild, unconfirmedBelow, lastMarkerOffset } = snapshot
   return {

@@ -104,7 +104,10 @@ export class DirectoryFiles {
     return marker?.brokerEpoch ?? null
   }
 
-  /** Whether the previous run stopped cleanly before other replicas had confirmed the logs of an unclean start. */
+  /**
+   * After an unclean start, any log may be an old copy from a restored disk. It is *unconfirmed* until another replica has vouched for it.
+   * This says whether the previous run still had such logs at its clean stop.
+   */
   get hadUnconfirmedLogs(): boolean {
     return this.#hadUnconfirmedLogs
   }
@@ -141,6 +144,7 @@ export class DirectoryFiles {
     this.#isNewDisk = false
   }
 
+  /** The offset below which the log was known to be fsynced in its segments, as of the last checkpoint. */
   recoveryPoint(key: PartitionKey): Offset {
     return this.#recoveryPoints.get(key) ?? 0
   }
@@ -187,7 +191,7 @@ export class DirectoryFiles {
     }
   }
 
-  /** On a full disk, the next checkpoint saves the value. */
+  /** Saves a high watermark at once. On a full disk it does not throw, and the next checkpoint saves the value. */
   async saveHighWatermark(key: PartitionKey, offset: Offset): Promise<void> {
     this.#highWatermarks.set(key, offset)
     await this.#saveCheckpoint(this.#highWatermarksFile).catch(() => this.#options.failure.throwIfFailed())
@@ -200,7 +204,7 @@ export class DirectoryFiles {
     const version = this.#highWatermarksVersion
     await this.#saveIfChanged(version > this.#savedHighWatermarksVersion, this.#highWatermarksFile)
     this.#savedHighWatermarksVersion = version
-    // On a full disk, the next checkpoint tries again.
+    // Record that the disk is no longer new. If it is full, the next checkpoint tries again.
     if (this.#isSavedAsNewDisk && !this.#isNewDisk)
       await this.#brokerEpochWrites
         .run(() => this.#saveBrokerEpoch(this.#brokerEpoch!))

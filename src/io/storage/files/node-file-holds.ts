@@ -36,7 +36,10 @@ export const NODE_FILE_HOLDS: FileHolds | undefined =
         isHeld: isFileHeld,
       }
 
-/** See `FileHolds.isHeld`. Always null on Linux. */
+/**
+ * Whether the file is held; null if it is missing or cannot be probed, and always on Linux. Only false is proof, because another program
+ * may have the file open.
+ */
 export function isFileHeld(path: string): boolean | null {
   if (FLAGS === undefined) return null
   try {
@@ -47,6 +50,9 @@ export function isFileHeld(path: string): boolean | null {
   }
 }
 
+/**
+ * Creates and holds the file, and returns the function that ends the hold. Returns null, and leaves no file, if the volume has no holds.
+ */
 function holdFile(path: string, flags: HoldFlags): (() => void) | null {
   try {
     const fd = openSync(path, constants.O_RDONLY | constants.O_CREAT | flags.hold, 0o640)

@@ -77,6 +77,7 @@ class NodeFileHandle implements FileHandle {
     this.#fd = fd
   }
 
+  /** A *lookup* is a small read that the page cache will probably serve. It runs synchronously while `InlineReads` finds that faster. */
   read(target: Uint8Array, position: number, isLookup = false): Promise<number> {
     return new Promise((resolve, reject) => {
       const length = Math.min(target.length, IO_SYSCALL_MAX_BYTES)
@@ -149,7 +150,7 @@ export class NodeFileSystem implements FileSystem {
     )
   }
 
-  /** Linux only: on macOS, O_DSYNC leaves the bytes in the drive's cache. */
+  /** Opens a file whose writes are durable when they return. Linux only: on macOS, O_DSYNC leaves the bytes in the drive's cache. */
   readonly openWriteThrough =
     process.platform === 'linux'
       ? async (path: string): Promise<FileHandle> =>
@@ -200,6 +201,7 @@ export class NodeFileSystem implements FileSystem {
     return chmodAsync(directory, 0o700)
   }
 
+  /** Returns what tells a directory from a copy of it: its inode and, where it is reliable, its creation time. */
   async identify(directory: string): Promise<DirectoryIdentity> {
     const { ino, birthtimeNs, ctimeNs } = await stat(directory, { bigint: true })
     // Without a creation time, Node reports 0 or the time of the last change. On macOS and Windows a copy can keep the

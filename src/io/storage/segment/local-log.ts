@@ -53,6 +53,7 @@ export class LocalLog implements LogSegments {
     )
   }
 
+  /** Increases when records are removed or moved to another file. A read that overlaps such a change must retry. */
   get generation(): number {
     return this.#generation
   }
@@ -195,8 +196,8 @@ export class LocalLog implements LogSegments {
   }
 
   /**
-   * Seals the active segment and starts a new one. The caller must flush first: recovery treats invalid bytes in a segment that
-   * has a successor as corruption, not as a torn tail.
+   * Seals the active segment, so that it takes no more appends, and starts a new one. The caller must flush first: recovery treats invalid
+   * bytes in a segment that has a successor as corruption, not as the remains of an interrupted write.
    */
   async roll(baseOffset: Offset): Promise<void> {
     const { fileSystem, failure } = this.context

@@ -1,4 +1,5 @@
-// A file that appears open to its users, although the FilePool may close its descriptor while it is idle.
+// A broker can have more segment files than file descriptors. So a file only appears open to its users: while it is idle, the FilePool may
+// *evict* it, which fsyncs it and closes its descriptor. The next call opens it again.
 import type { OpenMode } from '../files/file-system.ts'
 import type { FsyncGuardedFileHandle } from '../files/fsync-guarded-file-system.ts'
 

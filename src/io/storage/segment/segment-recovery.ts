@@ -23,6 +23,7 @@ export interface RecoveryOptions extends ValidationContext {
   readonly open: OpenSegment
   /** All records below this offset were flushed. */
   readonly recoveryPoint: Offset
+  /** Whether to report corruption in the result, for a repair from another replica, instead of throwing. */
   readonly toleratesCorruption: boolean
   /** Called before truncating bytes that may have been acknowledged, so that the caller can record that durably. */
   readonly beforeTruncate: () => Promise<void>
@@ -78,7 +79,10 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
   }
 }
 
-/** Indexes the batches from the last index entry to the recovery point. Reports corruption only if their headers are inconsistent. */
+/**
+ * Indexes the batches from the last index entry to the recovery point. Reports corruption only if their headers are inconsistent. The
+ * result's `end` is null if the corruption reaches the end of the file.
+ */
 async function scanFlushedRange(options: RecoveryOptions, recoveryPoint: Offset): Promise<VerifyResult> {
   const { open } = options
   const start = { ...open.truncateIndexes(recoveryPoint), leaderEpoch: -1 }
@@ -140,6 +144,10 @@ interface UnflushedRangeScanResult extends VerifyResult {
   readonly tornWriteReason: string | null
 }
 
+/**
+ * Validates and indexes the batches after the recovery point. Invalid bytes are corruption if the log goes on behind them. Otherwise they
+ * are a *torn tail*, the remains of a write that a crash interrupted.
+ */
 async function verifyUnflushedRange(
   options: RecoveryOptions,
   start: BatchScanPosition,
