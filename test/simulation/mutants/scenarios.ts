@@ -87,7 +87,6 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   U1: scenario('core/queues/model', /Q-11/),
   U2: scenario('broker/queues/share-manager', /letters with the record/),
   U3: scenario('core/queues/response-batches', /Q-14/),
-  U4: scenario('broker/queues/share-manager', /Q-02/),
   U5: scenario('core/queues/model', /Q-11/),
   U6: scenario('core/queues/share-partition', /a failover during a backoff/),
   U7: scenario('broker/timers/faults.slow', /no timer is early/),
@@ -125,5 +124,5 @@ export const WITHOUT_QUICK_TEST: readonly string[] = [
   // These cost availability, speed, a good placement or the accuracy of a report, but no record.
   ...['F8', 'G7', 'L1', 'P5', 'SB3', 'U14'],
   // These show only in a long run, or in a test that injects a fault at each step.
-  ...['M21b', 'M35', 'U7', 'U8', 'U10', 'U11'],
+  ...['M21b', 'M35', 'U4', 'U7', 'U8', 'U10', 'U11'],
 ]
