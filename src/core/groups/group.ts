@@ -237,8 +237,8 @@ export class Group {
     const checked = positions.map((entry) => {
       const info = ctx.catalog.byId(entry.topicId)
       const topic = info?.name ?? ''
-      // A starting offset is skipped if there is a committed or a pending one. Overriding a pending one would process the transaction's
-      // input again.
+      // A starting offset is skipped if the group has committed in the topic, or has a pending offset for the partition. Overriding a
+      // pending one would process the transaction's input again.
       if (initial && (this.offsets.hasTopic(topic) || this.offsets.isUnstable(topic, entry.partition)))
         return null
       let error = validateOffset(entry, info, mayCommit, ends)

@@ -8,8 +8,8 @@ import { EDGE_KIND_BITS, type OperationGraph, operationGraph } from './operation
 import { strongComponents } from './strong-components.ts'
 
 /**
- * The nodes of the graph are operations. A write-write edge (`ww`) leads from a send to the next one in the same log, and a write-read edge
- * (`wr`) from a send to an operation that read its record. `strongComponents` gives -1 for a node that is on no cycle.
+ * The graph orders operations. A write-write edge (`ww`) leads from a send to the next one in the same log, and a write-read edge (`wr`)
+ * from a send to an operation that read its record.
  */
 interface CycleSearch {
   readonly name: 'G0' | 'G1c'

@@ -43,7 +43,7 @@ export class EndedTransactions {
     if (this.#ranges.length > EXACT_RANGES + MERGED_RANGES_MAX) this.#mergeOnePair(highWatermark)
   }
 
-  /** Where the oldest transaction began that was still open at `offset`; `offset` itself if none was. */
+  /** Where the oldest transaction began that was still open at `offset`; `offset` itself if none was. A merged range can make it lower. */
   firstOffsetOpenAt(offset: Offset): Offset {
     const ranges = this.#ranges
     let lowest = offset

@@ -125,8 +125,8 @@ export class TransactionState {
   }
 
   /**
-   * The first offset of the oldest transaction that has no marker below the high watermark, or else the high watermark. It may be below the
-   * log start offset.
+   * The first offset of the oldest transaction that has no marker below the high watermark, or else the high watermark. Merged ranges and a
+   * pending rebuild can make it lower. It may be below the log start offset.
    */
   lastStableOffset(highWatermark: Offset): Offset {
     this.#lastHighWatermark = highWatermark

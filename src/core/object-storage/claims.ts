@@ -85,7 +85,7 @@ export interface ClaimFacts {
   readonly hasWaited: boolean
 }
 
-/** Which claim the cluster may make now. `waitingSince` is null unless a tentative claim is waiting to become firm. */
+/** Which claim the cluster may make now. `waitingSince` is set while deletions wait for a firm claim, as after a forced recovery. */
 export function planClaim({ ownership, rivals, match, hasWaited }: ClaimFacts): ClaimPlan {
   const isSettled = match === 'restarted' && ownership.waitingSince === null
   // A cluster that has never claimed has no better right than the one that was first.

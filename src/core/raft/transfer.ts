@@ -6,9 +6,7 @@ import type { RaftState } from './raft-state.ts'
 import { becomeFollower } from './transitions.ts'
 import type { LeaderTransferResult } from './types.ts'
 
-/**
- * Begins a transfer to the voter `to`. Proposals are blocked while the target catches up, so one that lags or does not respond is refused.
- */
+/** Proposals are blocked while the target catches up, so a target that lags or does not respond is refused. */
 export function startLeaderTransfer(raft: RaftState, to: number): LeaderTransferResult {
   const { roleState, nowMs, config } = raft
   if (roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }

@@ -45,7 +45,10 @@ export function checkPoint(point: PartitionPoint, log: StandbyLog): PointCheck {
   return { state: log.flushedOffset < endOffset ? 'unflushed' : 'reached' }
 }
 
-/** Whether the log has the cut's last record. Two logs with a record of the same leader epoch at the same offset are equal up to there. */
+/**
+ * Whether the log reaches the end of the cut, and has the cut's last record unless it has deleted that offset. Two logs with a record of
+ * the same leader epoch at the same offset are equal up to there.
+ */
 export function endsAsPoint({ endOffset, lastEpoch }: PartitionPoint, log: LogRange): boolean {
   if (log.logEndOffset < endOffset) return false
   return (

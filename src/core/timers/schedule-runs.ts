@@ -48,7 +48,7 @@ interface DueRun {
   readonly countMax: number
 }
 
-/** Of the runs that are due, only the oldest that is not later than `skipIfLateMs` is published, and the others are skipped (JOB-10). */
+/** Of the runs that are due, only the oldest that is at most `skipIfLateMs` late is published, and the others are skipped (JOB-10). */
 export function planRun(
   nextTime: NextTime,
   { everyMs, skipIfLateMs }: Pick<TimerSchedule, 'everyMs' | 'skipIfLateMs'>,

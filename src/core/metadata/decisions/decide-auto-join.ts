@@ -127,7 +127,7 @@ export function canRecordVoteChanges({ nodesBelowVersion }: QuorumContext): bool
 
 /**
  * Says why each learner has no vote. Only one that is `joining` gets a vote. `removed` is an operator's choice. The state `standby` is
- * unrelated to standby nodes: it means that one more voter would not make the quorum safer.
+ * unrelated to standby nodes: it means that the quorum is full, or would have exactly two voters, which tolerate no failure either.
  */
 function learnerStates(
   context: QuorumContext,

@@ -69,7 +69,7 @@ interface SuccessorCandidate {
   readonly reachable: readonly NodeId[]
 }
 
-/** The record that moves the leadership; null if the leader can commit, or no successor reaches min.insync.replicas replicas. */
+/** The record that moves the leadership; null if the leader can commit, or no successor can reach enough replicas to commit. */
 function leaderHandoverRecord(context: DecisionContext, handover: HandoverContext): MetadataRecord | null {
   const { target, health, minIsrOf } = handover
   const { partition } = target

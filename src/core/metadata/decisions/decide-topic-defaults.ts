@@ -1,6 +1,6 @@
 // Changes the cluster-wide defaults of topic configs. A *static* default comes from the brokers' own configurations, and takes effect once
-// they all agree. A new default can change partitions, as `min.insync.replicas` does; those changes are in the same metadata batch (ADR
-// 13).
+// they all agree. A new default can change partitions, as `min.insync.replicas` does. The records of those changes are in the same metadata
+// batch (ADR 13).
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import { PARTITIONS_PER_DEFAULT_CHANGE_MAX } from '../../../model/limits.ts'

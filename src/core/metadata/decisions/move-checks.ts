@@ -156,8 +156,8 @@ function checkTarget(image: ClusterImage, nodeId: NodeId, facts: MoveFacts): voi
 }
 
 /**
- * Refuses a partition that has no leader, is being restored, or has its replicas changed by someone else. A move's own reassignments only
- * add replicas, and none of them can be in progress while a target is still a standby.
+ * Refuses a partition that has no leader, is being downloaded by a restore, or has its replicas changed by someone else. A move's own
+ * reassignments only add replicas, and none of them can be in progress while a target is still a standby.
  */
 function checkPartitions(image: ClusterImage, { targets }: Move): void {
   const promotes = targets.some((id) => isStandbyNode(image, id))

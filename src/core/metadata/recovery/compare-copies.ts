@@ -123,7 +123,7 @@ function comparableLogs(image: ClusterImage, logs: readonly LogEnd[]): ReadonlyM
   )
 }
 
-/** The number of offsets, over all partitions, by which `logs` reach further than `others`. */
+/** The number of offsets, over all partitions, by which `logs` reach further than `others`. An overwritten log counts for nothing. */
 function offsetsBeyond(logs: ReadonlyMap<string, LogEnd>, others: ReadonlyMap<string, LogEnd>): number {
   let sum = 0
   for (const [key, { endOffset, lastEpoch }] of logs) {

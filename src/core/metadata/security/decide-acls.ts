@@ -1,5 +1,5 @@
 // The controller's decisions on requests that add or remove ACLs. Each validates the request against the image, and returns the metadata
-// records to commit. A change is refused if no user could change ACLs afterwards.
+// records to commit. While the authorizer is on, a change is refused if it would lock out the last user who can change ACLs.
 import { type AclQuery, aclMatcher, isExact, withCanonicalHost } from '../../../model/acl-filter.ts'
 import { type Acl, aclKey, aclValidationError } from '../../../model/acls.ts'
 import { VltavaError } from '../../../model/errors.ts'

@@ -33,7 +33,10 @@ const OFFSET_RESET =
 
 const PAUSE_HINT = `to stop all deliveries, set ${QUEUE_PAUSED_CONFIG}`
 
-/** The configs that pause, pin, order and limit a queue. An older release would ignore them, so they are behind a gate. */
+/**
+ * The configs that pause, pin, order and limit a queue, and add jitter to its retries. An older release would ignore them, so setting one
+ * raises the metadata version, which locks such releases out.
+ */
 export const JOB_CONTROL_CONFIGS = {
   [QUEUE_PAUSED_CONFIG]: {
     ...DISABLED,

@@ -1,7 +1,6 @@
 // The node settings for share groups (queues), which are a part of the table in node-settings.ts. A `setting` is read by the brokers. A
 // `bound` limits the values that the controller accepts for one group config. `usedAs` names the component and the field that get the
-// value, and `fallback` is the default. None of the integers can change without a restart (`isLive`), or must be equal on all nodes
-// (`clusterWide`).
+// value, and `fallback` is the default. A change of any of the integers needs a restart, and nodes may have different values.
 import { INT32_MAX } from '../../../model/id-schemas.ts'
 import {
   MEMBERS_PER_GROUP_MAX,
