@@ -21,8 +21,8 @@ export interface HealthOptions {
   readonly readOnlyReason: () => string | null
   readonly isMetadataStale?: () => boolean
   /**
-   * Whether the broker is cut off: it has lost its lease, so it cannot tell whether it was replaced, and serves as the leader of no
-   * partition.
+   * Whether the broker serves as the leader of no partition, and has a replica that is *cut off*: its leader's lease has expired, so
+   * another broker may lead by now.
    */
   readonly isCutOff?: () => boolean
   readonly warnings?: (() => readonly string[]) | undefined
@@ -31,7 +31,7 @@ export interface HealthOptions {
 /**
  * Serves these paths:
  * - /healthz: liveness.
- * - /readyz: the readiness of each role as JSON; 503 until the node is ready, and while the broker is cut off.
+ * - /readyz: the readiness of each role as JSON; 503 until the node is ready, and while the broker is cut off and leads no partition.
  * - /readyz/in-sync: the same, but also 503 until the node has its vote and is in its ISRs.
  * - /metrics: Prometheus.
  *

@@ -1,8 +1,8 @@
 // Dispatches the incoming requests of the native protocol to the handler of their API. It checks that the connection may call the API,
 // decodes the request, applies a client's quotas, runs the handler, and sends its response or its error.
 //
-// A connection begins in the stage `new`. Its hello makes it a `client`, or `greeted` if it must still authenticate. It becomes a `peer` by
-// proving the cluster secret, as other nodes do. Only a peer has an `identity`, and quotas do not apply to it.
+// An accepted connection begins in the stage `new`. Its hello makes it a `client`, or `greeted` until it has authenticated. Another node
+// becomes a `peer` by proving the cluster secret. Only a peer has an `identity`, and quotas do not apply to it.
 import { AssertionError, assert } from '../../base/assert.ts'
 import type { Log } from '../../base/log.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

@@ -124,8 +124,8 @@ function configTypeName(resource: Resource, name: string): keyof typeof CONFIG_T
 }
 
 /**
- * Converts Kafka's changes to native ones. A null value deletes a config. A change of a fixed-value config is dropped if it keeps the
- * value, and throws INVALID_CONFIG otherwise. The controller validates the rest.
+ * Converts Kafka's changes to native ones. A null value deletes a config. A change of a fixed-value broker config is dropped if it keeps or
+ * deletes the value, and throws INVALID_CONFIG otherwise. The controller validates the rest.
  */
 export function toNativeConfigChanges<Change extends ConfigChange>(
   resource: Resource,

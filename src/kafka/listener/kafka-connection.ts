@@ -50,7 +50,7 @@ interface InFlightRequest {
   /** Only a summary is kept, because the frame's buffer may be reused while the response waits for earlier ones. */
   readonly frame: FrameSummary
   readonly response: PendingResponse
-  /** The response's buffers, or why to close the connection, which has the field `looksLike`; null while the handler runs. */
+  /** The response's buffers, or the reason to close the connection; null while the handler runs. */
   outcome: readonly Uint8Array[] | CloseReason | null
 }
 

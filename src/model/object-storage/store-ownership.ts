@@ -1,6 +1,6 @@
 // What the metadata holds about the cluster's claims on its prefix in the object store (ADR 70). A copy of a cluster's data directories has
-// the same prefix, and its *collector* would delete the original's objects as garbage. So only the cluster with the latest claim may change
-// the store. A claim is an object with a rising generation number.
+// the same prefix, and would delete the original's objects as garbage. So only the cluster with the latest claim may change the store. A
+// claim is an object with a rising generation number.
 //
 // A claim is firm if the cluster is sure that it is the original. Otherwise it is tentative, which allows no deletions until a waiting time
 // has passed without a *rival*, a claim of another cluster. The metadata records each broker's site, to tell a restart from a copy.

@@ -38,7 +38,7 @@ const GENERATED_ID_SUFFIX = /-[\w-]{16}$/
 export interface AclSource {
   readonly image: ClusterImage
   readonly audit: Pick<AuditLog, 'operationDenied'>
-  /** The ACLs to check; null if none apply to the principal, as for a super user, so that everything is allowed. */
+  /** The ACLs to check; null if none apply to the principal, as for a super user. The scopes of a login token apply even then. */
   aclsFor(principal: string): AclIndex | null
 }
 

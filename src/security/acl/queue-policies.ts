@@ -94,8 +94,8 @@ export const QUEUE_POLICIES: readonly Policy[] = [
 ]
 
 /**
- * Whether a topic that the caller may not see affects the queue's totals. A retry topic carries replayed dead letters to one queue. A
- * monitoring user often has no ACL for those, so they count only while they have unfinished records.
+ * Whether a topic that the caller may not see affects the queue's totals. A monitoring user often has no ACL for the queue's own retry
+ * topics, which carry its replayed dead letters. So those topics count only while they have unfinished records.
  */
 function hidesRecords(
   queue: string,

@@ -39,8 +39,8 @@ export class Tokens {
   }
 
   /**
-   * Issues a token that expires no later than its creator's session. Its `stamp` is a fingerprint of the creator's stored password, so the
-   * token no longer matches once that password changes.
+   * Issues a token that expires no later than its creator's session. If the creator has logged in with a password, the token's `stamp` is a
+   * fingerprint of the stored password, so the token no longer matches once that password changes.
    */
   create(
     creator: LoginGrant,

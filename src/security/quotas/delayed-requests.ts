@@ -1,6 +1,6 @@
-// Delays requests until their quota allows them, which also limits clients that ignore the throttle time. Each connection has a queue,
-// which keeps its requests in order, and a poll serves the queues in turn. A request *expires*, and leaves without being served, when it
-// has waited for `maxDelayMs` or its connection has closed.
+// Delays requests until their quota allows them, which also limits clients that ignore the throttle time. A queue keeps requests of one
+// connection in order, and a poll serves the queues in turn. A request *expires* when it has waited for `maxDelayMs` or its connection has
+// closed, unless it is a produce with acks=0. It then leaves its queue, and its `onRelease` decides what becomes of it.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { QuotaAccount, QuotaUsage } from './account.ts'
 

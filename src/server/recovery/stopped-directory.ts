@@ -66,7 +66,7 @@ export async function withStoppedDirectory<T>(
 }
 
 /**
- * Opens each log in turn, and notes where it starts and ends, and whether it is damaged.
+ * Opens each log, and notes where it starts and ends, and whether it is damaged.
  * @param inspect is called with each log that opens
  */
 export async function describeLogs(

@@ -1,7 +1,6 @@
 // Carries the messages of a simulated connection from one end, the source, to the other, the target. The `NetworkLink` between their
 // machines sets the latency and bandwidth, and is *blocked* during a network partition. The `SendWindow` counts the bytes that the source
-// has sent and the target has yet to receive. A *local* reset is one that the target's own machine causes, so it arrives even over a
-// blocked link.
+// has sent and that are not acknowledged yet. `break` causes a *local* reset, which arrives even over a blocked link.
 import type { Timer } from '../../base/clock.ts'
 import type { NetworkContext } from './network-context.ts'
 import type { NetworkLink } from './network-link.ts'

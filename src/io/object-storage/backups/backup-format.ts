@@ -1,6 +1,6 @@
 // The files in a backup's directory: the *manifest* summarizes the backup, the *contents* have its metadata and each partition's objects,
-// and a *checkpoint* lets another broker resume its uploads. A partition's *prefix* is the uploaded start of its log, on which further
-// uploads can build.
+// and a *checkpoint* lets another broker resume its uploads. A partition's *prefix* is the uploaded start of its log, up to the last
+// stable offset at most. Further uploads can build on it.
 //
 // Each file is a magic number, a format version, entries and a CRC-32C of all that. An entry is its length and one msgpack value, so the
 // size of a cluster is not bounded by the limits of a single value.

@@ -158,7 +158,7 @@ export class LogWriter {
   /**
    * Appends at `endOffsetWithQueued`, and resolves once that is written. If it fails, so do all appends behind it. The append must queue if
    * earlier work is queued, or if a leader epoch, the transactions flag or a new segment must be written first.
-   * @param mode what the caller waits for. With `replicate-first`, a journaled batch is readable before it is written.
+   * @param mode what the caller waits for. With `replicate-first`, a journaled batch may be readable before it is written.
    */
   append(append: Append, mode: AppendMode): Promise<void> {
     const { bytes, endOffset, newEpochs } = append

@@ -105,8 +105,8 @@ export class DirectoryFiles {
   }
 
   /**
-   * After an unclean start, any log may be an old copy from a restored disk. It is *unconfirmed* until another replica has vouched for it.
-   * This says whether the previous run still had such logs at its clean stop.
+   * After an unclean start, a log may be an old copy from a restored disk. It is *unconfirmed* until it is in the ISR together with another
+   * replica. This says whether the previous run still had such logs at its clean stop.
    */
   get hadUnconfirmedLogs(): boolean {
     return this.#hadUnconfirmedLogs

@@ -236,8 +236,8 @@ export class JournalManager {
   }
 
   /**
-   * Stores a flag in each log's directory, of which the controller later learns. `endLost`: corruption destroyed the end of the log.
-   * `tailDropped`: recovery truncated bytes that may have been acknowledged.
+   * Stores a flag in each log's directory, of which the controller later learns. `endLost`: corruption may have destroyed the end of the
+   * log. `tailDropped`: recovery truncated bytes that may have been acknowledged.
    */
   #flagLogs(directories: readonly string[], flags: Partial<StoredCorruption>): Promise<void> {
     const { fileSystem, cpu, log } = this.#options

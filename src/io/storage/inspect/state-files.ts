@@ -33,7 +33,7 @@ const BROKER_EPOCH_FILE_TRAITS = {
 
 /**
  * The state files by name. Among them are:
- * - `applied-metadata`: the position of the latest committed metadata that the node has seen;
+ * - `applied-metadata`: the position of the latest committed metadata that the node has applied;
  * - `superseded`: a forced recovery has replaced the cluster that this directory belongs to;
  * - `formation`: the cluster's id and its initial voters;
  * - `hard-state`: a controller's Raft term and vote.

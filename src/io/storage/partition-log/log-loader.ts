@@ -2,7 +2,7 @@
 // and reconciles the state files with the segments.
 //
 // Two flags about the log's end are stored with its corrupt ranges. `tailDropped`: recovery has cut off the end after an unclean stop.
-// `endLost`: after such a stop, the active segment was corrupt up to the end of its file.
+// `endLost`: after such a stop, the active segment was corrupt up to the end of its file. The recovery of the journal can set both too.
 
 import type { Log } from '../../../base/log.ts'
 import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'

@@ -145,8 +145,8 @@ interface UnflushedRangeScanResult extends VerifyResult {
 }
 
 /**
- * Validates and indexes the batches after the recovery point. Invalid bytes are corruption if the log goes on behind them. Otherwise they
- * are a *torn tail*, the remains of a write that a crash interrupted.
+ * Validates and indexes the batches after the recovery point. Invalid bytes are corruption if valid batches follow them, and no lost sector
+ * explains them (torn-tail.ts). Otherwise they are a *torn tail*, the remains of a write that a crash interrupted.
  */
 async function verifyUnflushedRange(
   options: RecoveryOptions,
