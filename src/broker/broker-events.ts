@@ -40,7 +40,7 @@ export function handleEvents(broker: WholeBroker, isReady: () => boolean): Broke
       lifecycle.heartbeatNow()
       broker.maintenance.startRepair()
     },
-    /** Runs the periodic checks of other nodes, and sends a heartbeat at once when the disk becomes full or gets space again. */
+    /** Runs the periodic checks of peers and of the lease, and sends a heartbeat at once when the disk becomes full or gets space again. */
     onTick() {
       broker.followerLiveness.tick()
       broker.cutOffCheck.tick()

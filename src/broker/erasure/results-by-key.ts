@@ -66,7 +66,10 @@ export async function findResultsByKey(
   return found
 }
 
-/** Resolves to the offset of the last result or progress record of an erased job; null if there is none. */
+/**
+ * Resolves to the offset of the last result or progress record of an erased job; null if there is none. A search that finds none before it
+ * reaches its limit resolves to the offset at which it ended.
+ */
 async function findLastCopy(
   index: KeyIndex,
   erasure: Erasure & { readonly startOffset: Offset },

@@ -62,7 +62,9 @@ import { WaitingFetches } from './waiting-fetches.ts'
 type Request = RequestOf<typeof fetch> & Pick<FetchRequest, 'reportsAllPartitions' | 'reportsLogStartMoves'>
 
 export type ConsumerPosition = Request['partitions'][number] & {
-  /** Set by `ConsumerFetch.handle` if ACLs restrict the caller. The fetch session keeps them, and each read checks them (SEC-28). */
+  /**
+   * Set by `ConsumerFetch.handle` if ACLs restrict the caller. The fetch session keeps the permissions, and each read checks them (SEC-28).
+   */
   readonly permissions?: Permissions
   /** Whether an offset beyond the high watermark waits, as in Kafka, instead of failing with OFFSET_NOT_AVAILABLE. */
   readonly awaitsCommit?: boolean

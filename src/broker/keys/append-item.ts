@@ -1,6 +1,6 @@
 // Validates one item of an append request, and builds its result. An item is one batch with an id, at most one key and at most one
 // condition. A job that is delayed, or whose id can be reused, also has a send id: a random id that tells a retry from another send.
-// An append request writes to one partition under a condition, such as the version of a key. The broker recognizes a repeated item by its
+// A condition is, for example, the version that the key must have. The broker recognizes an item that the client has sent again by its
 // id. `isIdGenerated` means that the client has made the id at random. `limits.keyPartition` is set if the topic has a key index.
 import { idHeaderOf, sendIdHeaderOf } from '../../core/keys/index-batches.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

@@ -1,5 +1,5 @@
-// The limits, checks and errors that two handlers share: that of `append`, which writes with a condition or an id, and that of `get-keys`,
-// which reads the latest records of keys. Both look keys up in the key index.
+// The limits, checks and errors that the handlers of requests by key share, such as `append`, which writes with a condition or an id, and
+// `get-keys`, which reads the latest records of keys. They look keys up in the key index.
 
 import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'

@@ -174,7 +174,7 @@ export class PartitionAppend {
     this.#undecided.splice(0, count)
   }
 
-  /** Decides a plain item. It is refused while the key's latest record is unstable, which means that its transaction may yet abort. */
+  /** Decides a plain item. Unless it is a duplicate, it is refused while the transaction of the key's latest record may yet abort. */
   #decide(item: Item): void {
     const { request, search } = item
     const original = search?.original ?? null

@@ -333,7 +333,7 @@ export class Partition implements TopicPartition, Tickable {
     role.apply(role.stateMachine.isrCommitted({ leaderEpoch, partitionEpoch, isr, synced, observers }))
   }
 
-  /** Takes over the metadata's remote log, whose start may move the log start offset. */
+  /** Applies the remote log of the metadata. Its start may move the log start offset. */
   #applyRemoteLog({ remote }: PartitionTargetState): void {
     if (remote === undefined) return
     const { log } = this

@@ -56,7 +56,7 @@ interface RoleHost extends Tickable {
   readonly remote: RemoteReplica | null
 }
 
-/** Builds the leader's role. The log must have begun the leader epoch of the image. */
+/** The log must have begun the leader epoch of the image. */
 export function createLeaderRole(
   host: RoleHost,
   highWatermark: Offset,
@@ -103,11 +103,12 @@ export function createLeaderRole(
 }
 
 /**
- * Builds a follower's role. The image must name a leader. The epochs in the options decide which records the follower may truncate:
+ * Builds a follower's role. The image must name a leader. These leader epochs govern the truncation of its log:
  * - `lossEpoch`: a recorded decision, such as an unclean election, lets it discard committed records of lower epochs.
  * - `recoveryEpoch`: the first epoch of a forced recovery whose outcome its log may not reflect yet.
  * - `suspectElectionEpoch`: the last epoch whose leader may have had an old copy of its disk.
- * - `savesCommittedFromEpoch`: from this epoch on, a standby copies committed records to a file before it discards them.
+ * - `savesCommittedFromEpoch`: a standby, or a replica that is being added, saves committed records of this or a later epoch to a file
+ *   before it discards them.
  */
 export function createFollowerRole(
   host: RoleHost,

@@ -39,7 +39,6 @@ export class JobInspector {
     return this.admit(() => this.#describe(request, showsContent))
   }
 
-  /** Serves a request, unless too many are in flight. */
   async admit<Result>(serve: () => Promise<Result>): Promise<Result> {
     if (this.#requestCount >= REQUESTS_IN_FLIGHT_MAX)
       throw new VltavaError(

@@ -92,7 +92,7 @@ export interface ShareLogReaderOptions extends Pick<BrokerContext, 'environment'
 
 export class ShareLogReader {
   readonly #options: ShareLogReaderOptions
-  /** The log without its erased records. It calls a cached read outdated if an erasure may have been acknowledged since. */
+  /** The log without its erased records. A cached read is outdated if an erasure may have been acknowledged since. */
   readonly #log: UnerasedLog
   /** The least recently used first. */
   readonly #reads = new Set<CachedRead>()

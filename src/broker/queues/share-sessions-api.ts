@@ -1,5 +1,5 @@
 // The interface through which the native and the Kafka handlers fetch and acknowledge the jobs of the share partitions that a broker leads.
-// A member that acquires a record gets a *lock* on it, which lasts until it acknowledges the record or the lock expires.
+// A member that acquires a record gets a *lock* on it, until it acknowledges the record, its session closes or the lock expires.
 //
 // A partition delivers only while it has a lease, which is a recent write of its state that the coordinator has confirmed. Under a
 // concurrency or rate limit, each delivery also needs a *permit* from the coordinator. A *slot* is a member's capacity to start one more

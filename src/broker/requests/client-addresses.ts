@@ -53,8 +53,8 @@ export class ClientAddresses {
   }
 
   /**
-   * The node's URL on the caller's listener; null if it has none. If this node only guessed its own, the caller gets the URL that it
-   * dialed.
+   * The node's URL on the caller's listener; null if it has none. If this node has only guessed its own URL, the result for this node is
+   * the URL that the caller dialed.
    */
   #urlOf(nodeId: NodeId): string | null {
     const listener = this.#listener

@@ -26,7 +26,7 @@ export function handleDescribeLogEnds(
       if (hosted !== null) {
         if (!hosted.isWithoutRoleIn(leaderEpoch)) return PENDING
         const refusal = registry.conflicts.refusals.get(key)
-        // Name the last leader if this replica found that it lacks committed records. An earlier leader may have caught up since.
+        // Name the last leader if it lacked committed records that this replica has. An earlier leader may have caught up since.
         const refusedLeader = refusal?.leaderEpoch === leaderEpoch - 1 ? refusal.leaderId : undefined
         return { isPending: false, log: { ...reportOf(hosted), refusedLeader } }
       }

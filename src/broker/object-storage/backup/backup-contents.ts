@@ -27,9 +27,9 @@ export interface EarlierUploads {
 }
 
 /**
- * Loads the prefixes from this backup's checkpoint (a file with its progress so far), or else from the latest complete backup. Their
- * objects stay even if that backup is deleted now, because no garbage is collected while a backup is running. If the files are unreadable
- * for good, it returns no prefixes, and everything is uploaded again.
+ * Loads the prefixes from this backup's checkpoint (a file with its progress so far), or else, unless it is a full backup, from the latest
+ * complete backup. Their objects stay even if that backup is deleted now, because no garbage is collected while a backup is running. If the
+ * files are unreadable for good, it returns no prefixes, and the backup reuses no earlier upload.
  */
 export async function loadPrefixes(
   context: BackupContext,

@@ -125,9 +125,9 @@ export class Backups {
   }
 
   /**
-   * Marks a backup for deletion in the metadata; the chores then delete its objects. A pin is an object with which a restore keeps its
-   * backup from deletion, and `force` removes the pins. The check for pins here only gives an early refusal. What protects a restore is a
-   * second check by the chores, after they have written a deletion mark to the store.
+   * Marks a backup for deletion in the metadata; the chores then remove it. A pin is an object with which a restore keeps its backup from
+   * deletion, and `force` removes the pins. The check for pins here only gives an early refusal. What protects a restore is a second check
+   * by the chores, after they have written a deletion mark to the store.
    */
   async #delete({ backupId, force }: RequestOf<typeof deleteBackup>): Promise<void> {
     const context = this.#options

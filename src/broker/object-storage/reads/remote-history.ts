@@ -18,7 +18,7 @@ export interface RemoteHistoryOptions {
   readonly environment: Pick<BrokerEnvironment, 'cpu'>
   readonly stores: Pick<ObjectStores, 'own' | 'open'>
   readonly reader: RemoteLogReader
-  /** Resolves once a replica that has fallen behind the objects may empty its log, in order to start after them. */
+  /** Rejects if a replica that has fallen behind the objects may not yet empty its log, in order to start after them. */
   readonly beforeDiscard: PartitionHistory['beforeDiscard']
   readonly onDamage: (target: TopicPartition, offset: Offset) => void
 }

@@ -141,7 +141,10 @@ function findOwner(image: ClusterImage, partition: TopicPartition): ObjectOwner 
   return deletedTopics.has(partition.topicId) || deletedTopics.size >= DELETED_TOPICS_MAX ? 'deleted' : null
 }
 
-/** Removes from the candidates every object that the range's manifests reach. If a manifest is unreadable, it removes all candidates. */
+/**
+ * Removes from the candidates every object that the range's manifests reach. If a manifest is unreadable, it removes all candidates, except
+ * that a search for unknown objects passes over a damaged manifest.
+ */
 async function keepRange(
   { store, cpu, onUnreadable, onLostManifest, findsUnknown }: Search,
   { directory, candidates }: ListedPartition,

@@ -174,7 +174,10 @@ export class RemoteLogRepair {
     return null
   }
 
-  /** The objects that were spared from garbage collection when this cluster took over the store or was recovered. They may have copies. */
+  /**
+   * The objects that the metadata did not name when this cluster took over the store or was recovered. They may be from another history of
+   * the partition, so the search for copies uses this list to rule objects out.
+   */
   async #loadKeptObjects(): Promise<KeptObjects | null> {
     const { image, stores, environment } = this.#services
     const { keepId } = ownershipOf(image())

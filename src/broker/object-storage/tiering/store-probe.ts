@@ -56,7 +56,7 @@ export interface StoreProbeOptions extends BrokerContext {
 }
 
 export class StoreProbe {
-  /** Makes and checks this cluster's claims, which is condition 4. A rival is another cluster with a claim. null without a store. */
+  /** Makes and checks this cluster's claims, which is condition 4. A rival is a newer claim of another cluster. null without a store. */
   readonly ownership: PrefixOwnership | null = null
   readonly #options: StoreProbeOptions
   readonly #loop: TaskLoop

@@ -35,8 +35,8 @@ interface RemotePart {
 }
 
 /**
- * Finds the new log start offset. It goes through the objects, oldest first, and stops at the first that must stay. If all of them go, it
- * continues with the local segments after them. Returns null if nothing is to be deleted.
+ * Finds the new log start offset. It goes through the objects, oldest first, and stops at the first that must stay, or after
+ * RETENTION_OBJECTS_MAX. If all of them go, it continues with the local segments after them. Returns null if nothing is to be deleted.
  */
 export async function planTieredRetention(
   role: LeaderRole,
