@@ -39,9 +39,7 @@ export interface AutoJoinerOptions extends Pick<QuorumObservation, 'initialVoter
 
 type Sender = Omit<ObservedController, 'isCaughtUp'>
 
-/**
- * A newcomer is a directory that cannot have lost a vote without a record in the metadata, so no operator can have removed it unnoticed.
- */
+/** `isNewcomer` means that the sender's directory joined as a learner, and has had no vote that the metadata does not record. */
 interface LastMessage extends Pick<Sender, 'url' | 'isNewcomer'> {
   readonly atMs: number
 }

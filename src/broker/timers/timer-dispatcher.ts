@@ -60,7 +60,7 @@ export interface TimerCounts {
 }
 
 export interface TimerDispatcherOptions extends PublisherPoolOptions, TimerTransactionOptions {
-  /** The time by which timers become due. It is checked against the controllers' clocks, and is null while the clock is in doubt. */
+  /** Gives the time by which timers become due, checked against the controllers' clocks. It gives none while the clock is in doubt. */
   readonly timerClock: TimerClock
   readonly counts: TimerCounts
   readonly calculator: ScheduleCalculator

@@ -2,7 +2,7 @@
 // the writer appends what clients produce, the dispatcher publishes due timers, and the upkeep does background writes.
 //
 // A timer's *target* is the topic to which it will be published. The index is in memory, and has one table of timers for each target. A
-// timer is *blocked* if it is due but its target did not take it.
+// timer is *blocked* if it is due but could not be published, for example because its target did not take it.
 
 import { decodeSchedule, idOf } from '../../core/timers/stored-timer.ts'
 import { TimerIndex } from '../../core/timers/timer-index.ts'

@@ -136,7 +136,7 @@ export async function withSides<T>(
   }
 }
 
-/** Counts the brokers that are no standbys. Unlike Metadata, DescribeCluster leaves out the standbys. */
+/** Unlike Metadata, DescribeCluster leaves out the standbys. */
 async function countOrdinaryBrokers(cluster: KafkaCluster): Promise<number> {
   const { brokers } = await cluster.retrying(() => cluster.send(null, [describeClusterApi, 0, 0], {}))
   return brokers.length

@@ -93,7 +93,7 @@ export class Verifier {
 
   /**
    * Compares one partition, or reuses the last result if nothing has changed. A compacted topic is compared by key. Any other is compared
-   * record by record, from where the previous comparison ended.
+   * record by record, from a checkpoint of the previous comparison if possible.
    */
   async #compare(
     partition: TopicPartition,

@@ -213,7 +213,7 @@ async function resolveGroupOffsets(
   return { ...staleFlag(metadata), groupOffsets: offsets }
 }
 
-/** Commits the planned offsets. They are absolute, so the commit is safe to retry. */
+/** The planned offsets are absolute, so the commit is safe to retry. */
 async function commitOffsets(
   call: Call,
   groupId: string,

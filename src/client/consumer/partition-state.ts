@@ -125,7 +125,7 @@ class PartitionFetchStatus {
   }
 }
 
-/** With the option `causal`: the record at `offset` waits until the record that it depends on, in another partition, has been delivered. */
+/** With the option `causal`: the record at `offset` waits until the record that it depends on has been delivered. */
 export interface CausalDependencyWait {
   readonly topic: string
   readonly offset: Offset

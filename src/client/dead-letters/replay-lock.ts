@@ -62,8 +62,8 @@ export class ReplayLock {
   }
 
   /**
-   * The member as which a replay commits offsets in this group. null for any group but the topic's progress group: a replay commits there
-   * without a membership.
+   * The member as which a replay commits offsets in the topic's progress group. null for the progress groups of single sources, in which a
+   * replay commits without being a member.
    */
   memberIn(groupId: string): { readonly memberId: string; readonly memberEpoch: number } | null {
     return groupId === this.#groupId

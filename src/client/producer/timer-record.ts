@@ -1,5 +1,6 @@
 // Delayed delivery: turns a record and its delay into an ordinary record of the timer topic. That record's key is the timer id, and its
-// headers carry the target topic, the due time and the original key. A tombstone with the same id cancels the timer.
+// headers carry the target topic, the due time and the original key. A record with the same id and target and a null value cancels the
+// timer, unless a header marks it as a delayed tombstone.
 
 import { duration } from '../../base/number-text.ts'
 import type { Random } from '../../base/random.ts'

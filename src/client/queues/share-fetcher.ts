@@ -242,8 +242,8 @@ export class ShareFetcher {
   }
 
   /**
-   * Sends the fetches that are due. A target gets a probe if it needs one, and a watch if it has no records. Among the targets of one
-   * priority that may have records, the one whose turn is longest ago gets a fetch for the free slots.
+   * Sends the fetches that are due. A target gets a probe if it needs one. While slots are free, a target without records gets a watch.
+   * Among the targets of one priority that may have records, the one whose turn is longest ago gets a fetch for the free slots.
    */
   fetch(nowMs: number): void {
     const { partitions, pool, gate } = this.#parts

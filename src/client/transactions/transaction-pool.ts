@@ -120,7 +120,7 @@ export class TransactionPool {
     if (listener !== undefined) tx.addListener(listener)
     this.#running.add(tx)
     const run = (): Promise<T> => tx.run(callback, () => this.#giveBack(producer, options))
-    // The scope lets a read find out that it runs inside this transaction. Only application code reads there, so other pools need none.
+    // The scope tells a read that it runs inside this transaction. A pool with `writeTimeoutMs` runs no application code, so needs none.
     const scope =
       this.#options.writeTimeoutMs === undefined ? this.#context.environment.transactionScope : null
     try {

@@ -2,8 +2,8 @@
 // receipt, a send with an `id` an `AppendReceipt`, a delayed send the id of its timer, and a send in an `exactlyOnce` handler nothing.
 //
 // The compiler infers two views of an argument: `Given` is its own type, and `Fields` has its properties. The helpers are in
-// common/argument-inference.ts. `Exclusive` refuses options that are set together. `CheckedInLiterals` checks an object literal against all
-// options, but a variable only against the common ones. `IfCalled` chooses its first type in a call, and its second in `Parameters`.
+// ../common/argument-inference.ts. `Exclusive` refuses options that are set together. `CheckedInLiterals` checks an object literal against
+// all options, but a variable only against the common ones. `IfCalled` chooses one type in a call, and another in `Parameters`.
 
 import type { Duration } from '../../base/units.ts'
 import type { AbortOptions } from '../common/abort.ts'

@@ -3,8 +3,8 @@
 // a fetch open for it. A job can also end without a result, so the wait polls the job's queue at the same time.
 // A worker stores the result before it acknowledges the job. If the job has an id, the wait therefore also waits for the job's end, so that
 // the caller can send that id again. An id is "plain" if it was sent without `unique` and without a delay.
-// With `unique`, an id is taken only until its job has ended, and the result is then marked `until-finished`. A replay is the copy by which
-// a job's dead letter is delivered again.
+// The result of a job with any other id is marked `until-finished`. A send with `unique` may reuse an id once its job has ended. A replay
+// is the copy by which a job's dead letter is delivered again.
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import { JOB_HEADER } from '../../../model/keys.ts'

@@ -179,8 +179,8 @@ export class ResultWriter {
 }
 
 /**
- * The header that tells `result()` which kind of id the job was sent with: `until-finished` is free again once the job has ended, and
- * `plain` is not. A job without an id gets no header.
+ * The header that tells `result()` how the job was sent with its id: `until-finished` if with `unique` or a delay, and otherwise `plain`. A
+ * job without an id gets no header, because it has no id to become free.
  */
 function idKindOf({ headers }: ConsumerRecord): Destination['headers'] {
   const has = (name: string): boolean => headers.some(({ key }) => key === name)
