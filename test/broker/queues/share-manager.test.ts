@@ -6,6 +6,22 @@ import { WiredQueue } from './wired-queue.ts'
 const textOf = (bytes: Uint8Array | null) => bytes && new TextDecoder().decode(bytes)
 
 describe('failures', () => {
+  it("Q-01: the write of the queue's state is held back -> an accept is confirmed only after that write", async () => {
+    const queue = await new WiredQueue().start(1)
+    const { virtual, leader } = queue
+    const member = await queue.member()
+    expect(await member.fetch(1)).toEqual([0])
+    const others = virtual.cluster.nodes.filter((node) => node !== leader)
+    for (const node of others) node.pause()
+    const responses: (string | null)[] = []
+    const accepted = member.send('accept', 0).then((error) => responses.push(error))
+    await virtual.pass(300)
+    expect(responses).toEqual([])
+    for (const node of others) node.resume()
+    await virtual.done(accepted)
+    expect(responses).toEqual([null])
+  })
+
   it('Q-02: a leader is cut off with its members -> it neither confirms an accept nor delivers what its successor has finished', async () => {
     const queue = await new WiredQueue().start(2)
     const { virtual, jobs, leader: old } = queue

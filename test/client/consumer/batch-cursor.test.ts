@@ -6,7 +6,7 @@ import type { ConsumerBatch } from '../../../src/index.ts'
 import { batchOf, cpu, record, TIME_MS, utf8 } from '../../formats/record/batches.ts'
 import { ORDERS_0, staged } from '../groups/stage.ts'
 import { expectCleanClose } from '../harness.ts'
-import { withTopic } from './reading.ts'
+import { append, withTopic } from './reading.ts'
 
 const INPUTS = [
   record('a'.repeat(300), { key: utf8('k0') }),
@@ -64,6 +64,16 @@ describe('BatchCursor', () => {
       expect(await consumer.positions()).toEqual(new Map([[0, INPUTS.length]]))
       await expectCleanClose(harness)
     })
+  })
+
+  it('a batch of thousands of records -> every offset once, in order', async () => {
+    const harness = await withTopic([1])
+    const offsets = Array.from({ length: 2_500 }, (_, offset) => offset)
+    append(harness.topic.partitions[0]!, offsets.map(String))
+    const consumer = harness.client.consumer({ topic: 'orders', from: 'beginning' })
+    const [first] = await Promise.all([consumer.batches().next(), harness.clock.rest()])
+    expect(offsetsOf(first.value)).toEqual(offsets)
+    await expectCleanClose(harness)
   })
 
   it(

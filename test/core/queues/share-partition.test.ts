@@ -13,4 +13,15 @@ describe('backoff', () => {
     queue.pass(101)
     expect(queue.acquire('a', 1)).toEqual([{ firstOffset: 0, lastOffset: 0, deliveryCount: 2 }])
   })
+
+  it('JOB-16: a new leader finds a job in backoff -> the next job of its key waits, and other keys go on', () => {
+    const queue = new Queue(3, { ordersByKey: true, backoffMs: 1_000 })
+    queue.keyAt = (offset) => 'aab'.charCodeAt(offset)
+    expect(queue.take('m', 1)).toEqual([0])
+    queue.ack('m', 'release', 0)
+    queue.failOver()
+    expect(queue.take('m', 3)).toEqual([2])
+    queue.pass(2_000)
+    expect(queue.take('m', 3)).toEqual([0])
+  })
 })

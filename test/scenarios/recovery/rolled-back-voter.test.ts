@@ -27,4 +27,24 @@ describe('a voter on a rolled-back disk', () => {
       expect([await conflicts(stage), virtual.failures]).toEqual([[expect.stringMatching('^Node 2 ')], []])
     },
   )
+
+  it('RAFT-06: it elects a leader that lacks committed entries -> the third keeps its log, and does not follow', async () => {
+    const stage = await Stage.start()
+    const old = stage.node(1).server!.controller!.controllerId!
+    const [lagging, intact] = [(old % 3) + 1, ((old + 1) % 3) + 1]
+    const rollBack = stage.node(old).disk.snapshot()
+    stage.kill(lagging)
+    await createTopics(stage, 'kept')
+    stage.kill(old, intact)
+    rollBack()
+    await stage.startNodes(lagging, old)
+    stage.node(intact).start()
+    await stage.virtual.pass(2_000)
+    expect(stage.node(intact).server!.controller!.controllerId).toBeNull()
+    expect([...stage.imageOn(intact).topicIds.keys()]).toEqual(['kept-0'])
+    expect([await conflicts(stage), stage.virtual.failures]).toEqual([
+      [expect.stringMatching(`^Node ${intact} `)],
+      [],
+    ])
+  })
 })

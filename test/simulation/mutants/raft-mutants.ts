@@ -71,7 +71,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/scenarios/recovery/rolled-back-voter.slow.test.ts'],
+      files: ['test/scenarios/recovery/rolled-back-voter.test.ts'],
       expected: /the third keeps its log/,
       reason: 'the simulated operator never lets a second history of the metadata begin',
     },

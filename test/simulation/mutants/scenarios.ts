@@ -54,6 +54,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   M28: scenario('io/storage/log-directory', /STO-24: unknown directories/),
   M31: scenario('io/storage/append/group-commit', /STO-31/),
   M33: scenario('broker/requests/produce-flow', /the batch waits for metadata, and is appended/),
+  M35: scenario('client/consumer/batch-cursor', /every offset once/),
   M36: scenario('client/groups/positions', /TXN-12/),
   O1: scenario('core/replication/deletion-limits', /local deletion/),
   O2: scenario('broker/object-storage/tiering/object-collector', /an object awaits its commit/),
@@ -87,13 +88,14 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   U1: scenario('core/queues/model', /Q-11/),
   U2: scenario('broker/queues/share-manager', /letters with the record/),
   U3: scenario('core/queues/response-batches', /Q-14/),
+  U4: scenario('broker/queues/share-manager', /confirmed only after that write/),
   U5: scenario('core/queues/model', /Q-11/),
   U6: scenario('core/queues/share-partition', /a failover during a backoff/),
-  U7: scenario('broker/timers/faults.slow', /no timer is early/),
-  U8: scenario('broker/timers/faults.slow', /at each step of the transaction/),
+  U7: scenario('broker/timers/publication', /waits for the controllers' clocks/),
+  U8: scenario('broker/timers/publication', /the timer survives/),
   U9: scenario('broker/queues/retention/retention', /a forgotten queue/),
-  U10: scenario('broker/timers/schedules.slow', /is killed at each step of a run/),
-  U11: scenario('core/queues/key-order.slow', /random histories/),
+  U10: scenario('broker/timers/publication', /does not move on without that run/),
+  U11: scenario('core/queues/share-partition', /a new leader finds a job in backoff/),
   U12: scenario('core/groups/permit-pool', /a silent leader/),
   U13: scenario('core/groups/permit-pool', /lost responses/),
   U14: scenario('client/queues/fair-shares.slow', /whose worker is busy/),
@@ -123,6 +125,4 @@ export const WITHOUT_QUICK_TEST: readonly string[] = [
   ...['M34', 'S1', 'S2', 'S3', 'S4', 'S5', 'S6'],
   // These cost availability, speed, a good placement or the accuracy of a report, but no record.
   ...['F8', 'G7', 'L1', 'P5', 'SB3', 'U14'],
-  // These show only in a long run, or in a test that injects a fault at each step.
-  ...['M21b', 'M35', 'U4', 'U7', 'U8', 'U10', 'U11'],
 ]
