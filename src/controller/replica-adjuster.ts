@@ -130,6 +130,7 @@ export class ReplicaAdjuster {
     const accepted = await controller.run((context) => {
       const { internalFactors } = this.facts(context.image)
       if (
+        // For an internal topic, null stands for the factor that the brokers' settings give it, which only their heartbeats report.
         body.replicationFactor === null &&
         isCoordinatorTopic(body.topic) &&
         !this.#hasAllReports(context.image)

@@ -117,6 +117,8 @@ export class FetchHandler<
         const position = strategy.createReadPosition(partition, request, connection)
         session.update(partition, position, strategy.servingRole(position), strategy.waitListsFor(position))
       }
+      // A request lists only the partitions whose position has moved. By leaving out a partition that has changed at the broker, the
+      // fetcher confirms that its position there is still the same.
       for (const { request: position } of session.takeChangedNotInRequest())
         strategy.confirm?.(position, request)
       const bounded = withoutPushedBytes(request, session.window.pushedBytes)
@@ -147,6 +149,10 @@ interface FetchCall<Position, Connection> {
   readonly request: FetchRequest
   readonly connection: Connection
   readonly response: PendingResponse | null
+  /**
+   * The partitions to read: the session, or else those of this one request. It `mustComplete` once the session has ended, or another
+   * request of the session is waiting.
+   */
   readonly context: FetchContext<Position>
   /** Reports the end of the connection to a parked fetch. */
   readonly closeSource: Pick<FetchConnection, 'onClose'>
@@ -241,6 +247,7 @@ class FetchOperation<
     let bytesLeft = request.maxBytes
     let cacheBytes = 0
     let fileBytes = 0
+    // `context.id` is the session's id. A response without a session must cover every partition of the request.
     const mayOmitPartitions = context.id !== null && request.reportsAllPartitions !== true
     let isPartial = false
     while (!isPartial) {
@@ -298,6 +305,8 @@ class FetchOperation<
       const result = results[i]!
       if (!partition.isActive) continue
       const position = partition.request
+      // Records, an error or a divergence always go into the response. Any other partition goes in only if it has news, such as a new high
+      // watermark, or has had no response since a request last listed it.
       if (needsNewFetchOffset(result)) {
         isSatisfied ||= result.mustCompleteNow
         hasUnreadRecords ||= result.batchesBytes > 0 && strategy.hasMoreAfter?.(result, position) === true
@@ -415,6 +424,7 @@ class FetchOperation<
     const { request, window } = this.#call
     if (window === null) return this.#buildResult(attempt, attempt.data)
     const { session, requestNumber } = window
+    // Pushes follow only the session's latest request, and only if the window `isUseful`, which means that the fetcher is distant.
     const mayPush = requestNumber !== null && session.window.onResponse(requestNumber)
     const windowBytes = Math.min(request.windowBytes ?? 0, request.maxBytes)
     if (windowBytes === 0 || !session.window.isUseful) return this.#buildResult(attempt, attempt.data)

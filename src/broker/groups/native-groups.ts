@@ -55,12 +55,16 @@ export function addGroupHandlers(
   })
   router.handle(fetchPositions, async ({ body }) => {
     groups.refuseShareGroup(body.groupId)
-    // Read the progress in retry topics before the offsets, because another member's first commit may turn it into offsets.
+    // `hasRetryProgress` says that a deleted or expired group of this name left its progress in a retry topic. Read it before the offsets,
+    // because another member's first commit may turn that progress into offsets.
     const hasRetryProgress = groups.hasRetryProgress(body.groupId)
     const positions = await groups.fetchOffsets(body.groupId, body.topics, body.requireStable)
+    // A replay marks single dead letters as done in the metadata string of a progress group's offset. `keepsMetadata` tells it that every
+    // broker that may become the coordinator stores that string.
     const keepsMetadata = parts.image().metadataVersion >= REPLAY_MARKS_METADATA_VERSION || undefined
     if (isProgressGroup(body.groupId)) return { body: { positions, hasRetryProgress, keepsMetadata } }
-    // Leave out the metadata strings of the offsets. Those that Kafka's clients commit could make the response too large.
+    // Leave out the metadata strings of the offsets. Those that Kafka's clients commit could make the response too large. With
+    // `coordinatorPosition`, the member can find out later whether a forced recovery has undone these offsets.
     const plain = positions.map((one) => ({ ...one, metadata: undefined }))
     return {
       body: { positions: plain, hasRetryProgress, coordinatorPosition: groups.positionOf(body.groupId) },

@@ -121,7 +121,10 @@ export class ShareGroupShard {
     )
   }
 
-  /** Adds topics to a queue so that their jobs can be cancelled. They stay provisional until a member subscribes or the queue is reset. */
+  /**
+   * Adds topics to a queue that no worker has joined for them yet, so that their jobs can already be cancelled. Such a topic is
+   * *provisional* until a member subscribes to it or the queue is reset.
+   */
   addProvisionalTopics(
     groupId: string,
     partitions: readonly TopicPartition[],

@@ -67,6 +67,8 @@ function settleBlockages({ members, topics }: Group, unfetched: ReadonlyMap<Prog
         const detail = `No worker fetches from its leader. Check that the workers can reach broker ${unfetched.get(progress)}, and read their logs.`
         progress.blockage = { detail, forMs: Math.floor(backlog?.lagMs ?? 0) }
       }
+      // Report a blockage only if it has lasted, records may be waiting, a member subscribes to the topic, and no `pauseReason` already
+      // explains the wait.
       const mayHaveWaiting = undeliveredCount !== 0 || (status?.availableCount ?? 0) > 0
       const isLasting = (progress.blockage?.forMs ?? 0) >= BLOCKED_AFTER_MS
       if (!(isLasting && mayHaveWaiting && subscribed.has(topic)) || status?.pauseReason)
@@ -98,6 +100,7 @@ async function addLiveStatus(
   for (const group of groups)
     for (const { topicId, progress } of partitionsOf(group)) {
       const leaderId = partitionOf(image, { topicId, partition: progress.partition })?.leader ?? null
+      // A leader epoch of -1 means that no leader has ever loaded the partition. Without members, there is then nothing to ask.
       if (leaderId !== null && (progress.leaderEpoch >= 0 || group.members.length > 0))
         groupsByLeader.set(leaderId, (groupsByLeader.get(leaderId) ?? new Set<Group>()).add(group))
     }
@@ -121,6 +124,7 @@ async function addLiveStatus(
           progress.blockage = blockages.get(key)
           if (found === undefined && !blockages.has(key)) unfetched.set(progress, leaderId)
         }
+        // Each load or reset raises the state epoch. A leader with another epoch than the coordinator's describes a different state.
         if (found?.stateEpoch !== progress.stateEpoch) continue
         progress.status = found.status
         progress.idleMs = found.idleMs

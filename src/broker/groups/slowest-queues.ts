@@ -53,6 +53,7 @@ export async function readSlowestQueues(
       if (isFormerQueueOf(group, log))
         add(log, { finishedBelow: log.logEndOffset, unfinished: log.offsets && [] })
   }
+  // A shard remembers a deleted group while that still has progress in a retry topic (`retryProgress`).
   for (const shard of shards) for (const group of shard.deletedGroups) read(group)
   // `list` reads at once, and resolves when what it has read is committed.
   await Promise.all(shards.map((shard) => shard.list(read)))

@@ -112,7 +112,8 @@ export class KeyWatch implements PartitionWatcher {
       const key = this.#keys.get(name)
       if (key === undefined) return null
       key.isUsed = true
-      // A record that compaction or an erasure may have removed must not come back.
+      // A record that compaction or an erasure may have removed must not come back. No record from `unerasedFrom` on is erased. Dropping
+      // cuts raises `knownFrom`, the offset from which the watch has all records of the key.
       watchedKeys.dropCutsBelow(key, partition.log.compaction.compactedBelow)
       watchedKeys.dropCutsBelow(key, partition.keyIndex?.unerasedFrom ?? 0)
       if (key.knownFrom > offset) return null
@@ -130,6 +131,8 @@ export class KeyWatch implements PartitionWatcher {
   }
 
   #servingReplica(): Replica | undefined {
+    // A partition has stepped aside if its lease has expired, so that it serves no client. A follower's `unavailableError` is null while it
+    // may serve consumers.
     if (this.#isClosed || this.#options.partition.hasSteppedAside) return undefined
     const { leader, follower } = this.#options.partition
     const replica = follower?.replica

@@ -28,7 +28,10 @@ export interface AppendTarget {
   readonly deadlineMs: number
 }
 
-/** Does what must precede the append to a partition, and resolves to the validator of its items. */
+/**
+ * Runs before the append to a partition, and resolves to the validator of its items. An erasure uses it to end the timers of its keys
+ * before it appends their markers.
+ */
 type BeforeAppend = (target: AppendTarget) => Promise<ItemValidator>
 
 export async function handleAppend(

@@ -119,7 +119,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     if (replica.hasEnded) return null
     const highWatermarkBefore = stateMachine.highWatermark
     if (response.kind === 'records' && !stateMachine.matchesLeader)
-      logChanges.onCompared(response.logStartOffset)
+      logChanges.onCompared(response.logStartOffset) // By sending records, the leader confirms that this log matches its own.
     // Set if the leader has the fetch offset only in the object store, so that this log must start again where an object ends.
     const localStart = logChanges.localStartFor(response)
     const action = stateMachine.onFetchResponse(
@@ -213,7 +213,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
         return localStart === null
           ? this.logChanges.restartAt(action.offset)
           : this.logChanges.restartAfterObjects(localStart)
-      case 'compare':
+      case 'compare': // The log is from before a forced recovery, so its last batch must be checked against the leader's.
         return compareLastBatch(this.#options.peers, this.leaderId, this.log).then(async (result) => {
           if (!this.replica.hasEnded)
             await this.#applyFollowerAction(this.stateMachine.compared(result), null)

@@ -136,6 +136,7 @@ export class LocalLogs {
    */
   findUnsortedLogs(image: ClusterImage): readonly PartitionKey[] {
     const { directory, nodeId } = this.#options
+    // After a forced recovery, the data directory is in the stage `unsorted` until each of its old logs is assigned or set aside.
     if (directory.recovery?.stage !== 'unsorted') return []
     for (const key of this.#partitionsOnDisk) {
       const target = partitionOfKey(key)
@@ -184,6 +185,7 @@ export class LocalLogs {
       // transactions that block it can end (JOB-04).
       if (isWrittenOnlyByBrokers(topic.name)) log.grantDiskReserve('coordinator')
       await directory.lowerHighWatermark(key, log.logEndOffset)
+      // On a standby, a log that ends before the point has lost records of that point, so the guard removes the point.
       if (log.logEndOffset < pointGuard.limitsOf(key).endOffset)
         await pointGuard.beforeDiscard(key, log.logEndOffset, 'a log has lost records')
       this.#options.conflicts.onLogOpened(key, image)

@@ -95,6 +95,8 @@ export class PointGuard {
   }
 
   #limitsOfLog(key: PartitionKey): PointLimits {
+    // The point's limits apply, or those of the next cut if the point lacks this log. If neither has it, everything is held while a cut is
+    // still on its way or the file is in doubt, because either could include the log.
     const known = this.#point?.partitions.get(key) ?? this.#next?.partitions?.get(key)
     return known ?? (this.#isFileInDoubt || this.#next?.partitions === null ? HOLD_ALL : NO_LIMITS)
   }
@@ -106,6 +108,8 @@ export class PointGuard {
    */
   beforeDiscard(key: PartitionKey, offset: Offset, reason: string, source?: Source): Promise<void> | null {
     const next = this.#next
+    // While the next cut's offset for this log is unknown, any discard may affect it. A log that loses records of the cut must reach the
+    // cut again, so it goes back into `awaited`.
     const isNextAffected =
       next !== null && offset < (next.partitions?.get(key)?.endOffset ?? Number.POSITIVE_INFINITY)
     if (isNextAffected && next.partitions?.has(key)) next.awaited.add(key)

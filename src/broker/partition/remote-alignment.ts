@@ -107,8 +107,9 @@ export class RemoteAlignment {
   }
 
   /**
-   * Makes the log fit to lead. If it does not continue the objects, it is discarded and starts again at their end. If the partition is
-   * being restored, the rest of its records are downloaded.
+   * Makes the log fit to lead. With `start-at-remote-end`, the log does not continue the objects, so it is discarded and starts again at
+   * their end. Before that, `beforeDiscard` throws if the log has records whose objects are damaged. With `download`, the partition is
+   * being restored from a backup, and the rest of its records are downloaded.
    */
   async #loadLog(): Promise<void> {
     const { environment, log, remoteLog, history } = this.#options

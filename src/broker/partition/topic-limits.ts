@@ -28,11 +28,14 @@ export interface TopicLimits extends Partial<BatchConfigs> {
   readonly cleanupCompacts: boolean
   /** Whether only brokers may write to the topic. Its batches are stored as they are, whatever the cluster's defaults say. */
   readonly isInternal?: boolean
-  /** Set if produced batches go to a converter instead of straight to the log. */
+  /** Set for the timer topic, whose produced batches go to a converter instead of straight to the log. */
   readonly converter?: ConverterName | null
-  /** Set if the topic has a key index. */
+  /** Set if the topic has a key index: this partition's number and the topic's count, from which follows whether a key belongs here. */
   readonly keyPartition?: KeyPartition | null
-  /** Set while the topic is checked before it gets a key index, once the leader must refuse keys in the wrong partition. */
+  /**
+   * Before an existing topic gets a key index, its leaders scan their logs for keys in the wrong partition. This is set in the last phase
+   * of that check, in which they already refuse such keys. `checkId` is the metadata offset at which the check began.
+   */
   readonly keyCheck?: (KeyPartition & { readonly checkId: MetadataOffset }) | null
 }
 

@@ -166,6 +166,8 @@ export class DeadLetterWriter {
     const { peers, id, role } = this.#options
     if (this.#tasks.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     const partition = id.partition % partitions.length
+    // If retention waits for queues, a full disk is freed only as jobs are finished, and a failed job is finished only once its letter is
+    // written. So this announces the letters to the replicas of their partition, which may then use the disk reserve for a while.
     if (role.log.settings.retentionWaitsForQueues) announceJobOutcomes(this.#options, { topicId, partition })
     const [error] = await this.#timeout.run(PRODUCE_TIMEOUT_MS, (timeoutMs) =>
       peers.produce([{ topicId, partition, batch }], { timeoutMs, transactionalId: null }),

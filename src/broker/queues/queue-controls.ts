@@ -42,9 +42,11 @@ export class QueueControls {
   readonly #timer: WakeTimer
   /** The permits that this partition holds; null if the queue has no limit, or while an earlier leader may still deliver. */
   #permits: HeldPermits | null = null
+  /** The queue's configs in this broker's metadata. The policy in effect is the one that the coordinator has last sent. */
   #configs: ConfigMap | undefined
   #hasPredecessor: boolean
   #confirmedAtMs = 0
+  /** The priority of the latest fetch. Under a limit, the partitions with the lowest value get permits first. */
   #priority: number | undefined
   #isStopped = false
 
@@ -144,12 +146,14 @@ export class QueueControls {
     this.#confirmedAtMs = this.#nowMs
     this.#options.core.order?.onWriteConfirmed()
     if (grant !== undefined) {
+      // From this version on, every coordinator accepts a longer timeout for the permits of a leader whose writes are slow.
       const canExtend = this.#options.image().metadataVersion >= SLOW_PERMITS_METADATA_VERSION
       this.#permits?.onGrant(grant, this.#confirmedAtMs, canExtend)
     }
     this.#followPolicy()
   }
 
+  /** The core counts its `permitCount` down as it delivers records. This takes the same number from the held permits. */
   onAcquired(): void {
     const permits = this.#permits
     const { permitCount } = this.#options.core

@@ -108,6 +108,7 @@ export class ShareFetch implements ParkedShareFetch {
     this.isExpired = request.maxWaitMs <= 0
     this.isWatching = request.maxRecords <= 0
     this.isPush = request.isPush === true
+    // A watching fetch that does not wait asks for no permits. Any other fetch stands for at least one slot.
     this.slotCount =
       this.isWatching && this.isExpired ? 0 : Math.max(1, request.maxRecords, request.freeSlots ?? 0)
     // A native worker with spare slots watches with a fetch for one record.
@@ -139,6 +140,8 @@ export class ShareFetch implements ParkedShareFetch {
     const { targets } = this.#options
     const ready: FetchTarget[] = []
     let isPreparing = false
+    // The first target that has yet to request permits, if it comes before every ready target. With `#keepsOrder`, the fetch waits for it.
+    // Otherwise the fetch passes over it, and acquires from the later ones.
     let requesting: SharePartitionHost | null = null
     for (const target of targets) {
       const { host, request, sessionWrite, fetchWrite } = target
@@ -239,6 +242,7 @@ export class ShareFetch implements ParkedShareFetch {
   #expectMember(): boolean {
     const { clock, demand, request } = this.#options
     const isReported = request.freeSlots !== undefined
+    // No slot counts as free after a push, for a client over its quota, or if the member got records and does not report its slots.
     const isBusy = this.isPush || request.maxBytes <= 0 || (!isReported && this.#acquiredCount > 0)
     const slotCount = isBusy ? 0 : this.slotCount - this.#acquiredCount
     const waitMs = isReported || this.isWatching ? EXPECTED_MS : EXPECTED_UNREPORTED_MS

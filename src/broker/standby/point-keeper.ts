@@ -213,6 +213,8 @@ export class PointKeeper {
     if (hosted === null) return { state: 'waiting', reason: 'has no usable log on the standby yet' }
     if (registry.conflicts.refusals.has(key)) return IN_CONFLICT
     const { log, follower } = hosted
+    // The right end offset is not enough: the leader must also have found that this log matches its own. It could compare only the records
+    // from its log start on, which is `comparedFromOffset`.
     const isCompared = follower?.stateMachine.matchesLeader === true && !follower.stateMachine.isTruncating
     return checkPoint(point, {
       leaderEpoch: assigned.leaderEpoch,
@@ -233,6 +235,8 @@ export class PointKeeper {
   async #freeDiskIfFull(): Promise<void> {
     const { directory, registry, pointGuard } = this.#options
     if (directory.readOnlyReason === null) return
+    // Without the point, a log could drop the records that its leader has deleted (`hasDeletedRecords`), and the committed ones that the
+    // object store has (below `objectsEndOffset`).
     const isHeld = ({ key, log, follower, highWatermark }: Partition): boolean => {
       const hasDeletedRecords = follower?.logChanges.hasDeletedRecords === true
       const objectsEndOffset = log.remoteRange?.endOffset ?? 0

@@ -106,9 +106,10 @@ class TopicErasure {
   }
 
   /**
-   * Whether the item may end the timer; with a null `endBelow` it only looks timers up. If not, it also marks the item as remaining, unless
-   * the timer is certainly one that a client wrote after the erasure began. Below `copiedBelow`, a timer may be an old one that a broker
-   * wrote again.
+   * Whether the item may end the timer, which requires that the timer lies below `endBelow`. An item whose `endBelow` is null ends nothing,
+   * and is reported as remaining if its key may have a timer.
+   * A timer from `endBelow` on is normally newer than the erasure, and is spared. But a broker sometimes writes an old timer again at a new
+   * offset, and any record below `copiedBelow` may be such a copy. So if `copiedBelow` is beyond `endBelow`, the item remains.
    */
   #covers(item: Item, { offset }: IndexedTimer): boolean {
     const { endBelow } = item

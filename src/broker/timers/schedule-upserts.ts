@@ -31,6 +31,8 @@ export async function planFirstRuns(
   upserts: readonly ScheduleUpsert[],
 ): Promise<FirstRuns> {
   const { timerClock, calculator, scheduleGate } = options
+  // With `skipIfUnfinished`, a schedule skips a run while the job of its previous run is unfinished. That needs a newer metadata version
+  // than schedules as such.
   const unique = upserts.find(({ schedule }) => schedule.skipIfUnfinished)
   const notFinalized =
     unique &&

@@ -42,8 +42,9 @@ export async function writeTransaction(
 ): Promise<readonly WriteResult[]> {
   const { cpu, clock } = options.environment
   const { transactionalId, producerId, producerEpoch } = publisher
-  // Adding all partitions at once costs the coordinator one write, instead of one for each leader. The guard becomes invalid if the
-  // transaction's marker arrives meanwhile, so that nothing is appended after that marker.
+  // In transaction version 2 (KIP-890), `verify` adds a partition to the transaction. Adding all partitions at once costs the coordinator
+  // one write, instead of one for each leader. The guard becomes invalid if the transaction's marker arrives meanwhile, so that nothing is
+  // appended after that marker.
   const guard = log.role.verificationGuards.acquire(publisher, async () => {
     await Promise.all([log.role, ...writes].map((each) => options.verifier.verify(publisher, each, 2)))
   })
@@ -52,6 +53,7 @@ export async function writeTransaction(
   // From here to the append there is no await: a cancellation either is in the index by now, or comes after the tombstone.
   const timestampMs = readTime()
   const built = writes.flatMap(({ topicId, partition, maxBytes, timers: planned }): BuiltWrite[] => {
+    // Leave out the timers that may no longer be published, such as those that were cancelled or replaced since the writes were planned.
     const current = planned.filter(({ entry }) => log.mayPublish(entry))
     if (current.length === 0) return []
     const { builder, timers } = fillBatch(current, { maxBytes, timestampMs, cpu })

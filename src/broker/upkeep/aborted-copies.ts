@@ -22,6 +22,7 @@ export async function findAbortedCopies(
   isDue: (marker: ErasureMarker) => boolean,
 ): Promise<RecordRemoval | null> {
   const { log } = index
+  // The markers below `erasedBelow` have been applied already.
   const fromOffset = Math.max(log.compaction.erasedBelow, log.firstReadableOffset)
   const aborted = await log.transactions.abortedIn(fromOffset, stableBelow)
   if (aborted.length === 0) return null

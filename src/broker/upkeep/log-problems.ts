@@ -61,6 +61,7 @@ function* damageProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<
     const gap = isGapOnLeader && { advice: gapAdvice(topic.name, hosted) }
     // Another replica may have the only intact copy. Without one, stopping a node makes nothing worse.
     const copies = hostsOf(registry.appliedImage, topic.partitions[partition]!)
+    // `copies` is the replicas plus the standbys. Without a corrupt `range`, the problem is a gap.
     const fromStandby = copies.length > replicas.length && range !== undefined
     yield replicas.length > 1
       ? {

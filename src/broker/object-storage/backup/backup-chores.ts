@@ -140,6 +140,7 @@ export class BackupChores {
     const backups = this.#backups
     const running = backups.find(({ status }) => status === 'running')
     const chores: (() => Promise<unknown>)[] = []
+    // A running backup gets its manifest in the metadata when its uploads are over. Until then it `isUploading`, and needs a run.
     if (running?.manifest) chores.push(() => this.#publish(running.manifest!))
     else if (running !== undefined && this.#run === null) this.#startRun(running)
     for (const { backupId } of expiredBackups(backups, context.settings.backup))
@@ -248,6 +249,8 @@ export class BackupChores {
     if (files.size === 0) return
     const image = await context.freshImage()
     for (const [backupId, names] of files) {
+      // Keep a restorable backup that the metadata neither lists nor remembers as removed. The backup may be newer than the metadata, as
+      // after the controllers were started from old copies of their disks.
       if (isPublished(names) && !hasKnownBackup(image, backupId)) {
         this.#warnings.warn('backup-unknown', { backupId })
         continue

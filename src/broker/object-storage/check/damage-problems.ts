@@ -62,7 +62,8 @@ function* partitionProblems(
     `If there is none, you can give up offsets ${deleted}, including the intact records among them, so that consumers and backups go on: ` +
     `\`vltava ${deleteRecordsCommand(topic, partition, resumeOffset)}\`.`
   // Advise deleting the records only if every replica has been searched for them, or is being removed from the partition. Such a removal
-  // waits until the loss is resolved.
+  // waits until the loss is resolved. `hasUnaskedReplica` says that a replica was down during the last search, and so may still have a
+  // copy.
   if (down.length > 0) {
     const start = `Start broker ${down.join(' and ')} with its disk, which may still have the records. Or put ${putBack}.`
     const areLeaving = down.every((brokerId) => reassignment?.target.includes(brokerId) === false)

@@ -75,6 +75,7 @@ export class RemovalChecks {
       this.#verifiedAt.set(log, health.corruptRangeChangeCount)
     }
     const localStartOffset = log.firstReadableOffset
+    // If the objects end before the local log starts, this replica can read the offsets in between from nowhere.
     const gap = { startOffset: log.remoteRange?.endOffset ?? localStartOffset, endOffset: localStartOffset }
     return { localStartOffset, damaged: unionOf([gap, ...corruptOffsets(log)]) }
   }
@@ -93,6 +94,7 @@ export class RemovalChecks {
         ...kept.damaged,
         ...untrustedRanges(partitionOf(image(), { topicId, partition })?.remoteLog?.damage),
       ])
+    // Below its local start, the log that stays relies on the object store. `inStore` is the offsets there whose objects are damaged.
     const inStore = await this.#guard.damagedBelow(log, Math.min(kept.localStartOffset, log.logEndOffset))
     const local = { startOffset: log.firstReadableOffset, endOffset: log.logEndOffset }
     // The repair of the other replica reads these offsets here, and so finds out if they are corrupt too.
