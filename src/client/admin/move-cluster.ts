@@ -88,6 +88,7 @@ export async function moveTo(context: ClientContext, options: MoveToOptions): Pr
           advancedAtMs = nowMs
           continue
         }
+        // In this last stage, replicas and votes have moved, and the former nodes only have yet to store their first point as standbys.
         if (outcome.stage === 'points' && nowMs - advancedAtMs >= OBSTACLE_MAX_MS)
           throw new VltavaError(
             'VOTER_NOT_READY',

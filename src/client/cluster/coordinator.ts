@@ -166,6 +166,7 @@ export class Coordinator implements Route {
   #adoptIfNewer(found: CoordinatorInfo): CoordinatorInfo {
     const known = this.#currentCoordinator
     this.#needsLookup = false
+    // A coordinator is the leader of one partition of an internal topic, so that partition's leader epoch says which one is newer.
     if (known?.topicId === found.topicId && known.leaderEpoch >= found.leaderEpoch) return known
     this.#currentCoordinator = found
     const detail = `Broker ${found.brokerId} has taken over ${this.#subject}.`

@@ -47,6 +47,7 @@ export function planFetches(
   let earliestRetryAtMs = Number.POSITIVE_INFINITY
   for (const state of partitions) {
     const { partition, phase, position, fetch, replicaSelector } = state
+    // A partition is `locating` while the offset at which it starts must be looked up, and `fetching` once that is known.
     if (phase === 'failed' || !state.needsRequests) continue
     const leaderEpoch = topic.partitions[partition]?.leaderEpoch ?? -1
     fetch.retry.endBackoffIfNewLeader(leaderEpoch, nowMs)
@@ -129,6 +130,8 @@ export function causalFetchLimits(
 ): { readonly brokersCount: number; readonly maxPartitionBytes: number } {
   const { causal, maxBufferedBytes, maxPartitionBytes } = options
   if (!causal) return { brokersCount, maxPartitionBytes }
+  // The fetches of all partitions together get a quarter of the buffer. Doubling `brokersCount` halves each broker's share in
+  // `nextFetchByteLimit`.
   const partBytes = Math.ceil(maxBufferedBytes / 4 / partitionsCount)
   return {
     brokersCount: 2 * Math.max(1, brokersCount),

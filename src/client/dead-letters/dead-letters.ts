@@ -251,6 +251,7 @@ async function describeTopic(
     const rest = await countLetters(scan, scanned, { from, to: endOffset, readsAll: hasSourceProgress })
     isExact &&= done.isExact && rest.isExact
     counts.total += done.total + rest.total
+    // If the log starts after the committed offset, the letters in between were deleted while pending, except those with a mark.
     counts.expired += countUnmarked(scanned.marks, committedOffset, from)
     counts.pending += rest.total - rest.done
   }

@@ -1,4 +1,6 @@
-// Decides where the copy of a dead letter goes, and what it holds.
+// Decides where the copy of a dead letter goes, and what it holds. A *replay* copies dead letters so that they are handled again. A
+// letter's *source* is the topic and the group in which its record failed. The copy goes to that group's retry topic, which no other group
+// reads, or with `toSource` to the source topic itself.
 
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import {
@@ -39,6 +41,7 @@ export class LetterCopier {
    */
   async copyOf(letter: DeadLetter, source: DeadLetterInfo): Promise<ProducerRecord> {
     const retryTopic = this.#toSource ? null : await this.#retryTopic(source)
+    // Anyone who may write to the dead-letter topic can forge the headers that name the source, and so choose the destination.
     await this.#sourceCheck.requireTrusted(source)
     const { key, value, headers } =
       source.omitted === undefined ? letter : await this.#restore(letter, source)
@@ -50,7 +53,10 @@ export class LetterCopier {
     return { topic, partition, key, value, headers: headersForSource(headers) }
   }
 
-  /** A letter without its record must not be copied as it is: its null value would be a tombstone, or an empty job. */
+  /**
+   * Reads the original record from the source topic, for a letter that lacks its key, value or headers. `omitted` says why it lacks them.
+   * Such a letter must not be copied as it is: its null value would be a tombstone, or an empty job.
+   */
   async #restore(
     letter: DeadLetter,
     source: DeadLetterInfo,

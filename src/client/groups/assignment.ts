@@ -319,8 +319,13 @@ export class Assignment {
     // An offset that was never delivered (say, from `endOffsets()`) does not identify the handler that is seeking.
     const named = recordOffset !== null && recordOffset <= owned.highestStartedOffset ? recordOffset : null
     const callerOffset = named ?? this.#highestInFlightOffset(owned)
+    // Unfinished records below `keepBelow` survive the seek: those before the caller's record, and those up to the last one whose handler
+    // has started. None survives from the target on, because those are read again.
     const keepBelow = Math.min(target.offset, Math.max(callerOffset, owned.lastStartedOffset + 1))
+    // A seek past the named record marks that record as finished, even if its handler never returns.
     if (named !== null && named < target.offset) owned.skip(named)
+    // Seek at once if reading has failed, or has reached the caller's record or the target. Otherwise an earlier seek has rewound the
+    // partition, and a seek forward waits until the records before the caller's have been read again.
     if (owned.fetchError !== null || owned.readOffset >= Math.min(callerOffset, target.offset))
       this.#seekTo(owned, target, keepBelow)
     else if (target.offset > callerOffset) owned.deferredSeek = { fromOffset: callerOffset, target }

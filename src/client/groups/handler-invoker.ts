@@ -78,6 +78,7 @@ export class HandlerInvoker {
     const call = new HandlerCall(task)
     const context: WorkerHandlerContext = this.#context.options.isWorker ? call : toApplicationContext(call)
     if (task.batch !== null) context.batch = task.batch
+    // Only a worker's handler gets `isRetry`. It says that a record has waited in memory since a failure, and may be erased by now.
     if (context === call && (isRetry(task) || task.batch?.isRetry === true)) context.isRetry = true
     if (this.#outputs !== null) this.#enableOutput(task, context, this.#outputs)
     try {
@@ -177,6 +178,8 @@ export class HandlerInvoker {
       attempt: task.attempt,
       deadLetter: this.#deadLetterRefused,
     }
+    // `fallback` makes a dead letter of the record if its output is refused later. The output of a batch belongs to several records, so
+    // `isolate` makes them go to the handler alone when they are read again.
     context.collectOutput = (attempt) => {
       const { batch } = task
       const isShared = fallback !== null && batch !== null && batch.count > 1
@@ -206,8 +209,8 @@ export class HandlerInvoker {
   }
 
   /**
-   * Decides the outcome of a failed call, and writes the dead letter after the last attempt. A record whose status is no longer `open` gets
-   * neither a retry nor a dead letter.
+   * Decides the outcome of a failed call, and writes the dead letter after the last attempt. A record whose status is no longer `open`, as
+   * after a seek has skipped or dropped it, gets neither a retry nor a dead letter.
    */
   async #handleFailure(
     task: HandlerTask,
@@ -234,7 +237,8 @@ export class HandlerInvoker {
     log.warn('handler-failed', { ...fields, reason: error, error: isError(cause) ? cause : error })
     if (pendingOffset.status !== 'open') return 'unfinished'
     const step = stepAfterFailure(cause, { attempt, batch }, this.#retryOptions.attempts)
-    // A record that cannot be decoded says nothing about the handler, so the batches keep their size.
+    // `failCall` tells the batch that its handler has failed, so that later calls get fewer records. A record that could not be decoded
+    // (`decoded` is unset) says nothing about the handler, so the batches then keep their size.
     if (step === 'split' || (step === 'give-up' && context.decoded !== undefined)) batch?.failCall()
     if (step !== 'give-up') return step
     if (this.#deadLetterProducer === null)

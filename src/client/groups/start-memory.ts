@@ -48,6 +48,7 @@ export class StartMemory {
 
   /** Call before the commit is sent, because it may succeed without a response. */
   onInitialCommit(starts: readonly PartitionOffset[], now: CoordinatorPosition): void {
+    // A commit that only replaces undone offsets must not overwrite the memory of the original start.
     const fresh = starts.filter(({ topicId }) => !this.isUndone(topicId, now))
     for (const { topicId } of fresh) this.#topics.delete(topicId)
     this.onCommittedOffsets(fresh, { ...now, endOffset: Number.POSITIVE_INFINITY })
@@ -72,6 +73,8 @@ export class StartMemory {
   /** For a topic without committed offsets: whether a recovery has removed them, rather than an operator or their expiry. */
   isUndone(topicId: TopicId, now: CoordinatorPosition): boolean {
     const topic = this.#topics.get(topicId)
+    // The start may be undone if the coordinator's log ended below the remembered `endOffset` after the recovery, or if there were several
+    // recoveries since. Without a remembered start, any recovery that the member has not dealt with counts.
     if (topic !== undefined) return mayBeUndone(topic, now)
     return this.#recoveryCount !== null && this.#recoveryCount < now.recoveryCount
   }

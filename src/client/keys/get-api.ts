@@ -121,12 +121,16 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     // A damaged log gets repaired.
     const retry = error.retriable || error.code === 'CORRUPT_MESSAGE' ? 'back-off' : 'fail'
     if (readFrom === 'leader') return isBehind && isWaitOver ? 'fail' : retry
+    // The caller has named a broker, so no other may serve the lookup. Retries end with the wait, unless the error only means that the
+    // client's leader epoch is outdated.
     if (typeof readFrom === 'number') {
       // Only the leader can tell a lost record from one that is still replicating.
       lookup.replicaFailure = isBehind && replicaFailure === null ? { broker: broker!, error } : null
       if (lookup.replicaFailure !== null) return 'repeat'
       return isWaitOver && error.code !== 'FENCED_LEADER_EPOCH' ? 'fail' : retry
     }
+    // The client has chosen the replica. A follower that is merely behind gets until the end of the wait. After any other failure of a
+    // follower, the leader takes its place.
     if (broker === null || isLeader(target) || (isBehind && !isWaitOver)) return retry
     lookup.replicaFailure = { broker, error }
     return leaderOf(this.#context.metadata.view, topic, partition) === null ? retry : 'repeat'
@@ -181,6 +185,8 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     let maxWaitMs = REPLICA_WAIT_MAX_MS
     let timeoutMs = Math.min(remainingMs, REPLICA_WAIT_MAX_MS + settings.requestTimeoutMs)
     for (const { call, target } of calls) {
+      // The broker may wait for a quarter of a call's remaining time. A follower that the client has chosen times out after half of it,
+      // which leaves the other half for the leader.
       const halfLeftMs = (call.limits.deadlineMs - nowMs) / 2
       maxWaitMs = Math.min(maxWaitMs, call.waitEndMs - nowMs, halfLeftMs / 2)
       if (typeof call.readFrom !== 'number' && !isLeader(target))
@@ -233,6 +239,7 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     const { call, target } = sent
     if (call.replicaFailure !== null) {
       const { broker, error } = call.replicaFailure
+      // The leader has shown that the positions exist, so the named broker is merely behind. The caller gets that broker's error.
       if (typeof call.readFrom === 'number' && call.readFrom !== target.broker!.brokerId) {
         sent.fail(error, 'none')
         return

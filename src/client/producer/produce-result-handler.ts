@@ -137,6 +137,7 @@ export class ProduceResultHandler {
   #handleFailure({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
     const { accumulator, metadata, options } = this.#options
     const splittable = queue.topic.name === TIMERS_TOPIC ? SPLITTABLE_TIMER_ERRORS : SPLITTABLE_ERRORS
+    // Only with acks 1 does a request take a partition's backlog along.
     const wasSentWithOthers = options.acks === 1 && (isPipelined || queue.attempts.length > 1)
     if (wasSentWithOthers && error.definite && retryAction(error) === 'fail') {
       // The error may belong to another batch of the request. Sent one by one, each gets its own result.

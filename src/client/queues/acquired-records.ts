@@ -22,6 +22,7 @@ export function readDeliveries(
 ): void {
   const { acquired, batches } = fetched
   const { topic, partition } = lock.partition
+  // `acquired` lists the ranges of offsets that the broker has locked for this worker. The records must match them one by one.
   let rangeIndex = 0
   let expectedOffset = acquired[0]?.firstOffset
   for (let position = 0; position < batches.length; ) {

@@ -302,6 +302,7 @@ export class HandlerPool {
       )
       return
     }
+    // A release with `delayMs` postpones the job without counting an attempt.
     if (delivery.lock.supportsDelays) {
       delivery.decide({ type: 'release', error: null, cause: null, delayMs })
       log.debug('retry-later', { group: options.group, topic, partition, offset, delayMs })
@@ -323,6 +324,7 @@ export class HandlerPool {
     if (this.#isPaused) this.#postponed.returnAll()
   }
 
+  /** Whether the record of a running delivery has not been decoded yet. */
   readonly #isDecoding = (): boolean => {
     for (let node = this.#running.first; node !== null; node = node.next)
       if (node.value.decoded === undefined) return true

@@ -251,6 +251,7 @@ export class ShareFetcher {
     this.#trackStarvation(nowMs)
     const freeSlots = gate.pausesOthers ? 0 : pool.freeSlots - this.#reservedSlots(nowMs)
     const candidates: Candidate[] = []
+    // The most urgent priority (the lowest number) that may have records, but can take no further fetch until a response arrives.
     let busyPriority = Number.POSITIVE_INFINITY
     for (const target of targets) {
       const leader = this.#leaderOf(target)
@@ -284,6 +285,7 @@ export class ShareFetcher {
       const waiting = targets.filter(
         ({ id }) => this.#leaders.get(id)?.hasMore || this.#leaders.get(id)?.expectsFetch,
       )
+      // The records of these targets wait for a limit of the queue: their leaders expect a fetch, but have nothing to deliver yet.
       const held = waiting.filter(({ id }) => !this.#leaders.get(id)!.hasMore)
       if (waiting.every(({ priority }) => priority === waiting[0]!.priority)) this.#priorities.reset()
       const turn = this.#priorities.next(
@@ -588,6 +590,8 @@ export class ShareFetcher {
       if (partition?.leader !== session.brokerId) continue
       try {
         if (result.error !== null) throw fromWireError(result.error)
+        // The client has learned of a new leader epoch since it sent this fetch, so the lock may already have ended. No handler starts on
+        // its records until a renewal has succeeded.
         const isOvertaken = partition.lastEpochChange > fetch.epochChangeCount
         const deliveries = session.hold(partition, result, {
           batches,

@@ -50,6 +50,7 @@ export async function recheckTokenWithFreshMetadata(
   const rejectedBy = (known: TopicView): readonly TokenPosition[] =>
     mismatched.filter((position) => mismatchReason(position, known) !== null)
   let { topic } = await fetchTopic(call, name)
+  // A position of the same topic can mismatch only by naming a partition or a leader epoch that the metadata does not have yet.
   const ahead = rejectedBy(topic).find((position) => position.topic.topicId === topic.topicId)
   if (ahead !== undefined) {
     const isWaitCutShort = call.remainingMs < METADATA_CATCH_UP_MS
@@ -65,6 +66,8 @@ export async function recheckTokenWithFreshMetadata(
       throw new VltavaError('REPLICA_BEHIND', `The token ${why} as far as the brokers know.`)
   }
   if (rejectedBy(topic).length > 0) {
+    // This read returns no entries, only the end of the controller's metadata log. The client then rejects any older metadata, so the next
+    // `fetchTopic` is as recent as the controller's.
     const noEntries = { fromOffset: Number.MAX_SAFE_INTEGER, maxBytes: 1 }
     try {
       metadata.view.observeMetadataOffset((await call.send(readMetadataLog, noEntries, CONTROLLER)).endOffset)

@@ -5,10 +5,17 @@ import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import type { Delayed as LooselyDelayed, TimerAddress } from '../producer/timer-record.ts'
 
-/** TypeScript before 5.4 lacks the built-in type, and with skipLibCheck reads it as `any`. */
+/**
+ * The same type as `T`. TypeScript before 5.4 lacks the built-in `NoInfer`, and with skipLibCheck reads it as `any`. Only then does `[1]`
+ * extend `[NoInfer<0>]`, and the plain `T` is used.
+ */
 type NoInfer<T> = [1] extends [globalThis.NoInfer<0>] ? T : globalThis.NoInfer<T>
 
-/** With exactOptionalPropertyTypes, TypeScript accepts `{ delay?: number }` for the first union. NoInfer keeps the two unions apart. */
+/**
+ * The options of a delayed send, which must certainly have `delay` or `at`: `{ delay: '1h' }` compiles, and a value of the type `{ delay?:
+ * number }` must not. With exactOptionalPropertyTypes, TypeScript accepts that value for `LooselyDelayed`, so the second union refuses it.
+ * NoInfer keeps TypeScript from merging the two unions.
+ */
 type Delayed = NoInfer<LooselyDelayed> &
   NoInfer<{ readonly delay: Duration } | { readonly at: Date | number }>
 

@@ -41,6 +41,7 @@ const EPOCH_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
 export interface TransactionalProducerOptions {
   readonly transactionalId: string
   readonly isAutomatic: boolean
+  /** Whether a record that exceeds its topic's size limit gets any compression that makes it fit. */
   readonly compressToFit: boolean
 }
 
@@ -123,6 +124,7 @@ export class TransactionalProducer implements TransactionalEpochs {
     )
   }
 
+  /** The Producer asks for the epoch of its batches. If there is none yet, `onAssigned` is called once the coordinator has assigned one. */
   currentEpoch(onAssigned: () => void): BatchEpoch | null {
     if (this.#writableEpoch === null) this.#onAssigned = onAssigned
     return this.#writableEpoch

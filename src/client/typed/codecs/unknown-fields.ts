@@ -78,6 +78,8 @@ async function findIgnored(
   copy: unknown,
   dropped: readonly Path[],
 ): Promise<readonly Path[]> {
+  // `probeLosses` puts a getter on the field in `copy`. After the schema has run on the copy, `findRead` tells whether it has read the
+  // field.
   const probes = dropped
     .filter((path) => valueAt(copy, path) !== undefined)
     .map((path) => ({ path, findRead: probeLosses(copy, [{ kind: 'contents', message: '', path }]) }))

@@ -90,7 +90,8 @@ export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
   // A job that was cancelled can have replays from before a reset of its queue.
   if (receipt === null || isUnfinished(state) || state === 'succeeded') return found
   const replays = await fetchReplayStates(call, queue, await listReplays(call, query, receipt))
-  // A letter can be replayed twice, so the latest replay may end before an earlier one.
+  // Describe the latest unfinished replay: a letter can be replayed twice, so the latest replay may end before an earlier one. If all have
+  // ended, describe the latest, unless the job itself is cancelled.
   const described =
     replays.findLast((one) => isUnfinished(one.state)) ?? (state === 'cancelled' ? undefined : replays.at(-1))
   const otherReplays = replays

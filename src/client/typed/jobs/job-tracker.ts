@@ -113,6 +113,7 @@ function findDelayedJob(wait: JobWait, { timerId, since }: DelayedJob): Promise<
   return poll(wait, async () => {
     // The timer comes first: once it is gone, its record is in the topic, or it was cancelled.
     const [timer] = (await client.admin.timers.list({ topic, timerId, signal })).timers
+    // The topic was already searched while the timer had this due time, and the timer is still pending, so a search would find nothing new.
     if (timer?.dueMs === searchedDueMs) return null
     let first: (JobAddress & { readonly timestampMs: number }) | null = null
     for await (const { partition, offset, timestampMs, headers } of scanTopic(wait, topic, new Date(since))) {
@@ -173,6 +174,7 @@ export function findAftermath(
     const deadLetterTopic = topics.find((one) => one.topic === topic)?.policy.deadLetterTopic ?? null
     // Look for the letter first and for replays second. Then a letter that is being replayed is found in at least one of the two places.
     const letter = deadLetterTopic === null ? null : await findLetter(wait, job, deadLetterTopic)
+    // With `hidesTopics`, ACLs hide some of the queue's topics from this client, and the retry topic may be one of them.
     const mayHaveReplays =
       topics.some((one) => one.topic === retryTopic) || (hidesTopics && deadLetterTopic !== null)
     try {

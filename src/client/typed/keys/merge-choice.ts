@@ -162,8 +162,9 @@ export class MergeChoice {
   }
 
   /**
-   * Returns the untouched places without the guessed inputs that do not help. A guess helps if readers do not get the returned value
-   * without it, and it does not give them another value.
+   * Returns the untouched places without the guessed inputs that do not help. A place `isGuess` if it is not certain that the function left
+   * it alone, as when its input is taken from a removed object that had the same output. A guess helps if readers do not get the returned
+   * value without it, and it does not give them another value.
    */
   async #withoutNeedlessGuesses(): Promise<Untouched[]> {
     const { untouched } = this.#merge
