@@ -367,6 +367,7 @@ export class Group {
       if (isRetryTopicOf(topic, this.groupId, topics))
         for (const [partition, committed] of byTopic.get(topic) ?? []) {
           const { topicId, offset } = committed
+          // The next group of this name may be a queue, so the offset is kept as a queue's state in which all earlier records are finished.
           const state = shareStateAt(Math.max(0, offset), epochOf(committed))
           if (ctx.catalog.byId(topicId) !== null) this.retryProgress.put({ topicId, partition }, state, ctx)
         }
@@ -437,11 +438,13 @@ export class Group {
       return () => true
     }
     const { current, metadata } = this.members.validateMember(member.memberId, member.memberEpoch)
+    // A member may set the starting offsets of every topic that it subscribes to, also in partitions that it does not own.
     if (initial) return ({ name }) => metadata.topics.includes(name)
     // Kafka checks ownership only if the commit has an older member epoch (KIP-1251). Its clients would retry in vain if a commit in the
     // current epoch were refused.
     if (isKafkaMember(metadata) && member.memberEpoch === current.epoch) return () => true
     return (_topic, key) => {
+      // The member must own the partition, even if it is being revoked, and must have owned it since the epoch of the commit or earlier.
       const sinceEpoch = current.assigned.get(key) ?? current.revoking.get(key)
       return sinceEpoch !== undefined && sinceEpoch <= member.memberEpoch
     }

@@ -52,6 +52,7 @@ export class RetryProgress {
     state: ShareState | null,
     { records }: CoordinatorContext,
   ): void {
+    // A state that ends at offset 0 has no progress to remember.
     const value = state?.endOffset === 0 ? null : state
     if (value === this.get({ topicId, partition })) return
     this.#states ??= new Map()

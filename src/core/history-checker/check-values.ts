@@ -52,6 +52,7 @@ export function checkReadsWereSent({ operations }: HistoryIndex, emit: EmitAnoma
     for (const { log, records } of operation.reads) {
       for (const record of records) {
         const writer = log.writerByValue.get(record[1])
+        // A record is `[offset, value]`. A value whose send failed is reported only if the operation that read it succeeded (`ok`).
         if (writer !== undefined && (writer.type !== 'fail' || operation.type !== 'ok')) continue
         const values = reported.get(log) ?? new Set()
         reported.set(log, values)

@@ -28,6 +28,7 @@ export interface OperationGraph extends CompressedSparseRowGraph {
  * @param wwEdges whether to add edges for the offset order of writes
  */
 export function operationGraph(history: HistoryIndex, wwEdges: boolean): OperationGraph {
+  // An operation `isCommitted` if it is known to have taken effect: it succeeded, or one of its values was read.
   const operations = history.operations.filter(
     ({ isCommitted, reads, writes }) => isCommitted && reads.length + writes.length > 0,
   )
@@ -61,6 +62,7 @@ class EdgeCollector {
     this.#reasons.push(reason ?? null)
   }
 
+  /** Sorts the edges by their source. The edges of node n are then those from index `firstEdgeIndexByNode[n]` up to that of node n + 1. */
   toSparseRowGraph(nodesCount: number): Omit<OperationGraph, 'operations'> {
     const count = this.#sourceNodes.length
     const firstEdgeIndexByNode = new Int32Array(nodesCount + 1)

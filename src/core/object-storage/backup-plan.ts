@@ -42,6 +42,8 @@ export function avoidDamage(
   damaged: readonly OffsetRange[],
   localStartOffset: Offset,
 ): Pick<PartitionCut, 'logStartOffset' | 'tiered' | 'omitted'> {
+  // Damage from `localStartOffset` on is harmless, because the leader has those records on its disk. For example, if offsets 10 to 29 are
+  // damaged and the disk starts at 20, the backup starts at 20.
   const unreadable = damaged.findLast(({ startOffset }) => startOffset < localStartOffset)
   const endOffset = Math.max(logStartOffset, Math.min(unreadable?.endOffset ?? 0, localStartOffset))
   return {

@@ -49,6 +49,8 @@ export function objectRetentionCause(
   limits: RetentionLimits & { readonly time: RetentionClockReading },
 ): RetentionCause | null {
   const { isTrusted, wallMs, monotonicMs } = limits.time
+  // If the timestamps of its records cannot be trusted, the object's age counts from `knownSinceMs`. That is the earlier of two times: when
+  // this process first knew of the object, and its upload time, which counts only while the wall clock is trusted.
   const seenAtMs = object.endOffset <= log.known.endOffset ? log.known.sinceMs : monotonicMs
   const storedForMs = isTrusted && object.writtenAtMs > UNKNOWN_TIME ? wallMs - object.writtenAtMs : 0
   const knownSinceMs = Math.min(seenAtMs, monotonicMs - storedForMs)

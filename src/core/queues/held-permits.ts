@@ -117,13 +117,17 @@ export class HeldPermits {
     if (known === null || this.#wantsSpares) return 0
     const { lockCount } = demand
     const keptCount = this.#keptCount(demand)
+    // Report at once what other partitions could use: locks that have ended, and permits that this one no longer keeps.
     if (lockCount < known.lockCount || (keptCount === 0 && known.unusedCount > 0)) return 0
+    // Refill the spares once more than half of the permits are gone, and more records are ready than permits are left.
     const isRunningLow = 2 * this.#count < known.unusedCount && demand.readyCount > this.#count
     if (this.#sparesMax > 0 && isRunningLow) return 0
     // Give back a surplus at once. Up to twice `sparesMax` is tolerated, which saves a write whenever that allowance shrinks a little.
     if (this.#count > neededCount(demand) + 2 * this.#sparesMax) return 0
     return Math.min(
+      // Permits are missing, and the coordinator has no open request for them.
       neededCount(demand) > keptCount && known.wantedCount === 0 ? this.#wantsFromMs : NEVER,
+      // Locks, permits or an open request need their periodic renewal.
       known.lockCount + known.unusedCount + known.wantedCount + lockCount > 0 ? this.#reportAtMs : NEVER,
       this.#returnAtMs(demand),
     )

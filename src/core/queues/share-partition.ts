@@ -400,6 +400,7 @@ export class SharePartition {
       const { firstOffset, lastOffset, type } = acknowledgement
       const apply: RangeChange = (range) =>
         range.lock!.isCancelled && type !== 'renew' ? null : this.#scheduled(change(range))
+      // With jitter, each record draws its own backoff, so the records are released one by one.
       if (type === 'release' && this.policy.backoffJitterPercent !== undefined)
         for (let offset = Math.max(firstOffset, this.#startOffset); offset <= lastOffset; offset++)
           this.#ranges.update(offset, offset, apply)
@@ -546,6 +547,10 @@ export class SharePartition {
     return this.permitCount - (!passesFilter(MEMBER_WEIGHT_MAX, filter) && this.hasLastAttempts ? 1 : 0)
   }
 
+  /**
+   * Where an acquisition begins. That is the lowest offset, unless order by key gives a turn to the ready record that has waited longest,
+   * and the member may get that record.
+   */
   #firstOffsetFor(request: AcquireRequest): Offset {
     const offset = this.#order?.beginTurn(request.nowMs) ?? null
     return offset !== null && this.#nextCandidate(request, offset, { freeCount: 1, wanted: 1 }) !== null
@@ -628,6 +633,8 @@ export class SharePartition {
     } else if (state === 'acquired' || state === 'archiving')
       order.add(firstOffset, Int32Array.of(NO_KEY), false)
     else {
+      // These offsets have no record here, but a replica that is compacted less may still have some, and deliver them as the next leader.
+      // Their keys are unknown, so later records wait until it is stored that these offsets are finished.
       order.holdUnscanned()
       this.#takeOffsets(firstOffset, lastOffset, null)
       this.#revision++

@@ -110,7 +110,10 @@ export class FetchSession<S> {
     if (!isHighWatermarkOnly) this.#changedSinceRequest.add(entry.changedNode)
   }
 
-  /** Call on each fetch request. Returns the partitions that changed since the last request and are not listed in this one. */
+  /**
+   * Call on each fetch request, after `upsert` for the partitions that it lists. Returns the partitions that changed since the last request
+   * and are not listed in this one. By leaving them out, the fetcher confirms that its position there is the same.
+   */
   takeChangedPartitions(): readonly SessionPartition<S>[] {
     const changed: SessionPartition<S>[] = []
     while (this.#changedSinceRequest.first !== null) changed.push(this.#changedSinceRequest.shift()!)

@@ -109,6 +109,10 @@ export class IsrManager {
     return outcome
   }
 
+  /**
+   * Whether the high watermark waits for the follower: it is in the maximal ISR, or is about to join (see `ISR_JOIN_WAIT_MAX_MS`). A
+   * follower that has sent nothing since it left the ISR (`mustFetchToRejoin`) may be dead, and is not waited for.
+   */
   isRequiredForCommit(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
     if (this.#state.maximalIsr.includes(follower.replicaId)) return true
     return (
@@ -128,7 +132,10 @@ export class IsrManager {
     return Math.min(Math.max(ISR_JOIN_WAIT_MAX_MS, slowWaitMs), this.#lagTimeMaxMs)
   }
 
-  /** Whether periodic checks can pause: no follower can start lagging or join the ISR, and no proposal is due or in flight. */
+  /**
+   * Whether periodic checks can pause: no follower can start lagging or join the ISR, and no proposal is due or in flight.
+   * @param mayBeUnsynced whether flush.messages is above 1. No proposal to set `synced` is due then.
+   */
   isIdle(
     { logEndOffset }: LeaderLogSnapshot,
     { mayBeUnsynced }: { readonly mayBeUnsynced: boolean },

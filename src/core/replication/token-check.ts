@@ -27,6 +27,8 @@ export function checkTokenPosition(mark: EpochPosition, replica: ReplicaLogState
   if (offset <= logEndOffset && isSameRecord) return isCommitted ? 'met' : 'behind'
   // Leader epochs only increase along a log, so once a later epoch has committed a record, the token's record cannot arrive.
   if (isCommitted || (leaderEpoch >= 0 && epochs.epochAt(highWatermark - 1) > leaderEpoch)) return 'lost'
+  // This log lacks the record. A follower may still fetch it. The leader of the token's own epoch would have it if it had been written. A
+  // later leader must wait until no replica that could win a clean election can still have it.
   if (leader === null) return 'behind'
   if (leaderEpoch === replica.leaderEpoch) return 'unwritten'
   return leader.areOldEpochsFinal ? 'lost' : 'behind'

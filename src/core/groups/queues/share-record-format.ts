@@ -65,6 +65,10 @@ const MEMBER_VALUE = struct({
   rack: nullable(STRING),
   topics: array(STRING),
 })
+/**
+ * `startRule` says where the queue begins in partitions without a state. `startRecoveryCount` is the number of forced recoveries that the
+ * cluster had had when that rule was set. A topic `isProvisional` if only the cancellation of a job has added it to the queue.
+ */
 const TOPIC_VALUE = struct({
   isNative: bool(),
   deliveryCountLimit: INT32,
@@ -91,6 +95,11 @@ const STATE = struct({
   archivingCount: INT64,
   snapshot: bytes(),
 })
+/**
+ * Each load or reset raises `stateEpoch`. `leaderEpoch` and `loadSequence` identify the last load by a leader, and `writeSequence` the last
+ * write in this state epoch. `bucketEmptyAtMs` is when the rate limit's token bucket was empty, and `isSlow` says that the leader has asked
+ * for a longer timeout of its permits.
+ */
 const PARTITION_VALUE = struct({
   stateEpoch: INT64,
   leaderEpoch: INT32,

@@ -7,7 +7,8 @@ import { finalizedVersion, metadataVersionNeeded, notFinalizedError } from '../r
 import { type Decision, type DecisionContext, decisionOf, type MetadataChangeResponse } from './decision.ts'
 
 /**
- * Throws unless every node supports the metadata version, and no unfinalized upgrade forbids writing it.
+ * Throws unless every node supports the metadata version, and it may be written. After an upgrade, the new versions may be written only
+ * once an operator has finalized it (`vltava cluster finalize`), so that a downgrade stays possible until then.
  * @param feature the subject of the error message
  * @param alternative what the user can do instead
  * @throws VltavaError UNSUPPORTED_VERSION

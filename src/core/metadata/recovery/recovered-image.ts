@@ -73,6 +73,8 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     const broker = image.brokers.get(id)!
     return broker.cordoned && !isCordonedByRecovery(image, broker)
   }
+  // `isAtPoint` means that the survivor is a standby which has gone back to its point. `pointEpoch` is the leader epoch of the latest such
+  // recovery, and coordinators remove the group members from before it. Any other recovery keeps the earlier value.
   const pointEpoch = input.isAtPoint ? leaderEpoch : image.recovery?.pointEpoch
   const standbys = image.standbys && standbysWithout(image, nodeId)
   const recovery: Recovery = {
@@ -97,6 +99,8 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     (changes, id) => withVoteChange(changes, { nodeId: id, change: 'added', formerDirectoryId: null }),
     image.voteChanges,
   )
+  // The recovered metadata may be stale. So the cluster yields the object store to the old cluster if that still runs, and spares the
+  // objects that the metadata does not name.
   const storeOwnership = recoveredOwnership(image, recoveryId)
   const recovered: ClusterImage = {
     ...image,

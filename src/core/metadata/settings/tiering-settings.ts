@@ -1,6 +1,7 @@
 // How a broker uploads records; part of the table in node-settings.ts.
 
 const MIB = 1024 ** 2
+// These settings can change without a restart (`isLive`), and may differ between nodes. `fallback` is a setting's default.
 const DYNAMIC = { type: 'integer', isLive: true, clusterWide: false } as const
 
 export const TIERING_SETTINGS = {

@@ -90,6 +90,7 @@ function defaultSettingOf(target: DefaultTarget, name: TopicDefaultName): TopicD
   const unless = before.length === 0 ? '' : `, unless ${before.join(' or ')} is set`
   const config: TopicSetting = TOPIC_SETTINGS[target]
   let setting = { ...config, doc: `The default of the topic config \`${target}\`${unless}.` }
+  // An inert config is accepted for compatibility with Kafka, and changes nothing.
   if (config.inert !== undefined) setting.doc += ` It has no effect. ${config.doc}`
   // Kafka refuses 0 here too. It reads like "no limit", and would empty every topic.
   if (setting.type === 'integer' && target === 'retention.ms')

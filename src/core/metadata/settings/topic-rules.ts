@@ -91,6 +91,7 @@ const RULES: readonly TopicRule[] = [
   (topic) =>
     isCompacted(topic.after) &&
     !turnsOff(topic, isTiered) &&
+    // Objects that a restore is already downloading do not count, because their records will be on the replicas.
     hasObjects(topic, ({ source }) => !source?.download) &&
     `Topic ${topic.name} cannot be compacted while its restored records are in the object store. Download them first: vltava topic download ${operand(topic.name)}`,
   localRetentionRule('retention.ms', 'retentionMs'),
