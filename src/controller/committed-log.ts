@@ -96,7 +96,10 @@ export class CommittedLog {
     return this.#entries.slice(start, end)
   }
 
-  /** The first retained entry in this range that is not empty. */
+  /**
+   * The offset of the first retained entry in this range that has records; undefined if there is none. A broker may have applied empty
+   * entries at these offsets, which this controller has lost with an old copy of its disk, and has filled with records since.
+   */
   firstWithRecords(fromOffset: MetadataOffset, endOffset: MetadataOffset): MetadataOffset | undefined {
     for (let offset = Math.max(fromOffset, this.#startOffset); offset < endOffset; offset++)
       if (this.#entries[offset - this.#startOffset]) return offset

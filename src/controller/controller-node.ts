@@ -374,7 +374,7 @@ export class ControllerNode {
 
   /**
    * Durably ends the newcomer status if this node has a vote for which the metadata has no entry in `voteChanges`, as when an earlier
-   * release gave it.
+   * release gave it. If an operator later removed that vote without an entry too, the node would look new, and get a vote again by itself.
    */
   #endNewcomerStatusIfDue(image: ClusterImage): void {
     const { nodeId, log } = this.#options

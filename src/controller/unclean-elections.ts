@@ -57,6 +57,7 @@ export interface UncleanElectionsOptions extends Pick<LogSurveyOptions, 'session
     /** The committed metadata. */
     readonly image: ClusterImage
     readonly run: RunCommand
+    /** Like `run`, but if the controller is deposed after proposing the records, the error says that the outcome is unknown. */
     readonly runNonIdempotent: RunCommand
   }
 }
@@ -157,8 +158,10 @@ export class UncleanElections {
     const targets = [...recoverablePartitions(image)]
     const before = this.#recoverableSinceMs
     this.#recoverableSinceMs = new Map(targets.map(waitKey).map((key) => [key, before.get(key) ?? nowMs]))
-    // No replica is asked while the metadata alone shows that its partition must wait. In the empty survey `unasked`, a replica that could
-    // be asked counts as `silent`. So a partition is due unless it still waits for one that is down or starting.
+    // A survey is pointless while a partition must wait anyway for a replica that is down or starting. To find those partitions, judge the
+    // replicas by `unasked`, a survey without reports, in which each replica that could be asked has the state `silent`. A partition is due
+    // if no other replica is still waited for. It is always due if an intact ELR member could lead, and only the comparison of the logs is
+    // missing (`awaitsComparison`).
     const unasked: LogSurvey = { reports: new Map(), isRunning: (id) => sessions.isAlive(id) }
     const due = targets.filter(
       (target) =>

@@ -7,7 +7,10 @@ import {
 } from './distinguished-name.ts'
 import { userNameOf } from './login.ts'
 
-/** A plain name has no lookup key. A certificate subject has one, or two with `uid`, which LDAP and OpenSSL read differently. */
+/**
+ * Returns lookup keys that are equal for equivalent spellings of a certificate subject, such as `CN=admin` and `cn=admin`. A plain name has
+ * no key. A subject has one, or two if it has the attribute `uid`, which LDAP and OpenSSL read differently.
+ */
 function subjectKeys(configured: string): readonly string[] {
   if (!configured.includes('=')) return []
   const name = userNameOf(configured)

@@ -57,7 +57,11 @@ type FetchedMetadata = { readonly committed: MetadataPosition | undefined } & (
 export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
-  /** How many of the last applied entries were empty. An empty entry (null) marks a change of the Raft leader, and has no records. */
+  /**
+   * How many of the last applied entries were empty. An empty entry (null) marks a change of the Raft leader, and has no records. A
+   * controller on an old copy of its disk may have lost such entries, and used their offsets for records. Each fetch therefore reports this
+   * count, and the response then starts at those records, at a `firstOffset` below the requested offset.
+   */
   #emptyEntries = 0
   #imageConfirmedAtMs: number
   #conflict: string | null = null
@@ -98,6 +102,7 @@ export class MetadataFollower {
       else if (tasks.isStopped) return
       else if (fetched.kind === 'snapshot') this.#restore(fetched.image)
       else if (fetched.entries.length > 0) this.#apply(fetched.firstOffset, fetched.entries)
+      // The quorum's only voter needs no checkpoint, because no other controller's log can conflict with its own.
       if (!isSoleVoter(this.#image, nodeId)) checkpoint.update(fetched?.committed ?? null)
     }
   }
@@ -143,7 +148,10 @@ export class MetadataFollower {
     }
   }
 
-  /** Replaces the image with a snapshot, because the controller no longer has the log before it. */
+  /**
+   * Replaces the image with a snapshot, because the controller no longer has the log before it. The topics that count as newly deleted are
+   * those deleted after the last applied entry with records, since the offsets of the empty entries may have been used again.
+   */
   #restore(after: ClusterImage): void {
     const before = this.#image
     const deletedTopics = [...after.deletedTopics]

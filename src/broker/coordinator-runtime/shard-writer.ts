@@ -82,7 +82,10 @@ export class ShardWriter<R> {
   readonly #inFlightWrites: BufferedWrite<R>[] = []
   readonly #commitTimes = new ResponseTimes()
   readonly #overlapTimer: WakeTimer
-  /** From when the next append may overlap the writes in flight; null while an append is scheduled or in progress. */
+  /**
+   * From when the next append may overlap the writes in flight. It is Infinity if that append must wait until they are committed, and null
+   * while an append is scheduled or in progress.
+   */
   #overlapAtMs: number | null = Number.POSITIVE_INFINITY
   /** Why an append has failed, or a write is overdue. `requireWritable` throws it until the next commit clears it. */
   #writesBlockedReason: string | null = null
@@ -269,7 +272,10 @@ export class ShardWriter<R> {
     this.#appendWhenDue()
   }
 
-  /** How long after the start of this write the next one may overlap it. Infinite if the next write must wait for the commit. */
+  /**
+   * How long after the start of this write the next one may overlap it. The gap follows from the recent commit times, and keeps the writes
+   * from queueing up at the replicas. It is infinite if the next write must wait for the commit.
+   */
   #gapAfter({ batchedRecordCount }: BufferedWrite<R>): number {
     const times = this.#commitTimes
     const mayOverlap =

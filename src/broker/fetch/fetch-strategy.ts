@@ -13,9 +13,11 @@ export interface FetchRequest {
   readonly partitions: readonly TopicPartition[]
   readonly session: { readonly id: number; readonly epoch: number } | null
   readonly forgotten: readonly TopicPartition[]
+  /** Set for a consumer that wants only the records with these keys. */
   readonly keys?: readonly Uint8Array[] | undefined
   /**
-   * Whether a fetch session may wait briefly before it reports a new high watermark, where `canDelayHighWatermark` agrees. Default false.
+   * Whether a fetch session may hold back a new high watermark briefly, so that the next response carries it and no notification is needed.
+   * The strategy's `canDelayHighWatermark` must also agree for the partition. Default false.
    */
   readonly allowsLateHighWatermarks?: boolean
   /** Whether a session reports every listed partition in this response, even once `maxBytes` is reached. Default false. */
@@ -24,6 +26,7 @@ export interface FetchRequest {
   readonly reportsLogStartMoves?: boolean
   /** The bytes that the broker may push, as further responses, until the next request. Default 0, which allows no pushes. */
   readonly windowBytes?: number | undefined
+  /** With a window: how many earlier fetches of the session still await their response. The broker measures the round trip by it. */
   readonly fetchesInFlight?: number | undefined
 }
 
@@ -57,7 +60,10 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   hasRecordsToRead(position: Position): boolean
   /** Whether readable records remain after these batches. Only needed to prioritize tailing consumers. */
   hasMoreAfter?(data: PartitionData, position: Position): boolean
-  /** The position after these batches; null if the fetcher must list the partition again, as with a backlog. */
+  /**
+   * The position from which the broker may push the next response after these batches. It is null if the fetcher must first send a new
+   * fetch offset for the partition, as when the batches end before the readable records do.
+   */
   positionAfter?(
     data: PartitionData,
     position: Position,

@@ -155,6 +155,8 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
         isDamaged: request.damaged,
         nowMs: receivedAtMs,
       })
+      // A follower whose log diverges is normally told where to truncate. But if this leader's disk may be an old copy, the follower's
+      // longer log may be the right one. `holdsBack` then makes the follower retry until the controller has compared the logs.
       if (result.kind === 'accepted') role = leader
       else if (result.kind === 'error') rejection = readErrorResult(leader, new VltavaError(result.code))
       else if (
@@ -266,9 +268,11 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   }
 
   /**
-   * Whether a new high watermark may wait for the next response. It may not if the ISR could not commit without this leader: a
-   * successor would then keep its stale high watermark, and hide acknowledged records from consumers. Nor may it for a follower
-   * outside the ISR, because a forced recovery elects an observer only for the records that the observer knows to be committed.
+   * Whether a new high watermark may wait for the next response. If this leader fails meanwhile, the follower is left with the old value,
+   * which does harm in two cases:
+   * - The rest of the ISR is too small to commit. The next leader could then not raise the old high watermark, and would hide acknowledged
+   *   records from consumers.
+   * - The follower is outside the ISR. A forced recovery elects an observer only for the records that the observer knows to be committed.
    */
   canDelayHighWatermark({ role, replicaId }: FollowerPosition): boolean {
     return role?.stateMachine.canCommitAfterFailover === true && role.stateMachine.isr.isr.includes(replicaId)
@@ -317,6 +321,8 @@ function readResult(position: FollowerPosition, role: LeaderRole, read: ReadResu
   const mustDelete = position.request.logStartOffset < read.bounds.logStartOffset
   const { compactedBelow, removedBelow } = role.log.compaction
   const data = dataResult(read, compactedBelow, mustDelete || position.isFirstFetchInEpoch)
+  // Compaction may have removed tombstones and transaction markers below `removedBelow`. A follower that fetches from there is told so,
+  // because it must copy the log again if it still has records that needed them.
   return position.fetchOffset < removedBelow ? { ...data, removedBelow } : data
 }
 
@@ -349,8 +355,9 @@ function isOnlyInStore({ log }: LeaderRole, offset: Offset): boolean {
 }
 
 /**
- * Whether a follower must now copy the local part of the log again, to close a gap between the objects in the store and its own log. It may
- * do so once no clean election can need its log.
+ * Whether a follower of a tiered partition must now empty its log and copy it again. That closes a gap: the follower's log starts after the
+ * end of the objects in the store, so it lacks the records in between. It waits while the follower is in the ISR, or the ISR is below its
+ * minimum, because an election might then need the follower's log.
  */
 function isRefillDue({ request, replicaId }: FollowerPosition, { log, stateMachine }: LeaderRole): boolean {
   const { isr, isBelowMinIsr } = stateMachine

@@ -172,7 +172,11 @@ export class ContinuedFetches {
   }
 }
 
-/** The partition's fetch state, if its log ends where the next response begins, and it has nothing to report that needs a fetch. */
+/**
+ * The partition's fetch state if the next pushed response can be applied, and otherwise null. The log must end where that response begins.
+ * The log start offset and the `damaged` flag must also be as they were last listed, because only a new fetch can report them to the
+ * leader.
+ */
 function stateIfValid({ listed: { role, body }, nextOffset }: ContinuedFetch): FetchState | null {
   const state = buildFetchState(role, body.maxBytes)
   if (state === null || state.body.fetchOffset !== nextOffset) return null

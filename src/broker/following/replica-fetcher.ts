@@ -83,6 +83,7 @@ export class ReplicaFetcher {
   readonly #continued = new ContinuedFetches({
     move: (parts) => this.#receiveBuffers.move(parts),
     waitingMaxBytes: () => this.#options.settings.replicaFetchResponseMaxBytes,
+    // Removing and adding the partition makes the session ignore its responses until a request has listed it again.
     onAbandoned: (key) => {
       this.#sessionReader.remove(key)
       this.#sessionReader.add(key)
@@ -111,7 +112,10 @@ export class ReplicaFetcher {
   readonly #flushReport = new CoalescedTask(() => this.#sendFlushReport())
   /** Roughly when a consumer last read from one of these followers; null if none has for a long time. */
   #consumerReadAtMs: number | null = null
-  /** Whether the leader may still be delaying high watermarks, although a consumer has begun to read. */
+  /**
+   * Set when a consumer begins to read while a fetch that allows late high watermarks waits at the leader. It causes a second fetch, which
+   * withdraws that permission.
+   */
   #mustRevokeDelay = false
   /** Lets consumers wait for the delayed high watermarks. It lasts from the first consumer read until the next response. */
   #highWatermarkWait: { readonly done: Deferred<void>; readonly timer: Timer } | null = null
@@ -281,7 +285,8 @@ export class ReplicaFetcher {
     return (key) => {
       if (this.#continued.has(key)) {
         if (this.#continued.isApplying(key)) return null
-        // Listing the partition again would discard the pushes in transit.
+        // The leader is pushing this partition. Return the state with which it was last listed, so that it counts as unchanged: listing it
+        // again would discard the pushes in transit.
         if (this.#sessionReader.isFetchOffsetSent(key)) return this.#continued.listed(key)
       }
       const role = this.#followerRoles.get(key)!
@@ -517,8 +522,8 @@ export class ReplicaFetcher {
       const records = role.logChanges.truncatedRecords - truncatedBefore
       if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
       if (this.#continued.has(key)) this.#continued.onApplied(key, role, next)
-      // The log must still compare its last batch with the leader's, and only a response starts that. The leader sends none for an
-      // idle partition unless a request lists it again.
+      // After a forced recovery, the follower stays out of the ISR until it has checked that its last batch equals the leader's. Only a
+      // response starts that check, and the leader sends none for an idle partition unless a request lists it again.
       else if (role.stateMachine.awaitsComparison) this.#sessionReader.markForResending(key)
       else this.#sessionReader.markForSending(key)
     }

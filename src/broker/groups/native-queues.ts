@@ -44,7 +44,8 @@ function addMemberHandlers(router: AuthorizingRouter, groups: GroupCoordinator):
   router.handle(queueHeartbeat, async ({ body, connection }, permissions) => {
     if (!memberConnections.has(connection))
       memberConnections.set(connection, { onClose: (callback) => connection.onClose(callback) })
-    // `joinedAt` is the position in the coordinator's log at which the member joined. A forced recovery may have cut off its subscription.
+    // `joinedAt` is the position in the coordinator's log at which the member joined. `isUndone` means that a forced recovery may have cut
+    // the log off before that position, and so lost the member's subscription.
     const isUndone = body.joinedAt && mayBeUndone(body.joinedAt, groups.positionOf(body.groupId))
     const response = await shareGroups.queueHeartbeat(
       body.groupId,
@@ -75,6 +76,7 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
     groups.refuseConsumerGroup(groupId)
     const switches = shareGroups.switchesOf(groupId)
     const progress = await shareGroups.describeProgress(groupId)
+    // The leaders learn of a pause later than the coordinator. A paused queue is still *pausing* while one of them may deliver jobs.
     const mayDeliver = progress.topics.some(({ partitions }) =>
       partitions.some(({ status }) => status?.isPaused === false),
     )
@@ -87,7 +89,8 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
   router.handle(resetQueue, async ({ body }, permissions) => {
     groups.refuseConsumerGroup(body.groupId)
     const caller = { protocol: 'native', permissions } as const
-    // A provisional reset changes no offset. It only adds the topics to the queue, so that their jobs can be cancelled.
+    // A provisional reset changes no offset. It only adds the topics to the queue, so that a job can be cancelled before the queue's first
+    // worker has subscribed to its topic.
     if (body.isProvisional) await shareGroups.addProvisionalTopics(body.groupId, body.partitions, caller)
     else await shareGroups.reset(body.groupId, body.partitions, caller)
     return { body: {} }

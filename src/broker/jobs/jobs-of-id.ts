@@ -27,7 +27,10 @@ export interface JobsOfId {
   readonly timer: JobTimer | null
 }
 
-/** The timer is the latest job, unless the id has a record at or after `freeBelow`, the offset below which the id was free. */
+/**
+ * Finds the latest job with the id. When the timer was stored, no job below the offset `freeBelow` occupied the id any more, so the timer
+ * is newer than those records. A record at or after that offset is newer than the timer, or is the job that the timer has published.
+ */
 export async function findLatestJob(jobs: JobsOfId): Promise<Found> {
   const entry = await latestRecord(jobs, jobs.source.replica.bounds.highWatermark)
   return entry !== null && entry.offset >= (jobs.timer?.freeBelow ?? 0) ? entry.offset : jobs.timer
@@ -65,7 +68,8 @@ async function findByDueTime(jobs: JobsOfId, dueMs: number): Promise<Found> {
     if (due && equalBytes(due, dueText)) return entry.offset
     endOffset = entry.offset
   }
-  // A cancelled timer has only the time of its cancellation. A job that was not due by then cannot have been published.
+  // A cancelled timer no longer has the job's due time. Its `dueMs` is when it expires, CANCELLED_JOB_TIMER_MS after the cancellation. If
+  // the wanted job was not due before that cancellation, it cannot have been published, so it is reported as cancelled.
   return timer?.state === 'cancelled' && timer.dueMs - CANCELLED_JOB_TIMER_MS <= dueMs ? timer : null
 }
 

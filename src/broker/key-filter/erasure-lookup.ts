@@ -51,6 +51,7 @@ export class ErasureLookup {
     const indexed = { startOffset, endOffset: Math.min(endOffset, coveredBelow) }
     const latest = (key: Uint8Array | null): Promise<Offset | null> =>
       index.latestErasure(key, indexed).catch(asReadError)
+    // The key null asks for a marker of any key. If the range has none, the lookups of the single keys are not needed.
     if (startOffset < indexed.endOffset && (await latest(null)) !== null)
       for (const key of query.filter.keys) {
         const offset = await latest(key)

@@ -1,4 +1,5 @@
-// Handles the `erase-keys` API: builds a marker for each key, and appends it like any other item (ADR 100).
+// Handles the `erase-keys` API: builds an erasure marker for each key, and passes the markers to `handleAppend`, which also serves the
+// conditional appends by key (ADR 100). Before they are appended, `endTimers` ends the delayed records of those keys.
 import { concatBytes } from '../../base/bytes.ts'
 import { idHeaderOf } from '../../core/keys/index-batches.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -13,6 +14,7 @@ import type { ItemValidator } from './append-item.ts'
 import { indexRequiredError, type KeyServices, requireKeyCount, requireKeyPartition } from './key-requests.ts'
 import type { TimerErasure } from './timer-erasure.ts'
 
+/** The fields of an append's item that expects nothing of the key's latest record. */
 const UNCONDITIONAL = {
   isIdGenerated: true,
   condition: 'none',
@@ -43,6 +45,10 @@ export async function handleErase(
   )
 }
 
+/**
+ * Checks that the topic has a key index (`keyPartition` is set only then), and that the key belongs in this partition. Returns the marker's
+ * id, by which a repeated erasure is recognized.
+ */
 const validateMarker: ItemValidator = (services, role, { key }, batch) => {
   if (!role.limits.keyPartition) throw indexRequiredError(services, role, 'erase')
   requireKeyPartition(services, role, key!)

@@ -154,7 +154,10 @@ export class TimerErasure {
     return { valid, errors }
   }
 
-  /** Drops the erasures that are repeats: the log already has a marker with the same key and id. */
+  /**
+   * Drops the erasures that are repeats: the log already has a marker with the same key and id, which a search in the key index finds as
+   * its `original`. The searches are repeated if the log has changed meanwhile.
+   */
   async #withoutDuplicates(
     { index, deadlineMs }: AppendTarget,
     erasures: readonly Erasure[],
@@ -203,6 +206,7 @@ export class TimerErasure {
         ({ body }) => body.remaining.map((isRemaining) => (isRemaining ? body.endOffset : null)),
         (thrown: unknown) => {
           if (!(thrown instanceof VltavaError) || thrown.code !== 'UNSUPPORTED_VERSION') throw thrown
+          // A leader of release 0.5.0 cannot end a key's timers, but it can list them. Only the keys that have one there are refused.
           return refuseKeysWithTimers(this.#context, leader, items, deadlineMs)
         },
       )

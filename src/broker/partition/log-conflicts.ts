@@ -61,6 +61,7 @@ export class LogConflicts {
     return [...this.#unconfirmed.values()].some(({ image }) => image.replicas.length > 1)
   }
 
+  /** A log counts as unconfirmed only if this broker is an eligible leader replica (ELR), since it could then be elected as it is. */
   onLogOpened(key: PartitionKey, image: PartitionImage): void {
     if (this.#options.mayBeRolledBack && image.elr.includes(this.#options.nodeId))
       this.#unconfirmed.set(key, { log: new UnconfirmedLog(), image })
@@ -94,8 +95,9 @@ export class LogConflicts {
 
   /**
    * Whether this leader holds the follower back, which means that it must not yet tell the follower to truncate. That can happen while the
-   * leader's log is unconfirmed, and the follower's is longer. The conflict is then reported. A follower is overruled, and not held back,
-   * if a recorded decision such as an unclean election has given up its records.
+   * leader's log is unconfirmed, and the follower's is longer. The conflict is then reported, and the controller ends the leader epoch to
+   * compare the logs. A follower is not held back if it is *overruled*: an unclean election or a forced recovery has accepted the loss of
+   * the records that it would truncate, and the follower has not been in the ISR since.
    */
   holdsBack(key: PartitionKey, leader: PartitionLeader, follower: DivergingFollower): boolean {
     const unconfirmed = this.#unconfirmed.get(key)

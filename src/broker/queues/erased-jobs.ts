@@ -103,7 +103,8 @@ function cancelIfDelivered(host: SharePartitionHost, offset: Offset): void {
   try {
     if (!host.loaded?.core.cancel(offset, offset, DELIVERED_STATES)) return
   } catch (error) {
-    // The share partition is at its limit of ranges. That happens only to a job that is not running, which is skipped when it is due.
+    // A share partition stores its jobs' states as ranges of offsets, and the cancellation would exceed their limit. That refusal happens
+    // only for a job that is not running. It is harmless, because the erased job is skipped when it is due.
     if (error instanceof VltavaError) return
     throw error
   }

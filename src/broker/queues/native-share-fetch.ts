@@ -44,6 +44,7 @@ export async function handleShareFetch(
     priority,
     freeSlots: body.freeSlots,
     skipsErasures: body.skipsErasures,
+    // The response's batches hold only the records that this member has acquired, and not the whole stored batches.
     mode: 'cut' as const,
   }
   // A member that has reconnected has given up its locks, though the broker may not have seen its old connection close.
@@ -97,7 +98,8 @@ function toResponse(
 
 /**
  * What the response leaves of a window; null if that is nothing, or if the member must first react to the response. It must react to an
- * error, and to the news that a record whose worker was lost waits for its last attempt.
+ * error, and to `hasLastAttempts`. That flag says that a record whose previous worker was lost has only one attempt left. Such a record may
+ * have crashed the worker, so the member asks for it in a separate fetch, and runs it alone.
  */
 function limitsAfter({ body }: Response, { maxRecords, maxBytes }: Limits): Limits | null {
   const left = { maxRecords, maxBytes }

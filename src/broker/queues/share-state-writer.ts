@@ -69,7 +69,7 @@ export class ShareStateWriter implements PartitionWriter {
   #inFlight: Waiters[] = []
   #sequence = 0
   #sentRevision = -1
-  /** The last revision whose write was allowed to wait. */
+  /** The revision at the last `whenStoredLater`. While it is the current one, `storeChanges` starts no write for it. */
   #delayedRevision = -1
   /** It starts at -1, so that the first write sends the whole state, which fixes the start offset and names this leader. */
   #storedRevision = -1
@@ -136,7 +136,10 @@ export class ShareStateWriter implements PartitionWriter {
     return sent?.result.promise ?? this.confirm()
   }
 
-  /** Like `whenStored`, but the changes since the last `storeChanges` may wait for a write that they can share. */
+  /**
+   * Like `whenStored`, but the write is not urgent. In a busy queue, `sharedWrites` starts it together with the next write of any of the
+   * queue's partitions at this broker, or after a short delay.
+   */
   whenStoredLater(): Promise<VltavaError | null> {
     this.#delayedRevision = this.#options.revision()
     this.#options.sharedWrites.requestLater(this)
@@ -169,8 +172,9 @@ export class ShareStateWriter implements PartitionWriter {
   }
 
   /**
-   * Fails all waiters, except that a delayed write is still sent once. Otherwise a planned leader change would repeat its finished jobs.
-   * The coordinator fences that write if the successor has loaded the state first.
+   * Fails all waiters, except that a write which `whenStoredLater` has delayed is still sent once. Otherwise the jobs that it reports as
+   * finished would run again after a planned leader change. The coordinator refuses that write if the next leader has loaded the state
+   * first.
    */
   stop(error: VltavaError): void {
     const { sharedWrites, send, snapshot } = this.#options

@@ -41,7 +41,10 @@ export class ClientAddresses {
     return { ...response, brokers }
   }
 
-  /** A member that lacks the listener, such as a dedicated controller, has no URL for this client. */
+  /**
+   * A member that lacks the listener, such as a dedicated controller, has no URL for this client. The default listener is the inter-broker
+   * one, so its callers get the URLs unchanged, as do in-process callers without a listener.
+   */
   inQuorum<Member extends { readonly nodeId: NodeId; readonly url: string | null }>(
     members: readonly Member[],
   ): readonly Member[] {

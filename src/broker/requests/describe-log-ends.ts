@@ -26,10 +26,12 @@ export function handleDescribeLogEnds(
       if (hosted !== null) {
         if (!hosted.isWithoutRoleIn(leaderEpoch)) return PENDING
         const refusal = registry.conflicts.refusals.get(key)
-        // Name the last leader if it lacked committed records that this replica has. An earlier leader may have caught up since.
+        // `refusal` is set if this replica has refused to truncate committed records that its leader lacked. Tell the controller who that
+        // leader was, but only if it led the epoch just before this leaderless one. An earlier leader may have caught up since.
         const refusedLeader = refusal?.leaderEpoch === leaderEpoch - 1 ? refusal.leaderId : undefined
         return { isPending: false, log: { ...reportOf(hosted), refusedLeader } }
       }
+      // The log is not open. Either it is still to be opened, or it is offline because it has failed, and then there is nothing to report.
       registry.prioritizeLogCreation(key, 'write')
       return { isPending: !offline.has(key), log: null }
     }),
@@ -39,6 +41,7 @@ export function handleDescribeLogEnds(
 function reportOf({ log, highWatermark, remote }: Partition): LogReport {
   const remoteLog = remote?.remoteLog ?? null
   const { logStartOffset, localLogStartOffset, logEndOffset, remoteRange } = log
+  // In a tiered log, the offsets that are missing between the objects in the store and the first local record count as damaged.
   const gap = log.hasGap ? localLogStartOffset - (remoteRange?.endOffset ?? 0) : 0
   return {
     logStartOffset,
@@ -52,6 +55,7 @@ function reportOf({ log, highWatermark, remote }: Partition): LogReport {
       (sum, { offset, endOffset }) => sum + Math.max(0, endOffset - offset),
       gap,
     ),
+    // Whether the replica could not lead at once: it must download a restored log, or its log does not continue the objects.
     isBehindObjects: remoteLog !== null && leaderPreparation(remoteLog, log) !== null,
   }
 }

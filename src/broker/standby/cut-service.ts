@@ -57,15 +57,21 @@ export class CutService {
   }
 }
 
+/**
+ * What the standby must have of one partition to reach the cut. `imageBefore` is the metadata from before the cut, so its remote log
+ * includes no upload that happened after the cut.
+ */
 function toPartitionPoint(target: CutPartition, imageBefore: ClusterImage): PartitionPoint {
   const { topicId, partition, leaderEpoch, cut } = target
   const remoteLog = partitionOf(imageBefore, target)?.remoteLog
-  // The cut omits damaged objects, for the sake of backups. A standby has the same objects as the cluster, so it starts before them.
+  // A cut leaves out the range of damaged objects in the store (`omitted`), because a backup cannot use them. A standby shares the
+  // cluster's objects, damaged or not, so for it the log still starts before that range.
   const logStartOffset = cut.omitted?.startOffset ?? cut.logStartOffset
   return {
     topicId,
     partition,
     leaderEpoch,
+    // The standby's own log must have the records from here on. In a tiered partition, the earlier ones are in the object store.
     startOffset: Math.max(logStartOffset, remoteLog?.range.manifest ? remoteLog.range.endOffset : 0),
     lastStableOffset: cut.lastStableOffset,
     endOffset: cut.highWatermark,

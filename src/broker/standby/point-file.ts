@@ -35,7 +35,11 @@ export class PointFile {
     this.copies = new PointCopies(directory, cpu)
   }
 
-  /** Resolves to null if the file is absent or corrupt, or if the directory has finished or joined a recovery since. */
+  /**
+   * Resolves to null if the file is absent or corrupt. It also does if the point is from before the directory's latest forced recovery,
+   * because the point then belongs to an abandoned history. The exception is an `unfinished` recovery: its command was interrupted, and
+   * needs the point when it is run again.
+   */
   async read(): Promise<StoredPoint | null> {
     const content = await this.#file.read()
     if (content.status === 'newer') throw this.#file.unsupportedVersionError(content.version)

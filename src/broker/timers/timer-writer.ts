@@ -77,6 +77,7 @@ export class TimerWriter {
 
   append(append: ConverterAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
     const { environment, timerClock } = this.#options
+    // `refresh` returns a promise while it is asking the controllers for the time. The batch need not wait if an earlier reading exists.
     const knowsTime = timerClock.refresh() === null || timerClock.hasReading
     const isReady = knowsTime && this.#queue === null && this.#log !== null
     const appended = isReady ? this.#tryAppend(append, true) : null

@@ -55,6 +55,7 @@ export class LetterSources {
   async findErased<Copy extends RecordCopy>(group: CopyGroup<Copy>): Promise<Copy[] | null> {
     const target = this.#indexedPartition(group)
     if (target === null) return []
+    // The search is a generator without I/O. It yields each request for the source's leader, and is resumed with the response.
     const search = searchErased(group)
     let step = search.next()
     while (!step.done) {

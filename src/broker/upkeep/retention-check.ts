@@ -32,7 +32,10 @@ export interface RetentionCheckOptions {
   readonly registry: Pick<PartitionRegistry, 'hostedPartitions'>
   readonly clockCheck: Pick<ClockCheck, 'now'>
   readonly queueRetention: () => QueueRetentionLimit
-  /** While it returns true, nothing is deleted. */
+  /**
+   * While it returns true, nothing is deleted. That is so for a while after a forced recovery, because the recovered metadata may lack a
+   * change to a longer retention, and an operator needs time to check the configs.
+   */
   readonly isHeld?: () => boolean
   /** Returns true if tiering applies retention to this partition instead. */
   readonly requestTieredRetention?: ((partition: Partition) => boolean) | undefined

@@ -11,11 +11,13 @@ import type { Partition } from '../partition/partition.ts'
 import { confirmedEpoch } from './compaction-peers.ts'
 
 /**
- * Resolves to false only if this replica is known to have compacted every record that was written up to the wall time. It says
- * nothing about the journal, or about records that are yet to be written if that time is in the future.
+ * Resolves to false only if this replica is known to have compacted every record that was written up to the wall time. It looks at the
+ * first batch that is not compacted yet: if that has a timestamp after `untilMs`, it was appended after that time, and so was the rest of
+ * the log. The result says nothing about the journal, or about records that are yet to be written if that time is in the future.
  */
 export async function mayHaveReplacedRecords(partition: Partition, untilMs: number): Promise<boolean> {
   const { log } = partition
+  // The epoch is null unless this log is known to be a prefix of the leader's. If it changes during a read, the log may have changed.
   const leaderEpoch = confirmedEpoch(partition)
   if (leaderEpoch === null || log.health.corruptRanges.length > 0) return true
   try {

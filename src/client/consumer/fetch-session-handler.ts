@@ -132,6 +132,7 @@ export class FetchSessionHandler {
     this.#pendingCountByTopic.set(topicId, (this.#pendingCountByTopic.get(topicId) ?? 0) + 1)
     this.#sessionReader.add(key)
     this.#trackLimit(body)
+    // The partition adds its key to this set when it changes, as after a seek or a pause. So `nextRequest` need not scan all partitions.
     state.sessionWatch = { changed: this.#changedKeys, key }
     this.#changedKeys.add(key)
   }
@@ -185,7 +186,10 @@ export class FetchSessionHandler {
     return matched
   }
 
-  /** Call when the broker continues at the partition's new position, so that a repeated request does not go back. */
+  /**
+   * Call when the broker has returned records and goes on pushing from their end, without a new request. This moves the pending request to
+   * the consumer's new position, so that listing the partition again does not fetch the same records.
+   */
   advance(key: PartitionKey): void {
     const pending = this.#pendingFetches.get(key)!
     const { fetchOffset, lastFetchedEpoch } = pending.state.position

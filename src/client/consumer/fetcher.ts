@@ -225,6 +225,7 @@ export class Fetcher {
 
     const fitted = (maxPartitionBytes: number): FetchLimits =>
       session.limitToBandwidth({ maxBytes: limitBytes, maxPartitionBytes }, options.minBytes)
+    // An idle group member polls for longer and reserves less of the buffer, so that many idle members cost the broker little.
     const isIdle = hasDynamicAssignment && session.isIdle && additions.size === 0
     const { maxBytes, maxWaitMs } = fetchLimitsIfIdle(options, {
       limitBytes: fitted(limitBytes).maxBytes,
@@ -280,6 +281,8 @@ export class Fetcher {
     const { options, hasDynamicAssignment, keys } = this.#options
     const fetchesPerBroker = keys === undefined ? 1 : FILTERED_FETCHES_PER_BROKER
     const sessionTopics = session.isOpen ? session.topicIds().map((id) => this.#topicsById.get(id)) : []
+    // A topic normally has one fetch in flight per broker, so an earlier fetch that reserves space for it blocks this one. The exception is
+    // a fetch that adds partitions, if the session is open or the consumer has `keys`.
     const mayOverlap = (session.isOpen || keys !== undefined) && additions.size > 0
     const blocking = earlier.filter(
       (other) => other.session.brokerId === session.brokerId && !(mayOverlap && other.session === session),
@@ -492,6 +495,7 @@ export class Fetcher {
         frame: topicFrames?.get(topic.topicId!) ?? wholeFrame,
       })
       if (succeeded && pauseUntilMs !== null && hasEnded) state.fetch.retry.backOffUntil(pauseUntilMs)
+      // `continuesAt` is the offset at which the broker continues by itself. If the consumer is not at that offset, it must ask anew.
       if (result.continuesAt === undefined || !isRequestStillValid(one.fetchState)) continue
       const isInStep = state.position.fetchOffset === result.continuesAt
       if (isInStep && !this.#mayChangeReplica(one.fetchState)) session.advance(one.key)

@@ -42,6 +42,7 @@ export class ErasedLetters {
   /**
    * Returns the records without the erased ones, and without the dead-letter topic's own erasure markers. If a handler has failed on a
    * marker, the dead letter of that marker is kept.
+   * @param isChecked selects the records to look up. The others are returned even if they are erased.
    */
   async without(
     records: readonly ConsumerRecord[],

@@ -1,9 +1,10 @@
-// Works out which offsets a replay may commit in one partition of a dead-letter topic, from the outcomes of its letters in offset order. A
+// A *replay* sends the letters of a dead-letter topic back to be processed again, and stores its progress as the committed offsets of
+// consumer groups. This file works out which offsets it may commit in one partition, from the outcomes of the letters in offset order. A
 // letter is *done* once it is replayed or skipped, and *pending* until then. A replay can select letters, so done and pending ones can
 // alternate. The progress therefore has three levels:
 // - The offset of the topic's progress group stops at the first pending letter.
 // - Beyond that, each *source* (the topic and group that a letter failed in) has its own group, which stops at its first pending letter.
-// - A letter that is done even after that gets a *mark* (letter-marks.ts).
+// - A letter that is done even after that gets a *mark*: its offset is listed in the metadata string of the topic group's commit.
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { OFFSET_METADATA_MAX_CHARACTERS } from '../../model/limits.ts'
 import { encodeMarks } from './letter-marks.ts'
@@ -15,6 +16,7 @@ export class PartitionProgress {
   readonly #sourcesWithPendingLetter = new Set<string>()
   readonly #sourceOffsets = new Map<string, Offset>()
   readonly #marks: Map<Offset, LeaderEpoch>
+  /** False until the upgrade from a release whose coordinators cannot store marks is finalized. */
   readonly #canMark: boolean
 
   constructor({
@@ -61,7 +63,10 @@ export class PartitionProgress {
     return false
   }
 
-  /** Notes a letter that was done before. If an offset can now say so, that frees its mark. */
+  /**
+   * Notes a letter that an earlier replay has done. If it has a mark, and no earlier letter of its source is pending any more, a committed
+   * offset can move past it, and the mark is dropped.
+   */
   pass(sourceGroup: string, offset: Offset): void {
     if (this.#marks.has(offset)) this.finish(sourceGroup, offset)
   }

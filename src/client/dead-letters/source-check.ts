@@ -21,7 +21,9 @@ import type { DeadLetterCall } from './letter-scan.ts'
 
 export class SourceCheck {
   readonly #call: DeadLetterCall
+  /** The letters to replay. Its `topic` and `group` are the source as far as the caller has named it, and otherwise null. */
   readonly #selection: Selection
+  /** Whether the letters go to the source topic itself, and not to the group's retry topic. */
   readonly #toSource: boolean
   /** The sources that have passed the check. It has at most two entries for each source that the scan has accepted. */
   readonly #trusted = new Set<string>()
@@ -37,6 +39,7 @@ export class SourceCheck {
   async requireTrusted(source: DeadLetterInfo): Promise<void> {
     const { topic, group } = this.#selection
     if (topic !== null && (this.#toSource || group !== null)) return
+    // If the letter omits a part of its record, the replay reads the original from the source topic. A forged letter could so disclose it.
     const readsSource = source.omitted !== undefined
     const key = JSON.stringify([source.topic, source.group, readsSource])
     if (this.#trusted.has(key)) return
@@ -50,6 +53,10 @@ export class SourceCheck {
     this.#trusted.add(key)
   }
 
+  /**
+   * Whether the dead-letter topic is named after another source than the letter's. The default name is dlq.<topic>.<group>, and
+   * `sourcesInName` lists the ways to read a name like that in which the topic, or the group's retry topic, exists.
+   */
   async #contradictsName({ topic, group }: DeadLetterInfo): Promise<boolean> {
     const { deadLetterTopic } = this.#selection
     if (group !== null && deadLetterTopicName(topic, group) === deadLetterTopic) return false
@@ -65,6 +72,7 @@ export class SourceCheck {
   /**
    * Whether a letter must match the source in the dead-letter topic's name. The name protects where the broker's check of the ACLs cannot:
    * against writers with tokens, against ACLs that were removed since, and on an older broker.
+   * @param isDefaultName whether the group in the name has a retry topic, which shows that the name is that group's default one
    */
   #isNameBinding(isDefaultName: boolean): Promise<boolean> {
     return this.#newCall().exchange(ANY_BROKER, async ({ connection, send }) => {

@@ -38,6 +38,7 @@ const TRANSACTION_TIMEOUT_MS = 10_000
  */
 const TRANSACTION_GROWTH_FACTOR = 1.25
 
+/** A refusal is an error that neither a retry nor reading the records again can cure. */
 const isRefusal = ({ retriable, code }: VltavaError): boolean => !retriable && !RELOAD_ERRORS.has(code)
 
 export class ExactlyOnceCommitter {
@@ -146,9 +147,11 @@ export class ExactlyOnceCommitter {
       const positions = this.#offsets.uncommittedPositions()
       const { outputs, bytes } = this.outputs.peek(maxBytes, positions)
       if (bytes < this.outputs.bytes) this.#isCommitDue = true
-      // Lower the limit in advance; a successful commit raises it again below. After a failure, the next transaction then has fewer
-      // outputs, even if the last output makes up most of this one.
+      // Lower the limit in advance, in case this transaction fails; a commit raises it again below. The new limit is half of these bytes,
+      // or their size without the last output if that is less. So the next try has fewer outputs, even if the last one makes up most of
+      // this one. For a single output that size is 0, and is ignored.
       if (bytes > 0) this.#transactionMaxBytes = Math.min(bytes / 2, bytes - outputs.at(-1)!.bytes || bytes)
+      // With 'keep', an abort does not make the worker read the records again, because their output is still queued.
       await Promise.all([this.#offsets.add(tx, positions, 'keep'), writer.write(tx, outputs)])
       return outputs.length
     }, this.#transactionOptions)

@@ -86,6 +86,7 @@ export function groupHealth(
   }
 }
 
+/** The error of a record that is being retried because its codec is unavailable, as when a schema registry is down. */
 function codecError({ inFlightDeliveries }: Assignment): VltavaError | null {
   for (const { codecOutage } of inFlightDeliveries) if (codecOutage !== undefined) return codecOutage.error
   return null

@@ -26,7 +26,10 @@ export class HandlerTaskQueue {
   /** False if each record needs a task of its own: for its key order, its dependencies or its output. */
   readonly #mayReuseTasks: boolean
   readonly #batchSizing: BatchSizing | null
-  /** Per order key: the tasks in order. Only the first can be ready, running or backing off. */
+  /**
+   * The tasks of each order key, in order. Only the first can be ready, running or backing off. The order key is the hash of a record's
+   * key, or the partition of a batch. A task has none (null) if the handler is not concurrent, or if its single record has no key.
+   */
   readonly #tasksByKey = new Map<HandlerTask['orderKey'], HandlerTask[]>()
   readonly #readyTasks: HandlerTask[] = []
   readonly #retryTimers = new Map<HandlerTask, Timer>()
@@ -299,9 +302,9 @@ export class HandlerTaskQueue {
   }
 
   /**
-   * Queues the first waiting task whose causal dependencies have been processed, and returns whether there was one. Dependencies
-   * usually finish soon, so while a task waits, no partition is read, which is cheaper than pausing one. If any task is in a retry
-   * backoff, only the partitions of the waiting tasks are paused.
+   * Queues the first waiting task whose causal dependencies have been processed, and returns whether there was one. Dependencies usually
+   * finish soon, so while a task waits, no partition is read, which is cheaper than pausing one. But if any task is in a retry backoff, the
+   * wait may be long. Then the partitions of the waiting tasks are paused, and the others are read on.
    */
   #enqueueFirstUnblockedTask(): boolean {
     for (const task of this.#tasksAwaitingDependencies) {
@@ -329,6 +332,7 @@ export class HandlerTaskQueue {
   }
 }
 
+/** `codecOutage` is set if the last call failed because a codec was unavailable. Such a call is repeated without counting an attempt. */
 export function isRetry({ attempt, codecOutage }: HandlerTask): boolean {
   return attempt > 1 || codecOutage !== undefined
 }

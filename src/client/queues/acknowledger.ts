@@ -106,6 +106,7 @@ export class Acknowledger {
   #send(ranges: readonly DeliveryRange[], nowMs: number): void {
     const { locks, send } = this.#parts
     for (const { lock, deliveries } of ranges) {
+      // Record by how much the consumer has missed the time to renew this lock, as when a handler blocks the event loop.
       lock.lateMs = Math.max(lock.lateMs, nowMs - lock.renewAtMs)
       for (const delivery of deliveries) if (delivery.status === 'decided') locks.end(delivery)
     }
@@ -163,7 +164,8 @@ export class Acknowledger {
   /** Settles a range that the broker has certainly not stored. */
   #refuse(range: DeliveryRange, refusal: VltavaError): void {
     const error = endedLockError(range.lock, refusal)
-    // Report the loss of the lock for accepts and requested delays. A failed attempt was reported already.
+    // Tell the application that the lock was lost if the handler had succeeded, or had asked for a delay. If the handler had failed, the
+    // application has heard of that attempt already.
     for (const delivery of range.deliveries)
       if (delivery.verdict.type === 'accept' || delivery.verdict.delayMs !== undefined)
         this.#parts.losses.report(delivery, error)

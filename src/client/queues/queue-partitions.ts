@@ -24,7 +24,10 @@ export interface QueuePartition {
   /** null without a leader, and once the topic is deleted. */
   leader: NodeId | null
   leaderEpoch: LeaderEpoch
-  /** `QueuePartitions.epochChangeCount` right after `leaderEpoch` last changed. */
+  /**
+   * `QueuePartitions.epochChangeCount` right after `leaderEpoch` last changed. A fetch notes that count when it is sent. If this value is
+   * higher when the response arrives, the response's locks may be from an earlier leader epoch.
+   */
   lastEpochChange: number
   /** Whether a probe has ever succeeded, which fixes the group's start offset. */
   hasStarted: boolean
@@ -162,8 +165,8 @@ export class QueuePartitions {
   }
 
   /**
-   * Records a probe in which all partitions but those in `failed` succeeded. If records wait (`hasMore`), the partitions count as recovered
-   * only after `RECOVERY_MS`.
+   * Records a probe in which all partitions but those in `failed` succeeded. If records wait (`hasMore`), the probe has not shown that they
+   * can be read, so the partitions count as recovered only after `RECOVERY_MS`.
    */
   recordProbe(target: FetchTarget, failed: ReadonlySet<QueuePartition>, hasMore: boolean): void {
     const recoversAtMs = this.#context.clock.monotonicMs() + (hasMore ? RECOVERY_MS : 0)

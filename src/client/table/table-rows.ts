@@ -44,6 +44,8 @@ export class TableRows {
   /**
    * Adds a record while the table loads or reloads. Partitions arrive in any order, so if a key is in several, the later timestamp wins. A
    * record that cannot be decoded stays until `finishLoad`, because a later record may replace it.
+   * @param keepsTombstones set if a key may be in several partitions. A tombstone then stays until `finishLoad` too, so that an older value
+   * from another partition cannot bring its key back.
    */
   load(row: Row, keepsTombstones: boolean): void {
     const known = find(this.map, row.id)

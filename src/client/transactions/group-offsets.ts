@@ -46,6 +46,7 @@ export async function resolveGroupOffsets(
   const positions = offsets.map(({ topic, ...position }) => ({
     topicId: topicIds.get(topic)!,
     ...position,
+    // The caller has chosen these offsets, so they may be lower than the committed ones. The coordinator would otherwise ignore those.
     rewind: true,
   }))
   return { groupId: group, member: null, positions }

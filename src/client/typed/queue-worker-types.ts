@@ -8,8 +8,9 @@ import type { QueueRecord, ResultHandler, ResultRecord } from './workers/queue-w
 type TopicName<T> = T extends Topic<unknown, unknown, never, never, infer Name> ? Name : string
 
 /**
- * From a union of topics, keeps each topic whose value or key type is narrower than that of the whole union. The result is `never` if all
- * topics have the same types.
+ * From a union of topics, keeps each topic whose value or key type is narrower than that of the whole union. With a topic of `Email` and
+ * one of `Sms`, it keeps both, because neither holds `Email | Sms`. The result is `never` if all topics have the same types. `T extends
+ * unknown` applies the test to each topic, while `All` remains the whole union.
  */
 type Distinct<T, All = T> = T extends unknown
   ? [TopicValue<All>, TopicKey<All>] extends [TopicValue<T>, TopicKey<T>]

@@ -69,10 +69,15 @@ interface SendAllWithIdsOptions extends TopicSendAllOptions {
   readonly timeout?: Duration | undefined
 }
 
+// Options that must not compile together. `{ delay: '1m', at: date }` and `{ id: 'a', tx }` are errors. An option whose type includes
+// `undefined` does not count as set, so the running call must check that case.
 type Conflicts<Fields> = Exclusive<Fields, 'delay', 'at' | 'timestamp'> &
   Exclusive<Fields, 'at', 'timestamp'> &
   Exclusive<Fields, 'id', 'partition' | 'timerId' | 'timestamp' | 'tx'>
 
+// What `send` accepts. `{ delay: '1m', timerId: 'a' }` compiles, but a literal with only `timerId`, or with a misspelled option, does not.
+// The three exported argument types wrap such a type in `[Given] extends [unknown]`, which is always true. Their other branch exists only
+// so that the compiler infers `Given` and `Fields` from it.
 type ExpectedBySend<Key, Fields> = IfCalled<
   Fields,
   CheckedInLiterals<TopicSendOptions<Key> & TimerIdIfDelayed<Fields>, CommonSendOptions<Key>> &
@@ -96,6 +101,7 @@ export type SendAllRecord<Value, Key, Given, Fields> = [Given] extends [unknown]
   ? ExpectedRecord<Value, Key, Fields>
   : ExpectedRecord<Value, Key, Fields> & Inferred<Given, Fields>
 
+// What `sendAll` accepts as options. A literal may have `timeout` only if the records have an `id`.
 type ExpectedBySendAll<Fields, RecordFields> = IfCalled<
   Fields,
   CheckedInLiterals<
@@ -129,7 +135,11 @@ interface Results<Options> {
   readonly any: Options
 }
 
-/** `Then`, unless `Tx` is the output of an `exactlyOnce` handler, which is written later. */
+/**
+ * `Then`, unless `Tx` is the output of an `exactlyOnce` handler, which is written later. Here and below, `{ a: X; b: Y }[Condition]` is an
+ * if-else whose condition yields 'a' or 'b'. Unlike nested conditional types, it also works for a generic caller's type parameter. `T
+ * extends unknown` computes the result for each member of a union.
+ */
 type IfWrittenNow<Tx, Then> = Tx extends unknown
   ? { now: Then; later: 'nothing' }[IfAny<
       Tx,
@@ -147,7 +157,10 @@ type WithoutId<Options, IfLater, IfNow> = Options extends unknown
     >]
   : never
 
-/** The name of the result of `send`. */
+/**
+ * The name of the result of `send`. For example, `{ id: 'a' }` gives 'receiptOfId', `{ delay: '1m' }` gives 'timerId', and `{}` gives
+ * 'receipt'. An `id` of the type `string | undefined` gives both 'receiptOfId' and 'receiptOfOptionalId'.
+ */
 type OfRecord<Options> = Options extends unknown
   ? IfSet<
       OptionType<Options, 'id'>,

@@ -66,6 +66,7 @@ export class ClassicGroup {
   #protocol: string
   #leaderId: string
   #joinDeadlineMs = NEVER
+  /** Set during the first rebalance of a group that was empty, which waits for further members. Each join extends the wait. */
   #initialDelayEndMs: number | null = null
 
   /** `storedGeneration` is null for a new group. Stored members get a full session timeout to find this coordinator. */
@@ -309,7 +310,11 @@ export class ClassicGroup {
     return found
   }
 
-  /** As in Kafka, only members that have rejoined count during the join phase, so that an oversized group can shrink. */
+  /**
+   * The error if the group has no room for the joining member. As in Kafka, only members that have rejoined count during the join phase, so
+   * that an oversized group can shrink. At the hard limit MEMBERS_PER_GROUP_MAX, all members count. Outside the join phase, a known member
+   * always has room.
+   */
   #fullError(previous: Member | undefined, { settings }: CoordinatorContext): VltavaError | null {
     const others = this.#memberList.filter((other) => other !== previous)
     const rejoined = others.filter(({ pendingRequestId }) => pendingRequestId !== null)

@@ -93,8 +93,9 @@ export function expiredTombstonesEndOffset(
 }
 
 /**
- * Adds a finished compaction to the history that times tombstone expiry. Obsolete and closely spaced entries are dropped, which
- * can only delay the removal of tombstones.
+ * Adds a finished compaction to the history that times tombstone expiry. Two kinds of entries are dropped, which can only delay the removal
+ * of tombstones: those that end below `horizon`, the offset up to which tombstones have expired already, and the last entry if it has not
+ * expired and is very close in time to the one before it.
  */
 export function addFinishedCompaction(
   cleanings: readonly FinishedCompaction[],

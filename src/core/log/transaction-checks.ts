@@ -22,9 +22,10 @@ export function checkMarker(
   { entry, open }: { readonly entry: ProducerEntry | undefined; readonly open: OpenTransaction | undefined },
   version: TransactionVersion,
 ): void {
-  // In transaction version 2 (KIP-890), a marker has a higher epoch than its transaction, so a marker with the same epoch is a late copy of
-  // the previous one (TX-05). While a transaction is open, the epoch of the producer's entry is not used, because it may be that of a
-  // marker that was truncated (TX-22).
+  // `epochMin` is the lowest producer epoch that the marker may have. Without an open transaction, that is the producer's last known epoch.
+  // Otherwise it follows from the transaction's own epoch, because the producer's entry may have the epoch of a marker that was truncated
+  // (TX-22). In transaction version 2 (KIP-890), a marker has a higher epoch than its transaction, so one with the same epoch is a late
+  // copy of the previous transaction's marker (TX-05).
   const epochMin = open === undefined ? (entry?.epoch ?? 0) : open.producerEpoch + (version === 2 ? 1 : 0)
   if (producerEpoch < epochMin) {
     throw new VltavaError(

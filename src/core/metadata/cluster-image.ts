@@ -35,7 +35,10 @@ export interface VoterImage {
   readonly url: string | null
 }
 
-/** The latest change of a controller's vote; see `voteChangeSchema`. */
+/**
+ * The latest change of a controller's vote. An operator has `removed` or `added` it. Or the active controller has done so by itself:
+ * `replaced` takes the vote from a lost data directory (`formerDirectoryId`), and `joined` gives a vote to a new one.
+ */
 export interface VoteChange {
   readonly nodeId: NodeId
   readonly change: 'removed' | 'added' | 'replaced' | 'joined'
@@ -74,6 +77,7 @@ export interface BrokerImage {
 /** A standby has no vote, and copies every partition without being among its replicas (ADR 111). */
 export interface StandbysImage {
   readonly nodeIds: readonly NodeId[]
+  /** The data directories of removed standbys. A node with one of them may register only if it is made a standby again. */
   readonly removedDirectoryIds: readonly DirectoryId[]
 }
 
@@ -89,7 +93,10 @@ export interface Reassignment {
 export interface AcceptedLoss {
   /** The leader epoch that began with the decision. */
   readonly leaderEpoch: LeaderEpoch
-  /** The replicas that have been in the ISR since. */
+  /**
+   * The replicas that have been in the ISR since. The others may still have committed records of earlier leader epochs that the decision
+   * gave up, and are allowed to truncate them.
+   */
   readonly rejoined: readonly NodeId[]
 }
 
@@ -124,7 +131,10 @@ export interface PartitionImage {
    * the partition's leader epoch at that time.
    */
   readonly acceptedLoss?: AcceptedLoss | undefined
-  /** The last leader epoch whose leader may have had a rolled-back disk; absent if there was none. */
+  /**
+   * The last leader epoch whose leader was elected from outside the ISR without proof that its log was current; absent if there was none.
+   * Such a leader may have restarted from an old copy of its disk, and so may lack committed records.
+   */
   readonly suspectElectionEpoch?: LeaderEpoch | undefined
 }
 
@@ -289,6 +299,7 @@ export function withStandbyRole(broker: BrokerImage, image: Pick<ClusterImage, '
   return isStandby ? ordinary : { ...broker, isStandby: true }
 }
 
+/** Whether the broker has not registered since the last forced recovery. A broker epoch is the metadata offset of the registration. */
 export function isRegisteredBeforeRecovery(
   { recovery }: Pick<ClusterImage, 'recovery'>,
   broker: BrokerImage,

@@ -96,7 +96,10 @@ export function downgradeRecords(
   })
 }
 
-/** The newest metadata version that may be written without finalizing an upgrade. */
+/**
+ * The newest metadata version that may be written without finalizing an upgrade. The versions up to LAST_AUTOMATIC_METADATA_VERSION need no
+ * finalization. A later one does, and the image's version shows whether that has happened.
+ */
 export function finalizedVersion({ metadataVersion }: Pick<ClusterImage, 'metadataVersion'>): number {
   return Math.max(metadataVersion, LAST_AUTOMATIC_METADATA_VERSION)
 }
@@ -129,6 +132,7 @@ export function recordsForVersion(
   records: readonly MetadataRecord[],
   formats = FORMAT_VERSION_INDEX,
 ): readonly MetadataRecord[] {
+  // The id 0 is a placeholder for the reader: `downgradeCause` only checks whether the list is empty.
   const below: NodesBelowVersion = (wanted) => (wanted > version ? [0] : [])
   return records
     .filter(({ type }) => (formats.versionByRecordType.get(type) ?? 0) <= version)

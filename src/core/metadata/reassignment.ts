@@ -25,9 +25,10 @@ export function removingReplicas({ reassignment }: PartitionImage): readonly Nod
 }
 
 /**
- * Whether completing the reassignment could delete the last intact copy of a record (ADR 94). A reassignment that adds a replica is
- * normally safe, because the new replica has verified every record as it copied it. But it copies none of the records that the leader has
- * only in the object store.
+ * Whether completing the reassignment could delete the last intact copy of a record (ADR 94). That needs a replica to be removed, and one
+ * of two conditions:
+ * - No replica is added. An added replica would have verified every record as it copied it.
+ * - The partition has objects in the store. An added replica copies none of the records that the leader has only there.
  */
 export function mayRemoveLastCopy(
   { remoteLog }: PartitionImage,

@@ -17,8 +17,9 @@ export type ObjectOwner =
   | 'deleted'
 
 /**
- * Whether the object's writer may still lead, and the remote log has not reached the version for which the object was uploaded. It is false
- * for the objects of a backup, because `owner` comes from metadata in which no backup is running.
+ * Whether the object's writer may still lead, and the remote log has not reached the version for which the object was uploaded. An object
+ * that a backup has uploaded has 'backup' in place of a version. It can no longer be committed, because `owner` comes from metadata in
+ * which no backup is running.
  */
 function mayStillBeCommitted({ leaderEpoch, version }: WriterTag, owner: ObjectOwner): boolean {
   if (owner === 'deleted') return false

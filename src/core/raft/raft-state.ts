@@ -48,7 +48,10 @@ export type RoleState =
   | {
       readonly role: 'pre-candidate'
       readonly votes: Map<number, boolean>
-      /** The votes of this node's election in the current term, if that timed out undecided. */
+      /**
+       * The votes of this node's election in the current term, if that timed out undecided. A late vote can still win that election,
+       * because a pre-vote changes neither the term nor this node's vote.
+       */
       readonly electionVotes: Map<number, boolean> | null
     }
   | { readonly role: 'candidate'; readonly votes: Map<number, boolean> }
@@ -104,7 +107,10 @@ export class RaftState {
   /** The known leader of this term; null if unknown or probably dead. */
   leader: number | null = null
   leaderHeardAtMs = 0
-  /** The leader's commit index in the first append since this node started; 0 before that. */
+  /**
+   * The leader's commit index in the first append since this node started; 0 before that. The node counts as caught up only once it has
+   * applied that much.
+   */
   firstLeaderCommitIndex = 0
   electionDueMs: number
   /** Until this time a failed campaign is retried quickly, because a connection event suggested that there is no leader. */

@@ -6,7 +6,10 @@
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'
 
-/** What the point of a standby needs of one log. On any other broker, these offsets limit nothing. */
+/**
+ * What the point of a standby needs of one log: the records from `startOffset` to `endOffset`. `lastStableOffset` is the partition's at the
+ * time of the point. On any other broker, these offsets limit nothing.
+ */
 export type PointLimits = Pick<PartitionPoint, 'startOffset' | 'lastStableOffset' | 'endOffset'>
 
 export interface TieredLog {
@@ -32,7 +35,10 @@ export function trimmableBelow(objectsStartOffset: Offset, highWatermark: Offset
   return Math.min(objectsStartOffset, highWatermark)
 }
 
-/** Whether a standby keeps records of this log only for its point, so that giving up the point would free disk space. */
+/**
+ * Whether a standby keeps records of this log only for its point, so that giving up the point would free disk space. Those are records that
+ * the leader has deleted already (`hasDeletedRecords`), or committed ones that the object store has too.
+ */
 export function isHeldByPoint(
   log: Pick<TieredLog, 'highWatermark' | 'objectsEndOffset'> & { readonly hasDeletedRecords: boolean },
   point: PointLimits,
@@ -46,9 +52,10 @@ export function compactableBelow(highWatermark: Offset, point: PointLimits): Off
 }
 
 /**
- * The first leader epoch of a forced recovery whose outcome a follower's log may not reflect yet; undefined if it does. A replica has
- * followed the recovery if it has been in the ISR since, and so has a standby with a point. `discardableBelowEpoch` shows the former: the
- * replica may discard committed records of lower epochs, and it loses that right when it joins the ISR.
+ * Returns `recoveryEpoch`, the first leader epoch after the last forced recovery, if the follower's log may still hold records that the
+ * recovery gave up. It returns undefined for a standby that has a point, and for a replica that has been in the ISR since the recovery.
+ * `discardableBelowEpoch` shows the latter. A recovery or an unclean election sets it to the new leader epoch, which allows the replica to
+ * discard committed records of earlier epochs. It becomes -1 when the replica joins the ISR.
  */
 export function recoveryToFollow(
   recoveryEpoch: LeaderEpoch,
@@ -58,9 +65,10 @@ export function recoveryToFollow(
 }
 
 /**
- * A leader cannot compare the records below its own log start with those of a follower. If the follower does not know that its
- * records are committed up to there, they may belong to another history.
- * @returns the offset below which not even a standby's point keeps them; 0 if there are no such records
+ * A leader cannot compare the records below its own log start with those of a follower. If the follower does not know that its records are
+ * committed up to there, they may differ from the ones that the leader had. For example, if the leader's log starts at 100, and the
+ * follower knows only of commits below 80, nobody can check its records from 80 to 99.
+ * @returns the leader's log start offset in that case, below which not even a standby's point keeps records; otherwise 0
  */
 export function doubtfulBelow(
   log: { readonly leaderLogStartOffset: Offset; readonly highWatermark: Offset },
@@ -94,8 +102,10 @@ export interface TruncatedLog {
 }
 
 /**
- * Whether a truncation must empty the whole log. Compaction may have dropped a record in favour of one that goes now. Compaction also
- * applies the outcomes of transactions, whose markers can lie anywhere among the committed records after the compacted part.
+ * Whether a truncation to `offset` must empty the whole log, so that the follower copies it again. There are two cases:
+ * - The offset is in the compacted part. Compaction may have dropped a record in favour of a later one that is now truncated.
+ * - Committed records go from a compacted log with transactions. Compaction has kept or dropped records by the outcomes of their
+ *   transactions, and the markers with those outcomes may be among the truncated records.
  */
 export function mustEmptyOnTruncation(offset: Offset, log: TruncatedLog): boolean {
   return (
@@ -115,17 +125,16 @@ export interface FollowerCopy {
 
 export interface LeaderCopy {
   readonly logStartOffset: Offset
-  /** null unless the log continues objects. */
+  /** Where the partition's objects in the store end; null if the leader's log has no such part. */
   readonly objectsEndOffset: Offset | null
   readonly isBelowMinIsr: boolean
 }
 
 /**
- * A copy is whole only if it has the leader's first record too. A follower whose log starts later must copy the log again before it
- * joins the ISR. Elections and the removal of other replicas trust the ISR, so this rule protects them too.
- *
- * A follower that a clean election could choose keeps its log. It was whole when it joined the ISR, so it lacks only records that
- * an earlier leader had deleted. A log with objects follows `mustRefill` instead.
+ * Whether a follower must empty its log and copy it again, because that log starts later than the leader's. The follower would otherwise
+ * join the ISR without the leader's first records. Those would be lost if it were elected, or if the other replicas were removed.
+ * A follower that a clean election could choose keeps its log. It had all records when it joined the ISR, so it lacks only records that an
+ * earlier leader had deleted. For a log with objects, `mustRefill` decides instead.
  */
 export function mustCopyAgain(follower: FollowerCopy, leader: LeaderCopy): boolean {
   if (leader.objectsEndOffset !== null || follower.logStartOffset <= leader.logStartOffset) return false
@@ -133,8 +142,9 @@ export function mustCopyAgain(follower: FollowerCopy, leader: LeaderCopy): boole
 }
 
 /**
- * A follower with a gap between the objects and its local log reports itself as damaged, and so cannot join the ISR. It copies the
- * local part again, once no clean election can need its log.
+ * Whether a follower of a tiered partition must copy the local part of the log again, because its log starts after the end of the objects.
+ * With that gap it reports itself as damaged, and so cannot join the ISR. It keeps its log while a clean election could need it, and while
+ * the leader has such a gap too.
  */
 export function mustRefill(
   follower: Omit<FollowerCopy, 'mayBeInElr'>,

@@ -19,6 +19,7 @@ export class StandbyProgress {
     return standby
   }
 
+  /** Call before the leader's log grows, so that each standby that has the whole log counts as caught up until now. */
   beforeLeaderAppend(leader: LeaderLogEnd): void {
     if (this.#standbys === null) return
     for (const standby of this.#standbys.values()) standby.beforeLeaderAppend(leader)

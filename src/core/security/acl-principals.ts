@@ -8,7 +8,10 @@ export type PrincipalPredicate = (
   may: (operation: Operation, resource: AclResource, name: string) => boolean,
 ) => boolean
 
-/** A principal may connect from any host: every allow ACL counts, and a deny ACL only if it applies to all hosts. */
+/**
+ * A principal may connect from any host, so every allow ACL counts, and a deny ACL only if it applies to all hosts. Two made-up addresses
+ * achieve that: each query comes from REQUESTING_HOST, and each deny ACL for particular hosts is moved to OTHER_HOST.
+ */
 const REQUESTING_HOST = '0.0.0.1'
 const OTHER_HOST = '0.0.0.2'
 
@@ -20,6 +23,7 @@ export class AclPrincipals {
     acls: readonly Acl[],
     options: {
       readonly allowsEveryoneIfNoAcl: boolean
+      /** Whether ACLs apply to the principal. The others, such as super users, may do everything anyway, and are not considered. */
       readonly isRestricted: (principal: string) => boolean
     },
   ) {

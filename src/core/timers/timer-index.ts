@@ -51,6 +51,7 @@ interface Change extends IdHash {
   readonly dueMs: number | null
   /** For a *schedule*, a timer that repeats: the time up to which its runs are done. Otherwise null. */
   readonly doneUntilMs: number | null
+  /** Whether the record is what remains of a cancelled delayed job. It is kept for a while, so that lookups report the cancellation. */
   readonly isCancelledJob: boolean
   /**
    * The hash of the key that the published record gets. A tombstone has NO_KEY, except that a publisher's tombstone has the hash of the
@@ -173,8 +174,8 @@ export class TimerIndex {
   }
 
   /**
-   * Applies the commit or abort marker that ends a producer's transaction; a repeated marker changes nothing. The result means the same as
-   * that of `addBatch`.
+   * Applies the commit or abort marker that ends a producer's transaction; a repeated marker changes nothing.
+   * @returns 0 if a transaction has ended, because any of its timers may be ready now; otherwise Infinity
    */
   addMarker({ producerId, commit }: Pick<TransactionMarker, 'producerId' | 'commit'>): number {
     const transaction = this.#transactions.get(producerId)

@@ -139,7 +139,8 @@ class RecordConverter {
     const id = cursor.keyBytes < 0 ? this.#generateId(index) : this.#checkId(cursor.key()!)
     if ('problem' in id) return id
     const storedKey = storedKeyOf(target.encodedId, id)
-    // Compaction is due by this timestamp, so one in the future, or none, would keep an erased value on disk.
+    // Keep the timestamp between 0 and now. It decides when the timer topic must be compacted, so one in the future, or none (-1), would
+    // keep the value of an erased timer on the disk.
     const timestampMs = Math.max(0, Math.min(cursor.timestampMs, this.#context.nowMs))
     const value = cursor.value()
     const tombstone = text(TIMER_HEADERS.tombstone) ?? 'false'

@@ -36,7 +36,11 @@ export function untrustedRanges(damage: LogDamage | undefined): OffsetRange[] {
   return damage === undefined ? [] : unionOf([...damage.damaged, ...damage.lost], 2 * OFFSET_RANGES_MAX)
 }
 
-/** The part of the damage that the partition still has after a change of its objects. */
+/**
+ * The part of the damage that lies within `range`, the offsets that the partition's objects now cover; undefined if none does. Once the
+ * records before `resumeOffset` are deleted, all remaining lost offsets have a copy. They then count as `damaged` again, so that the leader
+ * uploads them.
+ */
 export function damageWithin(damage: LogDamage | undefined, range: OffsetRange): LogDamage | undefined {
   if (damage === undefined) return undefined
   const clip = (ranges: readonly OffsetRange[]): OffsetRange[] =>

@@ -90,9 +90,12 @@ export const restoreStateSchema = struct({
   finishedPartitionCount: count,
   /** The size of all record batches. */
   sizeBytes: count,
-  /** Where topics that are not tiered go, unless they must be downloaded. If absent, they stay in place without being asked to. */
+  /**
+   * Where the records of topics that are not tiered go, unless they must be downloaded. `download-if-fits` downloads them if the disks have
+   * space, and `in-place` leaves them in the object store. If absent, as with older nodes, they stay in place without being asked to.
+   */
   history: optional(oneOf(['download-if-fits', 'in-place'])),
-  /** Present if the progress in `topic` is restored. The first step has the result. */
+  /** Present if a single topic is restored with the progress of its consumer groups and queues. The first step fills in the result. */
   groups: optional(restoredGroupsSchema),
 })
 

@@ -70,7 +70,8 @@ export interface RecordCopiesOptions
   readonly objects: PartitionObjects
   /**
    * The objects that the metadata did not know when this cluster took over its part of the store, or went through a forced recovery; null
-   * if there is no such list.
+   * if there is no such list. They may hold other records at the same offsets, so the search for the objects of a lost manifest must be
+   * able to tell them apart.
    */
   readonly keptObjects: () => Promise<{ has(name: string): boolean } | null>
   /** Called with the number of bytes after each read of `survey`. It may throw to cancel. */
@@ -121,8 +122,9 @@ export class RecordCopies {
   }
 
   /**
-   * Finds out how much of the range has copies. It reads beyond the range until each of its transactions has ended, because the indexes
-   * that list the aborted ones may be lost too.
+   * Finds out how much of the range has copies. A log cannot have a hole, so only the part after the last missing offset counts, and the
+   * scan starts again after each hole. It reads beyond the range until each of its transactions has ended, because the indexes that list
+   * the aborted ones may be lost too.
    */
   async survey({ startOffset, endOffset }: OffsetRange): Promise<Survey> {
     for (let readableFrom = startOffset; readableFrom < endOffset; ) {
@@ -251,7 +253,8 @@ export class RecordCopies {
     this.#epochAt = epochAt
     const { lastEpoch = -1, endOffset = 0 } = role.log.remoteRange ?? {}
     // If the root manifest is lost, the leader epoch of an offset may be unknown. A batch from an object is then trusted because of the
-    // object's name. A replica may have diverged, so its batch is trusted only in the last epoch of the remote log.
+    // object's name: it may have any epoch up to the remote log's last one, and the final batch must have exactly that one. A replica may
+    // have diverged, so its batch is trusted only in that last epoch.
     const isOwn: BatchTest = (first, next, epoch) => {
       if (epochAt(first) >= 0) return epoch === epochAt(first)
       return source === 'object' && next < endOffset ? epoch >= 0 && epoch <= lastEpoch : epoch === lastEpoch

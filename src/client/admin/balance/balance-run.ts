@@ -37,6 +37,7 @@ export class BalanceRun {
   /** null while the run only waits for the moves that were in progress before it. */
   #plan: BalancePlan | null = null
   #nextMove = 0
+  /** The bytes that the plan's moves before `#nextMove` copy. */
   #bytesTaken = 0
   #blockedSinceMs: number | null = null
 
@@ -145,6 +146,10 @@ export class BalanceRun {
     }
   }
 
+  /**
+   * Throws once every awaited move has been blocked for BLOCKED_MAX_MS. A move is blocked if its partition has no leader, or a synchronous
+   * replica of its target is fenced. The run awaits its own moves, or all moves in progress while it has none of its own.
+   */
   async #throwIfBlocked(ongoing: readonly OngoingReassignment[]): Promise<void> {
     const { environment } = this.#call.context
     const { brokers } = await fetchMetadata(this.#call.renewed(), [])

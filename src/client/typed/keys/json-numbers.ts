@@ -2,6 +2,7 @@
 // `JSON.parse` rounds. An update parses the whole value and writes it back, so such numbers are carried through it as text.
 import { isRecord, JsonNumber, ownValue } from '../codecs/value-fingerprint.ts'
 
+/** Matches the numbers that a double may not hold: those with about 16 digits or more, or with an exponent of three digits. */
 const LONG_NUMBER = /[\d.]{16}|\d[eE][+-]?\d{3}/
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
@@ -27,6 +28,7 @@ export function parseExactJson(text: string): ExactJson | null {
   return quoted === text ? null : { value: withTexts(JSON.parse(text), JSON.parse(quoted)), roundedIntegers }
 }
 
+/** Walks two parses of the same JSON. Where `quoted` has a string in place of a number, the result has a `JsonNumber` of that text. */
 function withTexts(parsed: unknown, quoted: unknown): unknown {
   if (typeof parsed === 'number' && typeof quoted === 'string') return new JsonNumber(quoted)
   if (Array.isArray(parsed)) return parsed.map((item, i) => withTexts(item, ownValue(quoted, i)))

@@ -59,6 +59,7 @@ class BatchCall {
     this.#context = context
     // There is no batch if the call only reports to `onError` that the output of an exactlyOnce handler was refused.
     this.#stored = context.batch?.beginCall() ?? [first]
+    // Replayed dead letters arrive through the group's retry topic, and not through the worker's own topic.
     this.#isReplay = first.topic !== parts.options.topic
   }
 
@@ -146,6 +147,7 @@ class BatchCall {
     // No getter for `signal`: V8 puts a literal's accessors in the old generation, where one would keep the whole batch alive.
     const context: BatchContext = { attempt: call.attempt, signal: call.signal, isReplay: this.#isReplay }
     call.decoded = this.#records[0]
+    // `collectOutput` exists only with `exactlyOnce`. It supplies the `tx` whose sends are committed with the batch's offsets.
     return call.collectOutput === undefined
       ? handler(this.#records, context)
       : call.collectOutput((tx) => handler(this.#records, Object.assign(context, { tx })))

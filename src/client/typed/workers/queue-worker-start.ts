@@ -19,6 +19,7 @@ export interface QueueWorkerClient {
   readonly tracing: Tracing
   /** Creates the consumer unless the client is closing, and closes it with the client. */
   readonly addQueueConsumer: (create: () => QueueConsumer) => QueueConsumer
+  /** Lets the client's workers take turns to run a job alone if it may have crashed its previous worker, and has one attempt left. */
   readonly lastAttemptGate: LastAttemptGate
 }
 
@@ -51,6 +52,7 @@ export function startQueueWorker(
     resultWriter,
     log: context.environment.log,
   })
+  // Warns if the queue shortens the backoff that a job has asked for.
   const backoffCheck = new JobBackoffCheck(context, group)
   const onFailure: typeof callbacks.onFailure = (failed, thrown, action) => {
     if (action === 'retry') backoffCheck.start(failed.record, failed.attempt)
@@ -70,6 +72,7 @@ export function startQueueWorker(
           ...callbacks,
           onFailure,
           prepare,
+          // An erasure marker is a tombstone. If no topic passes tombstones to the handler, the leaders need not deliver the markers.
           skipsErasures: formats.every(({ tombstones }) => !tombstones),
           resultsOutage: () => resultWriter?.outage ?? null,
         },

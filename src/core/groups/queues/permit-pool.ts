@@ -123,8 +123,9 @@ export class PermitPool {
     const account = { ...newAccount(nowMs), lockCount, unusedCount, wantedCount, offerMs, priority, isSlow }
     const isIdle = lockCount + unusedCount + wantedCount + spareCount === 0
     if (isIdle) account.activeAtMs = before.activeAtMs
-    // Only using or getting a permit sends a waiting partition to the back of the line. It keeps its place while its workers are busy, or a
-    // partition whose worker has a single slot would never reach the front.
+    // The order of `#accounts` is the line, so deleting and setting a key sends its partition to the back. Only using or getting a permit
+    // does that to a waiting partition. It keeps its place while its workers are busy, or a partition whose worker has a single slot would
+    // never reach the front.
     const hasPlace = this.#accounts.has(key) && usedCount === 0
     if (!hasPlace) this.#accounts.delete(key)
     this.#accounts.set(key, account)
@@ -206,7 +207,11 @@ export class PermitPool {
     }
   }
 
-  /** Divides what is free among the waiting partitions. Only the caller can be granted its part; the others are offered theirs. */
+  /**
+   * Divides what is free among the waiting partitions, priority by priority. Those of one priority (`peers`) get equal shares in the order
+   * of their turns, raised to `grantMin` where they can use that many. Only the caller can be granted its part (`count`); the others are
+   * offered theirs. If the bucket runs out before the caller is served, `missingTokens` says how many tokens must accrue first.
+   */
   #takeTurns(
     caller: PartitionKey,
     tokens: number,

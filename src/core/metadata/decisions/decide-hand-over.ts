@@ -95,6 +95,7 @@ function leaderHandoverRecord(context: DecisionContext, handover: HandoverContex
   const detail = isFull
     ? `the disk of broker ${leader} takes no records`
     : `broker ${leader} has lost its links to ${lost.join(', ')}, and broker ${successor.brokerId} reaches ${others.join(', ')}`
+  // Run an ordinary election in which only the successor may lead, and the replicas that do not stay count as unavailable.
   const changed = changePartition({
     ...target,
     brokers: {

@@ -73,6 +73,7 @@ export function decideReassign(
     changedTopics.add(outcome.topicId)
     return { topic: name, partition, error: null }
   })
+  // The operator's choice of replicas can change the topic's requested replication factor, or end a change of that factor.
   for (const topicId of changedTopics)
     records.push(...recordsOfOperatorsChoice(context, draft.topic(topicId)!))
   const metadataOffset = records.length === 0 ? context.image.metadataOffset : context.nextOffset
@@ -176,7 +177,8 @@ function cancelReassignment(
       code: 'INVALID_REPLICA_ASSIGNMENT',
       detail: `${label} cannot go back to [${original.join(', ')}]: its log is damaged on [${isr.join(', ')}], so an added replica may have the last intact copy. Try again after the repair.`,
     }
-  // `droppedTails` lists the ELR members whose log crash recovery has truncated. An added replica may hold the batch that they lost.
+  // Without an ISR, one of the original replicas must be an eligible leader replica (ELR) with an intact log. `droppedTails` lists those
+  // that lost the end of their log in a crash. An added replica may hold the batch that they lost.
   const isIntact = (id: NodeId): boolean => !partition.droppedTails.some(({ brokerId }) => brokerId === id)
   if (isr.length === 0 && !eligible.elr.some(isIntact)) return reject('none of them surely has all records.')
   // Cancelling must not remove replicas that are among the last few with all committed records.
@@ -217,7 +219,8 @@ function invalidAssignmentReason(
   const minIsr = minIsrOf(topic, partition)
   const { observers } = partition
   const synchronous = nonObserverReplicas({ replicas, observers }).length
-  // The built-in min.insync.replicas follows the replication factor down, or no cluster could shrink to one broker.
+  // A drain may leave fewer replicas than min.insync.replicas if nobody has set that config, because its built-in default then goes down
+  // with the replication factor. Otherwise no cluster could shrink to one broker.
   const isShrinking =
     explicitMinIsr(topic) === null && dropsOnlyCordonedReplicas(context.image, partition.replicas, replicas)
   if (synchronous < (isShrinking ? 1 : minIsr)) {

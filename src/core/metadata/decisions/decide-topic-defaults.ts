@@ -88,6 +88,8 @@ export function decideStaticTopicDefaults(
   const brokers = reportedDefaults(context, reports)
   const after = new Map<string, string>()
   const disagreements: string[] = []
+  // A target is one topic config. Several broker settings can give its default, such as log.retention.ms and log.retention.hours, so the
+  // brokers agree if their settings yield the same value. The first broker's settings are then stored, and otherwise the old ones.
   for (const target of DEFAULT_TARGETS) {
     const valueIn = (node: ConfigMap): string =>
       effectiveDefault({ ...NO_TOPIC_DEFAULTS, node }, target)?.value ?? 'not set'

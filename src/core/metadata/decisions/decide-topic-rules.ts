@@ -20,7 +20,8 @@ export function topicRuleRecords(context: DecisionContext, topic: ProposedTopic)
     ...topic,
     hasObjectStore: context.image.objectStoreId !== null,
   })
-  // Gates come first: a cluster with older nodes cannot record its object store, whatever its settings are.
+  // Check the gates before the refusals. A cluster with older nodes cannot record its object store, so a refusal for lack of a store would
+  // mislead where the real remedy is an upgrade.
   const records = gates
     .filter(({ gate }, i) => gates.findIndex((other) => other.gate === gate) === i)
     .flatMap(({ gate, feature }) => featureGateRecords(context, gate, feature))
@@ -28,7 +29,11 @@ export function topicRuleRecords(context: DecisionContext, topic: ProposedTopic)
   return records
 }
 
-/** The overrides to store for a new topic. Until the upgrade from 0.4.0 is finalized, a broker of that release may host it. */
+/**
+ * The overrides to store for a new topic. In this release, some topics with a key index do not inherit the cluster's retention defaults.
+ * Until the upgrade from 0.4.0 is finalized, a broker of that release may host the topic, and would delete records by those defaults. So
+ * until then, the retention configs that differ are stored as explicit overrides.
+ */
 export function overridesOfNewTopic(image: ClusterImage, overrides: ConfigMap): ConfigMap {
   return image.metadataVersion > LAST_AUTOMATIC_METADATA_VERSION
     ? overrides

@@ -64,7 +64,10 @@ export function checkedMove(context: DecisionContext, targets: readonly NodeId[]
   return move
 }
 
-/** A broker that has not returned since a recovery has no part in the cluster, so it must neither stop a move nor become a standby. */
+/**
+ * Whether the broker has not returned since a forced recovery, and has no replicas. It has no part in the cluster then, so it must neither
+ * stop a move nor become a standby.
+ */
 function isLeftBehind(image: ClusterImage, broker: BrokerImage): boolean {
   return (
     isRegisteredBeforeRecovery(image, broker) &&
@@ -156,8 +159,9 @@ function checkTarget(image: ClusterImage, nodeId: NodeId, facts: MoveFacts): voi
 }
 
 /**
- * Refuses a partition that has no leader, is being downloaded by a restore, or has its replicas changed by someone else. A move's own
- * reassignments only add replicas, and none of them can be in progress while a target is still a standby.
+ * Refuses a partition that has no leader, is being downloaded by a restore, or has its replicas changed by someone else. A move first
+ * promotes the targets that are standbys, and then starts reassignments that only add replicas. So a reassignment is someone else's if it
+ * removes a replica, or if a target is still a standby.
  */
 function checkPartitions(image: ClusterImage, { targets }: Move): void {
   const promotes = targets.some((id) => isStandbyNode(image, id))

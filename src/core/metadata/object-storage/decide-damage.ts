@@ -91,13 +91,20 @@ function changedDamage(damage: LogDamage, report: LogReport): LogDamage {
   }
 }
 
-/** The resume offset that belongs to the last lost range. Only the last lost object can be of use in part, since a log has no holes. */
+/**
+ * The offset from which the partition's records still have copies. A log has no holes, so only the last lost range matters, which ends at
+ * `lostEnd`. The offset comes from this report if the report found that range, and from the earlier damage if the range was the last one
+ * there too. Otherwise nothing is known about copies within the range, and the result is its end.
+ */
 function resumeOffsetOf(lostEnd: Offset, before: LogDamage, report: Report<'log-examined'>): Offset {
   if (lostEnd === report.lost.at(-1)?.endOffset) return report.resumeOffset
   return lostEnd === before.lost.at(-1)?.endOffset ? before.resumeOffset : lostEnd
 }
 
-/** Merges a report into the backup's known damage. A check of the whole backup replaces the damage that was known when it began. */
+/**
+ * Merges a report into the backup's known damage. For a check of the whole backup, `wholeSince` is the metadata offset at which it began.
+ * Its findings then replace the known damage, unless that was reported after this offset.
+ */
 function backupRecords(context: DecisionContext, report: Report<'backup-checked'>): MetadataRecord[] {
   const backup = context.image.backups.get(report.backupId)
   if (backup?.status !== 'complete') return []
