@@ -55,6 +55,7 @@ export function createClient(options: CreateClientOptions): Client {
   })
   const transport = new WsTransport(clock)
   const environment = {
+    // If `bootstrap` names a test cluster in this process, the client shares its clock, so that a test can skip time for both.
     clock: findTestClock(bootstrap) ?? clock,
     random: createNodeRandom(),
     log,

@@ -223,6 +223,8 @@ export class Controller implements StateMachine {
     try {
       const context = this.#decisionContext(speculativeImage)
       const decision = decide(context)
+      // During an upgrade, the records are rewritten in older formats: first for the release to which a rollback is still possible, and
+      // then for the nodes that run an older release. A record that has no such format makes the command fail.
       const records = inFinalizedFormats(context.image, decision.records)
       outcome = { ...decision, records: downgradeRecords(records, context.nodesBelowVersion) }
     } catch (thrown) {

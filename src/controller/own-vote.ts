@@ -17,6 +17,7 @@ export interface OwnVoteFacts extends ControllerIdentity {
   readonly image: Pick<ClusterImage, 'clusterId' | 'voters' | 'voteChanges' | 'standbys'>
   readonly isCaughtUp: boolean
   readonly initialVoters: readonly NodeId[]
+  /** The number of controllers in this node's `controller.quorum.voters`. */
   readonly configuredCount: number
   readonly uptimeMs: number
 }
@@ -34,6 +35,8 @@ export function ownVoteOf(facts: OwnVoteFacts): OwnVote {
   if (isStandbyNode(image, nodeId)) return { state: 'standby' }
   if (isRemovedByOperator(image, facts, facts.initialVoters)) return { state: 'removed' }
   if (!image.voters.some((voter) => voter.nodeId === nodeId)) {
+    // No vote is due if the quorum is full. Nor is one due beside a single voter, because a quorum of two survives no more failures than a
+    // quorum of one. The exception is a node that has just started, and expects a third controller.
     const expectsThird = facts.configuredCount > 2 && facts.uptimeMs < THIRD_CONTROLLER_WAIT_MS
     const count = image.voters.length
     if (count >= VOTERS_MAX || (count === 1 && !expectsThird)) return { state: 'standby' }

@@ -230,7 +230,10 @@ export class ReplicaRemovals {
   }
 }
 
-/** The offsets that the kept replica is known to lack. A removed replica that cannot be asked may have the last copy of any of them. */
+/**
+ * The offsets that the kept replica is known to lack: its own damaged ranges, and the ranges with damaged objects in the store that begin
+ * before its local log. A removed replica that cannot be asked may have the last copy of any of them.
+ */
 function knownLacks({ remoteLog }: PartitionImage, { localStartOffset, damaged }: KeptLog): OffsetRange[] {
   return [
     ...untrustedRanges(remoteLog?.damage).filter(({ startOffset }) => startOffset < localStartOffset),

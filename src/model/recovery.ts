@@ -57,10 +57,11 @@ export interface NodeHistory {
 }
 
 /**
- * - `compatible`: the nodes have the same history, or the other one may still take ours.
+ * - `compatible`: the nodes have the same history, or the other one has an earlier one but has joined no cluster, and may still take ours.
  * - `adopt`: this node has joined no cluster yet, and takes the later history of the other.
  * - `superseded`: the other node belongs to a later recovery of this node's cluster.
- * - `conflict`: the other node is of an earlier history, or of a rival recovery.
+ * - `conflict`: the other node is of an earlier history, or of a rival recovery with the same generation. Or it has a later recovery id but
+ *   has joined no cluster, so that nothing shows that the recovery was of this node's cluster.
  */
 export type HistoryRelation = 'compatible' | 'adopt' | 'superseded' | 'conflict'
 

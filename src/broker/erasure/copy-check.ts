@@ -106,6 +106,7 @@ export class CopyCheck {
       if (copy !== null) copies.push(copy)
       else {
         await this.#options.directory.checkpointJournal()
+        // If `untilMs` is still in the future, more records can be written before it, so the result is not cached.
         if (hasPassed) this.#cleanUntilMs.set(topic, untilMs)
       }
     }
@@ -131,8 +132,10 @@ export class CopyCheck {
   }
 
   /**
-   * Whether the replica may still have records that were replaced by `untilMs`. A segment's age counts from when this replica wrote it, so
-   * a replica that has only just copied overdue records rolls their segment early here.
+   * Whether the replica may still have records that were replaced up to the time `untilMs`.
+   * Compaction skips the active segment, and a segment's age counts from when this replica wrote it. A replica that has only just copied
+   * old records would therefore keep them for too long. So once `untilMs` is half of the allowed lag ago, this method also rolls the active
+   * segment, if the uncompacted records begin in it.
    */
   async #awaitsCompaction(hosted: Partition, untilMs: number): Promise<boolean> {
     const { environment, settings } = this.#options
@@ -158,7 +161,8 @@ export class CopyCheck {
       if (leader === null) continue
       const name = leader.limits.topicName ?? ''
       const isSource = leader.topicId === topicId && leader.partition === partition
-      // If no letter was ever removed from a partition, each job error there still has its letter, which the search for letters reports.
+      // A job of a dead-letter topic can have an error too. While its letter exists, the search for letters reports the copy. So the errors
+      // need a check of their own only if letters may have been removed from the partition, by an erasure or by retention.
       const hasLostLetters =
         mayHaveLostLetters(name, log) || (letterTopics.has(name) && log.logStartOffset > 0)
       if (!(isSource || hasLostLetters || mayBeRetryTopicOf(name, topic))) continue

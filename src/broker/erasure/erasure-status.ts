@@ -132,8 +132,8 @@ export class ErasureStatus {
   }
 
   /**
-   * The latest time at which an erasure can have happened whose marker is gone. Compaction keeps a marker for at least `eraseMaxLagMs`, and
-   * retention keeps it for the retention time.
+   * Stands in for the time of an erasure whose marker is no longer in the log. Compaction keeps a marker for at least `eraseMaxLagMs`, and
+   * retention keeps it for the retention time. So the erasure counts as being as old as the shorter of the two.
    */
   #latestErasureMs({ log }: Partition): number {
     const { environment, settings } = this.#options
@@ -239,6 +239,8 @@ function appliedBelow(hosted: Partition | null, { leaderEpoch }: Check): Offset 
   const { compaction, logStartOffset, localLogStartOffset } = hosted.log
   // A restore has yet to download older records.
   if (localLogStartOffset > logStartOffset) return 0
+  // These are the ends of three prefixes of the log: the one whose markers are applied, the deleted one that has left the segments, and the
+  // compacted one.
   return Math.max(compaction.erasedBelow, compaction.purgedBelow, compaction.level.cleanedBelow)
 }
 

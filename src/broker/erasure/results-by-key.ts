@@ -56,6 +56,8 @@ export async function findResultsByKey(
       const startOffset = isApplied ? marker + 1 : whole.startOffset
       const offset = await findLastCopy(keyIndex, { ...erasure, startOffset }, environment.cpu)
       if (offset === null) continue
+      // A copy before this topic's own marker will be removed when that marker is applied. Any other copy stays until the key is erased
+      // here.
       if (offset < (marker ?? 0)) found.copies.push({ topic, reason: 'scheduled', path: null })
       else found.copies.push({ topic, reason: 'other-file', path: `topics/${topicId}/${partition}` })
     } catch (error) {
@@ -85,7 +87,8 @@ async function findLastCopy(
     const record = await readRecord(index.log, offset, cpu)
     if (record === undefined || (record.value === null && headerOf(record, JOB_HEADER, cpu) === null))
       continue
-    // The key's records in this topic are no results, or they are of later jobs.
+    // End the search at a record that is neither a result nor progress, because the topic then uses this key for something else. End it too
+    // at a record that was written so long after the erasure that it must belong to a later job.
     if (headerOf(record, JOB_ID_HEADER, cpu) === null || record.timestampMs > erasedAtMs + LATE_RESULT_MS)
       return last
     if (isOfErasedJob(record, erasure, cpu)) last = offset
@@ -94,8 +97,9 @@ async function findLastCopy(
 }
 
 /**
- * Whether the record belongs to a job before the erasure marker. The id of a result names the job's topic, partition and offset. A progress
- * record names them only if the job has no id of its own; otherwise its timestamp decides.
+ * Whether the record belongs to a job before the erasure marker. The id of a result is `queue/topic/partition@offset/topicId/timestamp` of
+ * its job. A progress record has `topic/partition@offset` in a header, but only if the job has no id of its own; otherwise the record's
+ * timestamp decides.
  */
 function isOfErasedJob(record: RecordView, erasure: Erasure, cpu: ChecksumsAndCodecs): boolean {
   const job =

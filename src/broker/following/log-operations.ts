@@ -12,6 +12,7 @@ export interface LogOperation {
   readonly partitions: {
     readonly key: PartitionKey
     readonly role: FollowerRole
+    /** The role's count of truncated records before the operation. The fetcher adds the increase to the metrics. */
     readonly truncatedBefore: number
   }[]
 }

@@ -35,6 +35,7 @@ export async function cancelOffsets(
   if (request.includesBackoff) states.push('backoff')
   if (request.includesActive) states.push('acquired')
   return await withLoadedHost(context, request, async (host, { core, stateWriter, predecessorStopped }) => {
+    // The share partition has not read the offsets from its `endOffset` on, so `cancel` counts each of those as a job.
     const fromOffset = Math.max(firstOffset, core.state.endOffset)
     const count = core.cancel(firstOffset, lastOffset, states)
     host.onChange()

@@ -39,6 +39,7 @@ export function validateItem(
 ): Uint8Array {
   const { key, condition, isIdGenerated } = request
   const { maxMessageBytes: maxBytes, cleanupCompacts, keyPartition } = role.limits
+  // Without a key index, a topic takes only an item with a generated id whose condition is the end offset of the partition.
   if (!keyPartition && (condition !== 'end-offset' || !isIdGenerated)) {
     const feature = namesVersion(request)
       ? 'ifVersion'
@@ -64,7 +65,10 @@ export function validateItem(
 }
 
 /**
- * Returns the send id of a valid item that is delayed, or whose id can be used again; null for any other.
+ * Returns the send id of a job that needs one, and null for any other item. A job needs one in three cases:
+ * - `delay`: the job is first stored as a timer.
+ * - `freeBelow`: the job comes from such a timer, and records with its id below that offset do not count as duplicates.
+ * - `isUntilFinished`: its id can be used again once every queue has finished the job.
  * @throws VltavaError INVALID_RECORD
  */
 export function validateJob(

@@ -121,8 +121,10 @@ export class ItemSearch {
   }
 
   /**
-   * Whether the search for an original is needed. An original has the item's key, so there is none if the key has no record. With a
-   * generated id, an original also follows the expected version, so there is none if that version is still the latest.
+   * Whether the search for an original is needed. If the item has a condition on its key's version, `latest` can rule an original out:
+   * - An original has the item's key, so there is none if the key has no record.
+   * - With a generated id, the original can only be an earlier attempt of this append, which would have changed the key's version. So there
+   *   is none if the key still has the expected version, whose `expectedOffset` is the offset after its record.
    */
   #mayHaveOriginal(): boolean {
     const { condition, expectedOffset, isIdGenerated } = this.#request

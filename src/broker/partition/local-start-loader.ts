@@ -32,14 +32,16 @@ export class LocalStartLoader {
     if (loaded !== null && loaded.offset >= leaderLocalStartOffset) return loaded
     if (this.#isLoading || environment.clock.monotonicMs() < this.#retryAtMs) return null
     const range = log.remoteRange
-    // The metadata of one of the two brokers is behind.
+    // The leader's local log should start after the first offset in the store, and no later than where the objects end. If it does not, the
+    // metadata of one of the two brokers is behind.
     if (
       range === null ||
       leaderLocalStartOffset <= range.startOffset ||
       leaderLocalStartOffset > range.endOffset
     )
       return null
-    // Every second attempt takes the newest border: local retention may outrun the oldest, or its object may be damaged.
+    // The attempts alternate between the oldest border that the leader can serve and the newest one. The oldest can fail again and again:
+    // its object may be damaged, or the leader's local retention may pass it during each load.
     const offset = this.#loadCount++ % 2 === 0 ? leaderLocalStartOffset : null
     tasks.spawn({ name: 'tiering-local-start', onError: 'fatal' }, (run) => this.#load(offset, run))
     return null

@@ -104,11 +104,14 @@ export function createLeaderRole(
 
 /**
  * Builds a follower's role. The image must name a leader. These leader epochs govern the truncation of its log:
- * - `lossEpoch`: a recorded decision, such as an unclean election, lets it discard committed records of lower epochs.
- * - `recoveryEpoch`: the first epoch of a forced recovery whose outcome its log may not reflect yet.
- * - `suspectElectionEpoch`: the last epoch whose leader may have had an old copy of its disk.
- * - `savesCommittedFromEpoch`: a standby, or a replica that is being added, saves committed records of this or a later epoch to a file
- *   before it discards them.
+ * - `lossEpoch` is the epoch that an unclean election or a forced recovery began. The follower may discard committed records of lower
+ *   epochs. It is -1 without such a decision, and once the replica has rejoined the ISR.
+ * - `recoveryEpoch` is the first epoch after the last forced recovery. The state machine gets it only while the log may still have records
+ *   that the recovery gave up: until the replica has rejoined the ISR, or until a standby has a point.
+ * - `suspectElectionEpoch` is the last epoch whose leader may have had an old copy of its disk. If the leader lacks records from before
+ *   that epoch, they may have been committed, so the follower saves them to a file before it truncates them.
+ * - `savesCommittedFromEpoch` is set for a standby, and for a replica that is being added. Such a follower saves committed records of this
+ *   or a later epoch to a file before it discards them.
  */
 export function createFollowerRole(
   host: RoleHost,

@@ -17,6 +17,7 @@ export async function findTimestamp(
   for (let attempt = 0; attempt < SEARCH_ATTEMPTS_MAX; attempt++) {
     const { firstReadableOffset } = log
     const endOffset = Math.min(search.endOffset, firstReadableOffset)
+    // The store is searched only if it has records that the local disk lacks, and only below the first local offset.
     const remote = hasOnlyRemoteFrom(log, 0)
       ? await requireRemoteReads(replica).findTimestamp(log, { ...search, endOffset })
       : null

@@ -59,6 +59,8 @@ export class JobInspector {
     const { state, fromOffset, limit } = request
     const view = await viewSharePartition(this.#context, request)
     const { role, readableEndOffset } = view
+    // With read_committed, an open transaction can keep the queue from reading up to the high watermark. The page then reports the first
+    // offset that the queue cannot read yet.
     const heldBackOffset = role.bounds[view.isolation] < role.highWatermark ? readableEndOffset : null
     const ranges = [...jobSpans(view.current, view, fromOffset)].filter((span) => span.state === state)
     // Jobs that are running or await their dead letter *outlive* their record: they are listed even if the log has lost it.
@@ -85,7 +87,8 @@ export class JobInspector {
       )
     const found = jobAt(view.current, view, offset)
     if (found === 'deleted' || found === 'uncommitted') return { ...NO_DETAILS, offset, state: found }
-    // Store the state before reporting the job as finished. Until then, a failover would deliver the job again.
+    // `view.current` is the state in memory, which runs ahead of the one that the coordinator has stored. Report the job as finished only
+    // once that is stored, because until then a failover would deliver the job again.
     if (found === 'finished' && jobAt(view.stored(), view, offset) !== 'finished') {
       const error = await loaded?.stateWriter.confirm()
       if (error) throw new VltavaError('COORDINATOR_NOT_AVAILABLE', error.message)
@@ -113,7 +116,10 @@ export class JobInspector {
     return this.read(role, (waitsForStore) => scanJobRecords(log, cpu, { ...scan, waitsForStore }))
   }
 
-  /** Runs one task at a time. A task that needs the object store is repeated with `waitsForStore`, beside the others. */
+  /**
+   * Runs the tasks one at a time, at first with `waitsForStore` false. If a task would have to wait for the object store, it throws
+   * `wouldWait`. It is then repeated with `waitsForStore` true outside that queue, so that a slow store does not hold up the other tasks.
+   */
   read<Result>(role: LeaderRole, task: (waitsForStore: boolean) => Promise<Result>): Promise<Result> {
     const { clock } = this.#context.environment
     const { remoteReads } = role

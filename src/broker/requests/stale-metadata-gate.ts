@@ -33,10 +33,13 @@ export class StaleMetadataGate {
     { topics, allowsStale }: RequestOf<typeof clusterMetadata>,
     image: ClusterImage,
   ): void {
+    // A broker's lease is its right to serve a partition without news from the controller. While the lease covers all partitions, the
+    // broker responds to every request. A client that sets `allowsStale` accepts outdated metadata, and is not refused either.
     const isStale = !this.#lease.coversAllPartitions && topics?.some((name) => this.#isInDoubt(name, image))
     const nowMs = this.#clock.monotonicMs()
     let turn = this.#turnByConnection.get(connection)
-    // A turn begins with a request, so a client that has spent long on dead brokers gets a response when it returns.
+    // A connection starts with a turn of responses. The next turn begins only with a request, and not when the time is up. So a client that
+    // was refused, and has then spent long on dead brokers, gets a response when it returns.
     if (turn === undefined || this.#lease.coversAllPartitions)
       turn = { refuses: false, endMs: nowMs + RESPOND_MS }
     else if (!isStale || allowsStale === true) return

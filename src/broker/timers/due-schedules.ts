@@ -44,6 +44,8 @@ export async function planSuccessors(
       blocked.push({ timer: due, reason: describeProblem(timer, plan, cpu) })
       continue
     }
+    // Several runs can be due, as after an outage. Only the oldest one that is at most the schedule's `skipIfLateMs` late is published, and
+    // the others are skipped. `runMs` is the time of that run; null if all of them are too late.
     const { runMs, skippedCount, next } = plan
     const successor = { ...timer, dueMs: next.dueMs, schedule: { definition, doneUntilMs: next.doneUntilMs } }
     if (runMs === null) tooLate.push({ entry, timer, successor, skippedCount })

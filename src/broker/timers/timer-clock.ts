@@ -130,8 +130,9 @@ export class TimerClock {
     const bounds = quorumTimeBounds(voters)
     if (bounds !== null) this.#lastReading = { ...bounds, monotonicMs, localOffsetMs }
     this.#readings = [...this.#currentReadings(), ...(bounds === null ? [] : [this.#lastReading!])]
-    // `clockCheck` caches its result, which may be from before a jump of the clock. Timers must not be published on that basis: their
-    // transaction markers would carry the new time, and so seem to confirm it.
+    // `clockCheck` caches its result, which may be from before a jump of the wall clock. Timers must not be published on that basis.
+    // Publishing writes transaction markers with the new time, and `clockCheck`, which compares the clock with the timestamps in the logs,
+    // would take those for a confirmation.
     const isCheckCurrent = Math.abs(checked.wallMs - checked.monotonicMs - localOffsetMs) <= JUMP_MIN_MS
     this.#isTrusted = checked.isTrusted && isCheckCurrent && this.#readings.length > 0
   }

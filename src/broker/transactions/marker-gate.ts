@@ -12,6 +12,7 @@ interface Hold {
   /** Resolves to true once the earlier decisions have all their markers; to false if the hold ends first. */
   readonly drained: Deferred<boolean>
   readonly released: Deferred<void>
+  /** The decisions that have entered during the hold. They have no marker yet, and count as in flight once the hold ends. */
   readonly waiting: object[]
   readonly omitted: ReadonlySet<PartitionKey>
 }
@@ -23,6 +24,7 @@ export class MarkerGate {
   readonly #inFlight = new Set<object>()
   /** The decisions that were still in flight when a hold expired. Until they end, another hold would stop all transactions in vain. */
   readonly #stuck = new Set<object>()
+  /** For each decision, the partitions that still lack its marker. A decision that `awaits` has not reported yet counts as lacking all. */
   readonly #unmarked = new Map<object, ReadonlySet<TopicPartition>>()
 
   constructor(clock: Clock) {

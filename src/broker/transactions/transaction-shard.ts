@@ -59,7 +59,11 @@ export interface TransactionShardOptions {
 export interface TransactionOperation {
   readonly transactionalId: string
   readonly transition: (stored: TransactionMetadata | undefined, ctx: TransitionContext) => Transition
-  /** Whether a success that changes nothing needs no write, because it does no harm if a deposed coordinator reports it. */
+  /**
+   * Normally even a success that changes nothing waits for a write, which proves that this broker is still the coordinator. This flag skips
+   * that write, for an operation whose success does no harm if a deposed coordinator reports it, such as adding partitions that the
+   * transaction has already.
+   */
   readonly maySkipWrite?: boolean
 }
 
@@ -248,7 +252,8 @@ export class TransactionShard {
     if (loader.hasEnded) return
     counts[prepared.state === 'prepare-commit' ? 'commits' : 'aborts']++
     const value = this.#remember(complete(this.#transactions.get(transactionalId)!, this.#wallMs()))
-    // If this record is lost, so is the start of the next transaction, and the markers are repeated harmlessly.
+    // Nobody waits for this record. If a failover loses it, the later record that starts the next transaction is lost too. The new
+    // coordinator then sends the markers again, and they find no newer transaction to end.
     this.#writer.writeLazily([{ transactionalId, value }])
     this.#markerWaiters.get(transactionalId)!.wake()
     this.#markerWaiters.delete(transactionalId)

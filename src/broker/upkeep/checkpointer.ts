@@ -12,12 +12,15 @@ export interface CheckpointerOptions {
   readonly registry: Pick<PartitionRegistry, 'hostedPartitions' | 'appliedImage'>
 }
 
-/** Stores the high watermarks and the producer state, and prunes the saved tails. Rejects only after a failed assertion. */
+/**
+ * Stores the high watermarks and the producer state. It also removes the saved tails of deleted topics: the files into which a follower has
+ * copied records before it truncated them. Rejects only after a failed assertion.
+ */
 export async function checkpointLogs(
   { directory, environment, settings, registry }: CheckpointerOptions,
   run?: TaskRun,
 ): Promise<void> {
-  // A follower lowers its high watermark only when its truncation has ended.
+  // A follower lowers its high watermark only when its truncation has ended, so meanwhile that can be above the log end.
   const highWatermarks = new Map(
     [...registry.hostedPartitions].map(({ key, highWatermark, log }) => [
       key,

@@ -63,7 +63,7 @@ export interface LetterCopies {
 interface ReplicaState {
   /** null until a letter has been seen. */
   letters: LetterLog | null
-  /** The log end offset at the last probe that found no letter. */
+  /** The log end offset at the last probe that found no letter; -1 before such a probe. */
   probedBelow: Offset
   /** No check begins before this time, on the monotonic clock. */
   pausedUntilMs: number
@@ -176,6 +176,8 @@ export class LetterEraser {
         await this.#probe(partition)
         await state.letters?.check(sources, partition.highWatermark, run)
         const pauseMs = PAUSE_FACTOR * (clock.monotonicMs() - startMs)
+        // A replica with records but no letters only needs an occasional probe. Any other pauses in proportion to the time of this check.
+        // No pause is longer than `intervalMs`.
         const hasOtherRecords = state.letters === null && state.probedBelow > 0
         state.pausedUntilMs = startMs + Math.min(intervalMs, hasOtherRecords ? PROBE_INTERVAL_MS : pauseMs)
       } catch (thrown) {
@@ -185,6 +187,8 @@ export class LetterEraser {
           throw thrown
       }
     const nowMs = agingTimeMs(clock)
+    // The budget is a token bucket. Each rewrite postpones the time at which the bucket is full again by `intervalMs`, and is within the
+    // budget if that time is then at most `eraseMaxLagMs` away.
     const refilledAtMs = Math.max(state.refilledAtMs, nowMs) + intervalMs
     const hasBudget = refilledAtMs - nowMs <= settings.eraseMaxLagMs
     if (!(hasBudget || state.letters?.isFull === true) || !run.mayRewrite()) return

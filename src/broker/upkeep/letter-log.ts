@@ -100,6 +100,7 @@ export class LetterLog {
   readonly #sources = new Map<string, CheckedSource>()
   /** Set if `#sources` is full and lacks a source. New markers there would go unnoticed, so each check scans again. */
   #hasUnlistedSources = false
+  /** Whether the last scan stopped before it reached its end offset. */
   #isCutShort = false
   /**
    * The erased letters, by offset. `origin` names the source record, which protects another record that gets the same offset after a
@@ -195,6 +196,8 @@ export class LetterLog {
   async #hasNewMarker(sources: LetterSources): Promise<boolean> {
     let hasNew = this.#hasUnlistedSources
     await forEachConcurrently([...this.#sources.values()], REQUESTS_IN_FLIGHT_MAX, async (source) => {
+      // After a change of the partition count, the letters must be checked again. A count of 0 is no such change: it means that the topic
+      // is gone, or has no key index.
       hasNew ||= ![0, source.partitionsCount].includes(sources.partitionsCountOf(source.topic))
       const latest = hasNew ? null : await sources.latestMarker(source)
       if (latest !== null && latest !== source.latestMarker) hasNew = true
@@ -238,8 +241,10 @@ function originOf(source: CopySource): string {
 }
 
 /**
- * Selects the letters that are copies of the erased records; null if the source did not respond. The source must be asked about a letter
- * that has omitted its key, and about one that may be from an earlier topic of the same name.
+ * Selects the letters that are copies of the erased records; null if the source did not respond. A letter with the erased key is a copy if
+ * its original lies before the marker, or in another partition of the topic. The source must be asked about two other kinds:
+ * - A letter that has omitted its key, and whose original lies before the marker.
+ * - A letter with the erased key that names an offset from the marker on. It may be from an earlier topic of the same name.
  */
 async function copiesAmong(
   letters: readonly StoredLetter[],

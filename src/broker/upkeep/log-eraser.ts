@@ -105,8 +105,11 @@ export class LogEraser {
       const markers = partition.keyIndex && (await this.#trackMarkers(partition))
       // Find out whether the wall clock can be trusted only once a marker seems due, because that takes requests.
       if (markers !== null && this.#ageMs(markers, clock.wallMs()) >= waitMs) time ??= await clockCheck.now()
+      // If the wall clock is not trusted, the time 0 makes every timestamp look recent. A marker then ages only from when this replica saw
+      // it.
       const nowMs = time?.isTrusted ? time.wallMs : 0
       if (markers !== null && this.#ageMs(markers, nowMs) >= waitMs) {
+        // A marker is old enough if this replica saw it at least MARKER_AGE_MIN_MS ago, or if its timestamp is that old.
         const oldBelow = agingTimeMs(clock) - markers.seenAtMs >= MARKER_AGE_MIN_MS ? markers.seenBelow : 0
         due.push({
           partition,
@@ -182,6 +185,7 @@ export class LogEraser {
     const known = this.#pending.get(partition)
     const work = known ?? { markers: null, deleted: null }
     this.#pending.set(partition, work)
+    // The segments have no record below `purgedBelow`. Those from there to the first readable offset are deleted, but still on the disk.
     const fromOffset = log.compaction.purgedBelow
     const hasDeleted =
       fromOffset < log.firstReadableOffset &&

@@ -109,7 +109,11 @@ export async function holdsLetters(topic: LetterTopic, log: PartitionLog): Promi
   return false
 }
 
-/** Whether erased letters may have been removed from the log. That leaves no erasure marker, only the traces of a compaction. */
+/**
+ * Whether erased letters may have been removed from the log. Their removal leaves no erasure marker, and only raises `compactedBelow`, as a
+ * compaction does. That is taken for a removal if the topic has a default name for dead letters or retries, if it is not a compacted topic,
+ * or if an erasure has rewritten a segment since the log was opened.
+ */
 export function mayHaveLostLetters(topic: string, { compaction }: PartitionLog): boolean {
   if (compaction.compactedBelow === 0 || isInternalTopicName(topic)) return false
   return hasWorkerTopicPrefix(topic) || !compaction.isEnabled || compaction.erasureCount > 0

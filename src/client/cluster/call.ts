@@ -149,7 +149,7 @@ export class Call {
 
   /** Says in the error that an attempt may have been applied, if so. Errors that a method returns in its result need this too. */
   withUnknownOutcome(error: VltavaError, alreadyDoneError?: ErrorName): VltavaError {
-    // An unknown outcome that ends the retries explains itself.
+    // An error that is neither definite nor retriable needs no addition, because it already reports an unknown outcome.
     if (!this.hasUnconfirmedChange || !(error.definite || error.retriable)) return error
     const outcome =
       error.code === alreadyDoneError

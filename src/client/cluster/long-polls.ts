@@ -11,7 +11,10 @@ import { LONG_POLLS_MAX } from '../../model/limits.ts'
 const TURNS_MAX = 32
 const TURN_WAIT_MS = 125
 
-/** Each lane has its own turns, so that idle readers delay neither a reader with a backlog nor a worker. */
+/**
+ * Each lane has its own turns, so that idle readers delay neither a reader with a backlog nor a queue's worker. `backlog` is for readers
+ * and workers that expect records at once, and `group-wait` for calls that wait until a group has committed an offset.
+ */
 type LaneName = 'backlog' | 'idle-reader' | 'idle-worker' | 'group-wait'
 
 interface LongPoll<T> {

@@ -28,6 +28,8 @@ export interface TokenPosition extends EpochPosition {
 const TOKEN_FORMAT_VERSION = 1
 const RADIX = 36
 const INT32_MAX = 2 ** 31 - 1
+// A token is `v1.<topics>.<positions>.<checksum>`. Each topic takes 33 characters: its id, the hash of its name, and the hash of the
+// cluster id. Positions are separated by `_`, and each is `<index of its topic>-<partition>-<leader epoch + 1>-<offset>` in base 36.
 const TOKEN_PATTERN = /^(v1\.((?:[\w-]{33})*)\.([0-9a-z_-]*))\.([0-9a-z]{7})$/
 const TOPIC_PATTERN = /(.{22})(.{7})(.{4})/g
 const POSITION_PATTERN = /^[0-9a-z]{1,11}(-[0-9a-z]{1,11}){3}$/

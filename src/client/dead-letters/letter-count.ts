@@ -24,6 +24,8 @@ export async function countLetters(
 ): Promise<{ readonly total: number; readonly done: number; readonly isExact: boolean }> {
   let [offset, total, done, pages] = [range.from, 0, 0, 0]
   for await (const { letters, nextOffset } of scan.pages(scanned, range)) {
+    // `hasIndexedTopic` says that the dead-letter topic, or the source of a letter so far, has a key index. Unread letters may then be
+    // erased.
     const hasGaps = letters.length < nextOffset - offset || scan.erased.hasIndexedTopic
     offset = nextOffset
     total += letters.length

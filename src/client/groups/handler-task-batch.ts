@@ -14,8 +14,9 @@ export class BatchSizing {
   readonly limits: BatchLimits
   readonly #sizers = new WeakMap<OwnedPartition, BatchSizer>()
   /**
-   * Records up to these offsets are "isolated": they go to the handler one by one. Unlike a `BatchSizer`, which has the current size of a
-   * partition's calls, these offsets must survive when the worker drops its partitions and reads them again from the committed offsets.
+   * Records up to these offsets are "isolated": they go to the handler one by one. With `exactlyOnce`, the output of a call can be refused
+   * after the call has returned, and only calls with single records show which record is at fault. Unlike a `BatchSizer`, these offsets
+   * must survive when the worker drops its partitions and reads them again from the committed offsets.
    */
   readonly #isolatedOffsets = new Map<PartitionKey, Offset>()
 

@@ -218,6 +218,7 @@ export class StartOffsetResolver {
     const specs = starts.map((start): OffsetSpec => toOffsetSpec(start) ?? { type: 'latest' })
     const results = await this.#queryOffsets(snapshot, specs)
     const now = this.#coordinatorPosition
+    // If a forced recovery has undone the initial commit, also find where each log ended right after that recovery.
     const recovered =
       now !== undefined && this.memory.isUndone(topicId, now)
         ? await this.#queryOffsets(snapshot, specs.map(atRecovery))
@@ -226,7 +227,8 @@ export class StartOffsetResolver {
       const result = results[partition]!
       const offset = resolveStartOffset(start, result)
       if (recovered !== null) {
-        // The remembered offset may lie among the lost records, whose offsets now belong to new ones.
+        // Start at the earliest of three offsets: where `from` points now, where the group started before the recovery, and where `from`
+        // pointed right after the recovery. The remembered offset alone could skip new records, which have reused the offsets of lost ones.
         const remembered = this.memory.offsetOf(topicId, partition) ?? offset
         const resumed = Math.min(offset, remembered, recovered[partition]!.offset!)
         return { topic, topicId, partition, offset: resumed, skippedOffsetsCount: 0 }

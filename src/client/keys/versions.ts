@@ -81,6 +81,8 @@ export class Versions {
         )
       if (version.leaderEpoch <= topic.partitions[partition]!.leaderEpoch) return null
     }
+    // The version has another topic id than the cached metadata, or a later leader epoch. Either the cache is stale, or the version is from
+    // before the topic was created again or restored.
     return () =>
       fetchFreshTopic(this.#context, call, [version]).catch((thrown: unknown) => {
         if (toVltavaError(thrown).code !== 'INVALID_TOKEN') throw thrown

@@ -159,6 +159,8 @@ export class InFlightRequests {
     const { latest, responseTimes } = totals
     const { first, perFurtherPartition, max } = REQUEST_SHARING_WAIT_MS
     const waitMs = Math.min(max, first + perFurtherPartition * (latest.partitionCount - 1))
+    // The sharing wait counts from the latest request or from the batch's creation, whichever was earlier. At a distant broker, the spacing
+    // of the batches can hold this one back for longer.
     return Math.max(
       Math.min(latest.sentAtMs, next.createdAtMs) + waitMs,
       spacedSendAtMs(attempts, responseTimes),

@@ -9,6 +9,9 @@ import type { DelayOptions, IfDelayed, NotDelayed, TimerIdIfDelayed } from './ti
 
 interface ProducerSendOptions extends AbortOptions, Pick<DelayOptions, 'delay' | 'at'> {}
 
+// The options that a call may pass, where `Fields` has the properties of its argument. `{ delay: '1m', timerId: 'a' }` compiles.
+// `{ timerId: 'a' }` does not, because it has no delay, and neither does `{ delay: '1m', at: 0 }`. Outside a call, as in
+// `Parameters<Producer['send']>`, only options without a delay are accepted.
 type Expected<Fields> = IfCalled<
   Fields,
   CheckedInLiterals<ProducerSendOptions & TimerIdIfDelayed<Fields>, AbortOptions> &
@@ -21,6 +24,8 @@ export type ProducerSendArgument<Given, Fields> = [Given] extends [unknown]
   ? Expected<Fields> | undefined
   : Expected<Fields> & Inferred<Given, Fields>
 
+// Names the result for each member of a union of options: 'timerId' with `delay` or `at`, 'receipt' without them, and both if the type
+// leaves that open. Options of the type `any` give a result of the type `any`.
 type ResultName<Options> = Options extends unknown
   ? { any: 'any'; known: IfDelayed<Options, 'timerId', 'receipt'> }[IfAny<Options, 'any', 'known'>]
   : never

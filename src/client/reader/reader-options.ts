@@ -15,7 +15,8 @@ import {
 } from '../common/options.ts'
 import { BASIC_CONSUMER_OPTIONS } from '../consumer/basic-consumer-options.ts'
 
-// A secret, because an application may pass the `{ cert, key }` that the full client takes.
+// `isSecret` keeps an invalid value out of the error message. An application may mistakenly pass the `{ cert, key }` that the full client
+// takes.
 const TLS_OPTION: Option<boolean | undefined> = {
   fallback: { value: undefined },
   allowed: 'true or false; install certificates in the browser',
@@ -71,7 +72,10 @@ type ConsumerInput = WithDurations<OptionsInput<typeof READER_CONSUMER_OPTIONS>>
 export type ReaderConsumerOptions = Omit<ConsumerInput, 'from' | 'partitions' | 'keys' | 'signal'>
 export type ResolvedReaderConsumerOptions = ResolvedOptions<typeof READER_CONSUMER_OPTIONS> & {
   readonly topic: string
-  /** Starts each partition at its end, so that `from` only chooses the partitions. */
+  /**
+   * Set for the temporary consumer that only looks up the end offsets. It starts each partition at its end, and `from` only chooses the
+   * partitions.
+   */
   readonly isEndLookup?: true
 }
 

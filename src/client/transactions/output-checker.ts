@@ -19,6 +19,7 @@ import { fittingCodec } from '../producer/fitting-codec.ts'
 import { missingKeyError } from '../producer/record-appender.ts'
 import { SCHEDULING_HEADERS } from '../producer/timer-record.ts'
 
+/** The length of a time in milliseconds since 1970, as the broker writes it into a header of a published timer. */
 const DUE_TIME_DIGITS = 13
 
 export interface OutputRecord extends Pick<ProducerRecord, 'topic' | 'partition'> {
@@ -52,13 +53,17 @@ export class OutputChecker {
     if (error !== null) throw error
   }
 
-  /** Checks a record of the timer topic against its target, as the broker will. */
+  /**
+   * Checks a record of the timer topic as the broker will. It builds the record that the timer is going to publish, and checks that against
+   * the target topic, which the headers name.
+   */
   async checkTimer({ record }: OutputRecord): Promise<undefined> {
     const { cpu } = this.#context.environment
     const { key: id, value, headers = [] } = record
     const bytesOf = (name: string): Uint8Array | null =>
       headers.find(({ key }) => key === name)?.value ?? null
     const textOf = (name: string): string => cpu.decodeUtf8(bytesOf(name) ?? new Uint8Array(0))
+    // A null value cancels the timer, unless a header says that the timer is to publish a tombstone.
     const isCancellation = value === null && bytesOf(TIMER_HEADERS.tombstone) === null
     const published = {
       ...record,

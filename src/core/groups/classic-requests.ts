@@ -15,9 +15,15 @@ export interface JoinRequest {
   readonly info: ClassicMemberInfo
   /** Whether the coordinator just generated the member id, because the request had none. */
   readonly isMemberIdGenerated: boolean
-  /** With MEMBER_ID_REQUIRED, a lost JoinGroup response leaves no unused member in the group (KIP-394). */
+  /**
+   * Whether the client can be told its generated id with the error MEMBER_ID_REQUIRED, and then joins again with that id. A lost JoinGroup
+   * response then leaves no unused member in the group (KIP-394).
+   */
   readonly supportsMemberIdRequired: boolean
-  /** The client can be leader without computing an assignment (KIP-814). */
+  /**
+   * Whether the client understands `skipAssignment`, which lets a static member return as the leader without computing an assignment
+   * (KIP-814).
+   */
   readonly canSkipAssignment: boolean
   readonly protocolType: string
   readonly protocols: readonly Protocol[]

@@ -144,6 +144,7 @@ export class CommittedOffsets {
     this.#recreatedTopicIds.clear()
     this.#dropPendingOfDeletedTopics(ctx)
     for (const [topic, offsets] of [...this.#topics]) {
+      // A restore stores a topic's offsets before it creates the topic. They stay hidden until then, but must not become placeholders.
       if (restoring.has(topic)) {
         this.#recreatedTopicIds.set(topic, null)
         continue
@@ -240,6 +241,8 @@ export class CommittedOffsets {
     for (let partition = 0; partition < count; partition++) {
       if (this.isUnstable(topic, partition)) continue
       const stored = this.get(topic, partition)
+      // A partition without an offset gets a placeholder while the group is below its limit, and partition 0 gets one in any case. A stored
+      // offset is replaced unless it belongs to the recreated topic, or already is this placeholder.
       const needsPlaceholder =
         stored === undefined
           ? partition === 0 || this.#size < PARTITIONS_PER_GROUP_MAX

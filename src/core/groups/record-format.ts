@@ -60,7 +60,8 @@ const OFFSET_VALUE = struct({
   metadata: { ...STRING, default: '' },
   committedAtMs: int64(),
   topicId: uuid({ tag: 0, default: '' }),
-  // Vltava's own, far above Kafka's tags. Older releases skip it.
+  // The partition's leader epoch at the time of the commit, stored if the client's `leaderEpoch` cannot reveal lost records. The field is
+  // Vltava's own, so its tag is far above Kafka's. Older releases skip it.
   storedInEpoch: int32({ tag: 10_000, default: -1 }),
 })
 const EPOCH_VALUE = struct({ epoch: INT32 })

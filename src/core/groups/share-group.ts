@@ -68,7 +68,10 @@ export interface QueueHeartbeat extends MemberRequest {
   }[]
   /** null leaves the group's policy as it is. */
   readonly options: QueueOptions | null
-  /** Whether the member had joined before, and the cluster's last recovery may have lost that join. */
+  /**
+   * Whether the member had joined before the last forced recovery, which may have lost its subscription. If the subscription must be stored
+   * again, it counts as made before that recovery, so that `startsByRecovery` applies to it.
+   */
   readonly isUndone?: boolean | undefined
 }
 
@@ -77,8 +80,9 @@ export interface LoadedShareState {
   readonly state: ShareState | null
   readonly start: QueueStart
   /**
-   * Whether the group subscribed before the cluster's last recovery. A partition without a state must then not skip the records that were
-   * written since that recovery.
+   * Whether the group subscribed to the topic before the last forced recovery, which may have lost the partition's state. Without a state,
+   * the leader applies `start` again, and "the end" would now skip the jobs that were sent since. So with this flag, the leader starts no
+   * later than where the log ended right after that recovery.
    */
   readonly startsByRecovery?: boolean | undefined
   readonly policy: QueuePolicy
@@ -126,7 +130,10 @@ export class ShareGroup {
     return [...this.#topics.all.keys()]
   }
 
-  /** Whether only the cancellation of a job has named the topic so far, and no subscription or reset. */
+  /**
+   * Whether the group has this topic only because a job in it was cancelled, which needs a stored state. No member has subscribed to the
+   * topic yet, and no reset has named it.
+   */
   isProvisional(topic: TopicName): true | undefined {
     return this.#topics.all.get(topic)?.isProvisional
   }
@@ -220,6 +227,8 @@ export class ShareGroup {
         `Group ${this.groupId} has not subscribed to ${name}. A member must join the group with that topic before it fetches.`,
       )
     const start = startOf(topic, request)
+    // A deleted group leaves its progress in its retry topics behind. A native queue of the same name that would start at the beginning
+    // continues from there instead, so that it does not repeat the replayed jobs that are finished.
     const resumes = topic.protocol === 'native' && start.type === 'beginning'
     const initialState = resumes ? this.#retryProgress.get(request) : null
     const {

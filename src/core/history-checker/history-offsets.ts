@@ -18,6 +18,7 @@ export class LargestOffsets {
   #processEvent({ operation }: HistoryEvent): void {
     if (!('steps' in operation)) return
     for (const step of operation.steps) {
+      // A step is `['send', partition, value, offset]`, whose offset may be unknown, or `['poll', records]`, with the records by partition.
       if (step[0] === 'send') {
         this.#observeOffset(step[1], step[3] ?? -1)
         continue

@@ -10,6 +10,7 @@ const INSERTION_DISTANCE_MAX = 32
 
 /** Returns a sorted copy of the first `count` entries. Each takes `ENTRY_WORDS` words, and begins with its hash. */
 export function sortEntries(words: Int32Array, count: number): Int32Array {
+  // A bucket is chosen by as many top bits of the hash as `count` has binary digits, so there are one to two buckets for each entry.
   const shift = Math.clz32(count | 1)
   const bounds = bucketStarts(words, count, shift)
   const order = distribute(words, count, shift, bounds)

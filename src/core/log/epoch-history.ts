@@ -137,8 +137,8 @@ export function startOfLaterEpochs(entries: readonly EpochEntry[], epoch: Leader
 }
 
 /**
- * Where the records begin that were written after a recovery of the cluster, which began `recoveryEpoch` in every partition. A
- * partition whose current epoch is lower was created later, and so were all its records.
+ * Where the records begin that were written after a forced recovery. The recovery raised the leader epoch of every partition to
+ * `recoveryEpoch`. So a partition whose current `leaderEpoch` is lower was created afterwards, and all its records are newer.
  */
 export function endOffsetAtRecovery(
   log: {

@@ -211,9 +211,9 @@ export class TransactionState {
   }
 
   /**
-   * Call if the leader has deleted the batches below `offset`, and they may have differed from this log's. An open transaction whose
-   * records are all below `offset` may then never get a marker, so it is dropped once those records are deleted. Returns whether anything
-   * changed.
+   * Call on a follower if the leader has deleted its batches below `offset`, and this log may have had other batches there. A transaction
+   * that is open here, with all its records below `offset`, may then never get a marker, and would hold back the last stable offset for
+   * ever. So `onLogStartAdvanced` drops it once those records are deleted. Returns whether anything changed.
    */
   markUnconfirmedBelow(offset: Offset): boolean {
     if (offset <= this.#unconfirmedBelow) return false
@@ -221,7 +221,10 @@ export class TransactionState {
     return true
   }
 
-  /** An open transaction stays open even if all of its records are deleted. Returns the result of `AbortedIndex.removeBelow`. */
+  /**
+   * An open transaction stays open even if all of its records are deleted, except as `markUnconfirmedBelow` describes. Returns the result
+   * of `AbortedIndex.removeBelow`.
+   */
   onLogStartAdvanced(startOffset: Offset): Offset {
     const { open } = this.#written
     for (const { producerId, lastOffset } of open.values())

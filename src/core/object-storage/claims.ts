@@ -53,8 +53,10 @@ export function parseClaimName(name: string): Claim | null {
 }
 
 /**
- * The claims of other clusters that compete with this one's. A claim at or below this cluster's confirmed generation does not compete.
- * Either it was outbid, or it was written after this cluster listed the claims, and then its writer has seen this cluster's claim.
+ * The claims of other clusters that compete with this one's. `generation` is that of this cluster's last confirmed claim, and `pending`
+ * lists its own claims that are not confirmed yet.
+ * A foreign claim at or below `generation` does not compete. Either this cluster saw it and outbid it. Or it was written after this cluster
+ * had listed the claims, and then its writer has seen this cluster's claim.
  */
 export function rivalClaims(claims: readonly Claim[], { generation, pending }: StoreOwnership): Claim[] {
   const ownTokens = new Set(pending.map(({ token }) => token))

@@ -26,11 +26,15 @@ export function mayBelongTo({ name: manifestName, remoteLog, kept }: LostManifes
     const { version } = object
     // The objects of a backup may have abort markers that the log never had.
     if (version === 'backup' || object.leaderEpoch > manifest.leaderEpoch) return false
+    // A manifest cannot list an object that was written after it.
     if (manifest.version !== 'backup' && version > manifest.version) return false
+    // `writers` records which leadership committed each of the latest versions. If that is known for this version, an object of any other
+    // writer was never committed.
     const writerId =
       remoteLog.writers?.findLast(({ fromVersion }) => fromVersion <= version)?.writerId ?? null
     if (writerId !== null) return writerIdOf(name) === writerId
   }
-  // An object on the list is from another history, unless it was unknown only because this manifest was lost already.
+  // The name does not show who wrote the object, so the list decides. An object on it was unknown to this cluster's metadata, and so is
+  // from another history. But if the manifest is on the list too, it was lost already, and its own objects were unknown as well.
   return kept === null || !kept.has(name) || kept.has(manifestName)
 }

@@ -93,7 +93,10 @@ export class RaftNode {
     return roleState.role === 'leader' && log.appliedIndex >= roleState.termStartIndex
   }
 
-  /** Whether this node has a leader, and has applied what the quorum had committed when it first heard from one. */
+  /**
+   * Whether this node has a leader, has applied an entry of the current term, and has applied all that was committed when the first append
+   * after its start arrived.
+   */
   get isCaughtUp(): boolean {
     const { leader, log, term, firstLeaderCommitIndex } = this.#raft
     return (
@@ -300,6 +303,8 @@ export class RaftNode {
       raft.resetElectionTimer()
       recordVote(raft, { voter: raft.id, granted: true })
     }
+    // If storing this node's vote was slow, the other voters' disks may be slow too. So the next campaign is delayed until their votes can
+    // have arrived.
     if (wasVoting && raft.leader === null) raft.waitForSlowVotes()
   }
 

@@ -64,8 +64,10 @@ export async function loadPrefixes(
 }
 
 /**
- * Builds the contents. Each partition gets the leader epoch of its last upload, which can be later than the cut. Object names contain the
- * epoch, and a restore starts above the epochs of this image.
+ * Builds the contents. Their image is that of the cut, without the transaction topic and without the state of this cluster's backups,
+ * restores and store ownership.
+ * Each partition gets the leader epoch of its last upload, which can be later than its epoch at the cut. A restored partition starts above
+ * the epoch in this image, and recognizes the backup's objects by the lower epochs in their names.
  */
 export function contentsOf({ image }: ClusterCut, uploaded: readonly UploadedPartition[]): BackupContents {
   const byKey = new Map(uploaded.map((each) => [partitionKey(each.topicId, each.partition), each]))

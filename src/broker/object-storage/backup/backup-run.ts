@@ -253,6 +253,7 @@ export class BackupRun {
         if (body.result !== null) return { ...body.result, leaderEpoch }
       } catch (error) {
         if (error instanceof VltavaError && NO_LEADER.has(error.code)) {
+          // `noteUnavailable` returns true once the backup has waited long enough for this partition's leader.
           this.#hasOutage = this.#outages.noteUnavailable(key) || this.#hasOutage
           if (this.#hasOutage) return 'no-leader'
         }

@@ -114,13 +114,16 @@ export class PrefixOwnership implements StoreGate {
   async inspect(): Promise<Inspection | null> {
     const listing = await this.#chain.list()
     const { ownership, rivals } = listing
+    // A tentative claim may become firm once this broker has been the owner throughout the current wait of deletions.
     const hasWaited = this.isOwner && this.#wait?.since === ownership.waitingSince && this.waitLeftMs === 0
     const absent = this.#absentClaimants(listing)
+    // The cluster gives way to a firm rival whatever the sites are, so it does not ask the other brokers for theirs.
     const match = rivals.some(({ isFirm }) => isFirm) ? 'copy' : await this.#match(listing)
     const plan = planClaim({ ownership, rivals, match, hasWaited })
     if (plan.refusal === 'copy' && absent.length > 0) return this.#awaitBrokers(absent)
     if (plan.refusal !== null) return this.#refuse(plan.refusal)
-    // Release 0.3.0 made no claims, so a later backup is the only trace of another history.
+    // Release 0.3.0 made no claims, so a copy that ran that release has left no rival. Before this cluster's first claim, the only sign of
+    // such a copy is a backup in the store that the metadata does not know.
     const isFirst = ownership.generation === 0 && ownership.keepId === null && !this.isOwner
     if (isFirst && (await this.#hasUnknownBackup())) return this.#refuse('outdated')
     return { listing, plan }
@@ -154,7 +157,8 @@ export class PrefixOwnership implements StoreGate {
 
   /**
    * Makes a new claim if this broker has never made one, if the wait of deletions is over, or if this broker has changed the store since
-   * the last claim. Otherwise it only reports rivals, or deletes old claims. If the claim fails with an error, the cluster stays the owner.
+   * the last claim and the pause between renewals has passed. It then reports any rival. Without one, it deletes the old claims if this
+   * broker has just made a new one. If the claim fails with an error, the cluster stays the owner.
    */
   async renew(inspection: Inspection): Promise<void> {
     const { listing, plan } = inspection
@@ -180,6 +184,7 @@ export class PrefixOwnership implements StoreGate {
     // A chain of its own, because the probe may be making a claim too.
     const chain = new ClaimChain(this.#options, this.#options.store)
     const after = await chain.claim(await chain.list(), request)
+    // `keepId` is set in the metadata while unknown objects are spared. If it contradicts the request, this claim has not taken effect.
     if (after.rivals.length > 0 || (ownershipOf(image()).keepId === null) !== (unknownObjects === 'delete'))
       throw this.#error('another claim was made at the same moment. Try again.')
     environment.log.warn('object-store-taken-over', {

@@ -215,6 +215,8 @@ export class StoreProbe {
     if (inspection === null || this.#options.tasks.isStopped) return CHECK_INTERVAL_MS
     await ownership.renew(inspection)
     await this.#retryCleanup()
+    // After a tentative claim, deletions wait for `waitLeftMs` so that another cluster can object. If that wait ends before the next
+    // regular check, check when it ends, because a firm claim is due then.
     return Math.ceil(Math.max(BACKOFF.baseMs, Math.min(CHECK_INTERVAL_MS, ownership.waitLeftMs ?? NEVER)))
   }
 

@@ -41,6 +41,8 @@ function* roleProblems({ status, broker }: ObservedStandby): Iterable<Finding> {
     const advice = `Start it with the voters and itself in controller.quorum.voters. A node from before a recovery starts as it is. ${removal}`
     yield { code: 'standby-down', message: `${name} has not started yet`, advice }
   } else if (state === 'silent') {
+    // `reportAgeMs` is null if no report of the standby is known, as after a change of controller. If such a standby responds to this
+    // client all the same, the advice says nothing about what a recovery would lose.
     const loss =
       reportAgeMs === null && broker?.contact.kind === 'serving' ? '' : `${recoveryLossText(status)} `
     yield {

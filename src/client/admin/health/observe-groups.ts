@@ -17,6 +17,7 @@ interface GroupCheck {
   readonly brokers: readonly BrokerView[]
   /** Whether `brokers` has every broker that may coordinate groups. */
   readonly isComplete: boolean
+  /** Whether ACLs or token scopes apply to this client, so that the brokers may hide groups from it. */
   readonly isRestricted: boolean
 }
 
@@ -33,8 +34,10 @@ export async function observeGroups(call: Call, check: GroupCheck): Promise<Obse
   const byName = new Map(
     surveys.flatMap(({ groups }) => groups.map((group) => [group.groupId, group] as const)),
   )
+  // A progress group only stores how far the replay of dead letters has come, so its lag is not that of a consumer.
   const groups = [...byName.values()].filter(({ groupId }) => !isProgressGroup(groupId))
   const names = (some: typeof groups): readonly string[] => some.map(({ groupId }) => groupId).sort()
+  // The gap is the reason why the result may lack some groups. It stays null if all groups were seen.
   let gap: ObservedGroups['gap'] = null
   if (!isComplete || surveys.length < supported.length) gap = 'no response'
   else if (surveys.some(({ isTruncated }) => isTruncated)) gap = 'truncated'

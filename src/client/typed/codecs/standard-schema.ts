@@ -95,8 +95,9 @@ export function withSchema<Encoded>(
     onValid?.(input, output, encoded)
     return encoded
   }
-  // Refuses a value with losses that matter. Without a schema, only lost data does. With one, a copy is validated that has probes in the
-  // place of the lost parts, which show whether the schema's output depends on them.
+  // Refuses a value with losses that matter. Without a schema, only lost data (`contents`) matters, and not a lost method or an undefined
+  // item of an array. With a schema, a loss matters if the schema looks at the lost part. To find that out, a parsed copy is validated that
+  // has a probe, such as a getter, in the place of each lost part.
   const requireHarmless = (encoded: Encoded, losses: readonly Loss[]): MaybeAsync<Encoded> => {
     if (standard === undefined) {
       refuse(losses.find(({ kind }) => kind === 'contents'))
@@ -109,7 +110,9 @@ export function withSchema<Encoded>(
       const input = parse(encoded)
       return andThen(standard.validate(input), (stored) => {
         const output = outputOf(stored, conversionNote)
-        // A schema may accept only the null that replaces an item, or coerce it to 0.
+        // The stored form is valid, but the schema may treat it differently from the original. If the schema refuses the probed copy, any
+        // loss but a method is to blame. Otherwise an item is to blame if its two outputs differ, as when the schema coerces the stored
+        // null to 0.
         refuse(
           probed.issues
             ? losses.find(({ kind }) => kind !== 'method')

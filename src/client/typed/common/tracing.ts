@@ -175,6 +175,9 @@ function locationAttributes({ partition, offset }: Pick<Receipt, 'partition' | '
   return { 'messaging.destination.partition.id': String(partition), 'messaging.vltava.offset': offset }
 }
 
+/**
+ * Runs `run`, and then ends the span. With `honorsRetryLater`, which is set for queues, a thrown `RetryLater` does not count as an error.
+ */
 async function endAfter<T>(span: Span, run: () => T, honorsRetryLater = false): Promise<Awaited<T>> {
   try {
     return await run()

@@ -35,7 +35,10 @@ export interface IsrProposal extends TopicPartition {
   readonly isr: readonly IsrMember[]
   readonly reason: string
   readonly observedAtMs: number
-  /** Whether every ISR member has fsynced all committed records, and new records commit only once fsynced. Default false. */
+  /**
+   * Asks to set the partition's flag `synced` again, which flush.messages above 1 has cleared. The flag says that every ISR member has
+   * fsynced all committed records, and that new records commit only once they are fsynced. Default false.
+   */
   readonly synced?: boolean
 }
 

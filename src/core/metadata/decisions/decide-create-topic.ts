@@ -95,6 +95,8 @@ export function createWithoutNameCheck(
   // force and may be raised later.
   const isChosen = (request.replicationFactor !== null || Boolean(assignments)) && !isCoordinatorTopic(name)
   const factor = request.replicationFactor ?? defaultReplicationFactor(defaults)
+  // After a forced recovery, the cluster may have the settings of a larger one. So `factorFromSetting` then caps a factor that comes from a
+  // setting at the number of brokers.
   const wanted = {
     replicationFactor:
       isChosen || factor === null ? factor : factorFromSetting(image, factor, observersCount),

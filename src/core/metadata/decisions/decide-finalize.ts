@@ -35,6 +35,8 @@ export function autoFinalizeRecords(
   autoFinalize: string,
 ): MetadataRecord[] {
   if (image.metadataVersion >= METADATA_VERSION || autoFinalize === 'never') return []
+  // A cluster that is being formed has no id yet, and is finalized with any value but `never`. An existing one needs `always`, or the
+  // number of this release.
   const isWanted = image.clusterId === null || autoFinalize === 'always' || autoFinalize === VERSION
   return isWanted && nodesBelowVersion(METADATA_VERSION).length === 0 ? [FINALIZATION] : []
 }

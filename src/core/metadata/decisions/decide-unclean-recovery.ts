@@ -137,9 +137,13 @@ function longerReplica(
 }
 
 /**
- * Chooses the most recent reported log. Only if no reported log has a record does it choose, by the metadata, a replica whose log is
- * unknown, since that log may be empty too. An empty log never wins over the unknown log of a replica in the last known ELR: after a lost
- * disk or a forced recovery, that replica has the only copy.
+ * Chooses the leader of an unclean election; undefined if the partition must wait. It needs a synchronous replica that can lead, and takes
+ * the first of these:
+ * 1. The most recent reported log, if it has a record.
+ * 2. A synchronous replica that can lead but whose log is unknown, since that log may have records. The best is the ELR member that kept
+ *    the most in crash recovery, and the next best is one in `lastKnownElr`, which lists former members of the ISR and the ELR.
+ * 3. An empty log, unless a replica in `lastKnownElr` has not reported. After a lost disk or a forced recovery, that replica has the only
+ *    copy.
  */
 function chooseUncleanLeader(partition: PartitionImage, logs: readonly ReplicaLog[]): NodeId | undefined {
   const synchronous = logs.filter((replica) => canLead(replica) && !replica.isObserver)

@@ -23,7 +23,7 @@ export interface RunningNode {
  * How the copy of another node compares with this node's:
  * - `better`: it has records or metadata that this node lacks, and lacks no record of this node.
  * - `mixed`: each of the two has records that the other lacks.
- * - `no-better`: this node has all that the other has.
+ * - `no-better`: this node has every record that the other has. Later metadata does not make up for missing records.
  * - `diverged`: one of the two is a standby, and the other has not continued the standby's history.
  */
 export type CopyComparison = { readonly nodeId: NodeId; readonly isStandby: boolean } & (
@@ -44,7 +44,7 @@ export interface Comparing {
   /** What a recovery on this node keeps. */
   readonly logs: readonly LogEnd[]
   readonly lineage?: Lineage
-  /** Whether the logs are those of a standby's point. */
+  /** Whether this node is a standby that is being recovered to its point, so that `logs` end there. */
   readonly isAtPoint?: boolean | undefined
 }
 
@@ -62,6 +62,8 @@ export function compareCopy(
   if (recoveryCount !== null && recoveryCount !== generationOfImage(image))
     return unknown('it belongs to another history of the cluster')
   if (typeof copy === 'string') return unknown(copy)
+  // A standby's point has only committed records. So if one of the two copies is a point, the other has diverged if its metadata
+  // contradicts the standby's, or if its logs have other records in place of the point's.
   const hasPoint = copy.pointAtMs !== null || own.isAtPoint === true
   if (hasPoint && haveParted(own.lineage, copy.lineage)) return { ...node, verdict: 'diverged' }
   if (copy.logs === null)

@@ -1,5 +1,7 @@
 // The operations that a topic with `key.index` rules out, because they would put a key into the wrong partition (ADR 88). topic-rules.ts
 // has the rules about configs. Each function returns its refusal, or null, so that `vltava apply` can report it before it changes anything.
+//
+// An existing topic gets the index only after a *key check*, in which the leaders verify that every key is in the partition of its hash.
 
 import { isKeyCheckRunning, type KeyCheck } from '../../../model/key-check.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
@@ -28,6 +30,7 @@ export function queueDeadLettersRefusal(topic: {
   readonly partitions: readonly unknown[]
   readonly keyCheck?: KeyCheck | undefined
 }): string | null {
+  // In the phase `enforcing` of the check for a new index, leaders already refuse a key that is in the wrong partition.
   if (!(hasKeyIndex(topic.configs) || topic.keyCheck?.phase === 'enforcing') || topic.partitions.length === 1)
     return null
   return (

@@ -549,6 +549,8 @@ export type IntegerSettingName = SettingNameOf<IntegerSetting>
 export type TextSettingName = SettingNameOf<TextSetting>
 export type DynamicSettingName = SettingNameOf<{ readonly isLive: true }>
 
+// The part of a setting's `usedAs` after the component, or `never` for a setting of another component. For example, `num.partitions` has
+// `usedAs: 'broker.defaultPartitions'`, so `ComponentSettings<'broker'>` has the field `defaultPartitions`.
 type ComponentFieldName<
   Name extends NodeSettingName,
   Component extends string,
