@@ -74,6 +74,10 @@ export async function lookUpJob(
   }
 }
 
+/**
+ * Chooses the more exact state. That is the admin call's (`job`) while the handle's `status` knows of no end, and while the dead letter is
+ * being written. It is never the admin call's `finished`, which does not say how the job ended.
+ */
 function combine(target: JobTarget, status: JobStatus, job: QueueJob | null): JobReport {
   const isJobMoreExact =
     job !== null && job.state !== 'finished' && (job.state === 'dead-lettering' || !hasEnded(status))

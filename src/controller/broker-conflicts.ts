@@ -17,6 +17,7 @@ type Options = Omit<LineageGuardOptions, 'environment'>
 
 export class BrokerConflicts {
   readonly #options: Options
+  /** The connection on which each broker was refused. A broker that connects again is checked anew. */
   readonly #refused = new Map<NodeId, Connection>()
 
   constructor(options: Options) {

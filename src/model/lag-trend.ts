@@ -49,6 +49,10 @@ function produceRate(samples: readonly LagSample[]): number {
   return ((last.highWatermark - first.highWatermark) * 1_000) / (last.atMs - first.atMs)
 }
 
+/**
+ * Offsets per second by which the committed offset has advanced. It measures between the times of the commits, not of the samples.
+ * `pauseMs`, the longest time between two sampled commits, stands for the group's usual commit interval.
+ */
 function consumeRate(samples: readonly LagSample[]): number {
   const [first, last] = [samples[0]!, samples.at(-1)!]
   const timesMs = samples.map(({ atMs, committedAtMs }) =>

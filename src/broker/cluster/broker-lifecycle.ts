@@ -49,8 +49,8 @@ export interface PreviousRun {
   readonly brokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
   /**
-   * Whether any log may be an old copy, as on a disk that was restored from a snapshot. That is so if the last run did not stop cleanly, or
-   * if it stopped while `hasUnconfirmedLogs` was true.
+   * Whether any log may be an old copy, as on a disk that was restored from a snapshot. That is so if the last run did not stop cleanly,
+   * because such a disk looks like one after a crash. It is also so if the last run stopped while `hasUnconfirmedLogs` was true.
    */
   readonly mayBeRolledBack: boolean
   /** The latest committed metadata that the broker has seen. A controller that lacks it refuses the registration. */
@@ -64,11 +64,12 @@ interface LogStatusSource {
   /** Missing or corrupt logs; null until the logs of the first image are open. */
   readonly offlineLogs: readonly TopicPartition[] | null
   readonly damagedLogs: readonly TopicPartition[]
-  /** Logs whose tail was truncated by recovery; complete once `offlineLogs` is not null. */
+  /** The logs whose end was cut off by crash recovery at this start. The list is complete once `offlineLogs` is not null. */
   readonly logsTruncatedByRecovery: readonly TruncationReport[]
   /**
    * A conflict is a case in which a leader lacks records of another replica that may be committed. Heartbeats report the conflicts, and the
-   * controller then compares the logs.
+   * controller then compares the logs. The heartbeat's response sets `controllerComparesLogs`. While that is false, a leader makes no
+   * follower wait for a comparison, because the wait would never end.
    */
   readonly conflicts: {
     readonly reports: readonly LogConflict[]
@@ -222,6 +223,7 @@ export class BrokerLifecycle {
     }
   }
 
+  /** Estimates the controller's clock: the time in its last heartbeat response, plus the time that has passed here since. */
   #controllerTimeNow(): ControllerTime | undefined {
     const time = this.#controllerTime
     const sinceMs = this.#options.environment.clock.monotonicMs() - this.#lastHeartbeatResponseAtMs

@@ -39,6 +39,7 @@ export class LeaseKeeper {
   readonly #polledPeers = new Set<NodeId>()
   #image = EMPTY_IMAGE
   #needsLease = false
+  /** The last metadata fetch, while the partitions have yet to apply its offset. The lease will then run from `requestedAtMs`. */
   #unappliedRenewal: { readonly offset: MetadataOffset; readonly requestedAtMs: number } | null = null
   /** The newest metadata that a peer has reported; null unless it is ahead of `#image`. */
   #peerMetadata: PeerMetadata | null = null
@@ -105,7 +106,11 @@ export class LeaseKeeper {
     this.#lease.renew(renewal.requestedAtMs)
   }
 
-  /** Asks a peer whether it has newer metadata, and reads its leaders if so. Its response then counts as a *confirmation* of the lease. */
+  /**
+   * Asks a peer whether it has newer metadata, and reads its leaders if so. The response counts as a *confirmation*: this broker now knows
+   * of every election that the peer knew of. Confirmations from the replicas that could be elected keep a partition's lease alive without a
+   * controller.
+   */
   async #poll(peerId: NodeId): Promise<void> {
     const { clock, peers, durationMs: timeoutMs } = this.#options
     const requestedAtMs = clock.monotonicMs()
@@ -144,7 +149,9 @@ export class LeaseKeeper {
   }
 
   /**
-   * What the lease's rules need to know of a partition: its leader, who could be elected, and what the peers report. null if it is unknown.
+   * What the lease's rules need to know of a partition; null if this broker's image lacks it. `candidates` has the leader, and the replicas
+   * that could be elected. `reported` is undefined unless a peer has newer metadata. It is then the leadership that the peer knows, or
+   * `deleted` if the peer no longer has the partition.
    */
   #describe(target: TopicPartition): LeasedPartition | null {
     const topic = this.#image.topics.get(target.topicId)

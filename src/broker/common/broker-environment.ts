@@ -51,8 +51,12 @@ export interface BrokerSettings extends ComponentSettings<'broker'> {
   /** `queued.max.response.bytes`, or a default derived from the memory limit. */
   readonly responsesMaxBytes: number
   readonly autoCreatesTopics: boolean
+  /** `group.share.persist.deliveries`: whether a queue stores each delivery of a job before it sends the job to the worker. */
   readonly persistsDeliveries: boolean
-  /** Only reported to the controller. The defaults in effect are those of the metadata. */
+  /**
+   * The defaults for topic configs in this broker's own configuration. The broker only reports them to the controller, and applies the
+   * defaults that the metadata has.
+   */
   readonly topicDefaults: readonly ConfigEntry[]
   readonly scrub: LogScrubSettings
   readonly cleaner: CleanerSettings

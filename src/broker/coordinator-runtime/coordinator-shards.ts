@@ -22,7 +22,10 @@ export interface Shard {
   load(): Promise<void>
   /** Called when the loader's scope stops. */
   stop?(): void
-  /** Called when the leader's lease has expired. Must fail the requests that wait without a short timeout. */
+  /**
+   * Called once a periodic check has confirmed that the leader is cut off (`hasSteppedAside`). The shard must fail its waiting requests,
+   * except those that time out soon anyway.
+   */
   stepAside?(): void
 }
 
@@ -111,7 +114,8 @@ export class CoordinatorShards<S extends Shard> {
   forPartition(partition: PartitionIndex): S {
     const { name } = this.#options.topic
     const found = this.#byPartition.get(partition)
-    // FindCoordinator already names this broker, and librdkafka hands NOT_COORDINATOR to the application.
+    // FindCoordinator already names this broker, so the client should wait and retry here. NOT_COORDINATOR would not do, because librdkafka
+    // hands that error to the application.
     if (found === undefined && this.#isAboutToLoad(partition))
       throw new VltavaError(
         'COORDINATOR_LOAD_IN_PROGRESS',

@@ -19,8 +19,9 @@ import type { Peers } from '../cluster/peers.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 
 /**
- * The initial timeout of a request, which is longer than the coordinator may park it. The timeout grows while responses are slow, because a
- * transaction that publishes timers starts over after each timeout.
+ * The initial timeout of a request, which is longer than the coordinator may keep the request waiting. The timeout grows while responses
+ * are slow. Brokers publish due timers in transactions that start over after each timeout, so a timeout that stayed too short would stall
+ * the timers.
  */
 const VERIFY_TIMEOUT_MS = 3_000
 

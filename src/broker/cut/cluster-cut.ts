@@ -58,6 +58,7 @@ export interface CutPartition extends Leadership {
 }
 
 export interface ClusterCut {
+  /** The metadata image from after the cut. */
   readonly image: ClusterImage
   /** The metadata image from before the cut, so its remote logs include no upload that happened after the cut. */
   readonly imageBefore: ClusterImage
@@ -103,8 +104,8 @@ export class ClusterCutter {
       .filter(({ key }) => !omitted.has(key))
     const coordinators = all.filter(({ topic }) => topic.name === TRANSACTIONS_TOPIC)
     const offsets = all.filter(({ topic }) => topic.name === OFFSETS_TOPIC)
-    // The timer of a job is removed after the job's record is committed, without a transaction (ADR 107). So the timers are cut before
-    // their target topics, or a cut could have neither the timer nor the job.
+    // When a delayed job is due, its record is committed in the target topic first, and its timer is removed afterwards, without a
+    // transaction (ADR 107). So the timers are cut before their target topics, or a cut could have neither the timer nor the job.
     const timers = all.filter(({ topic }) => topic.name === TIMERS_TOPIC)
     const others = all.filter(
       ({ topic }) => ![TRANSACTIONS_TOPIC, OFFSETS_TOPIC, TIMERS_TOPIC].includes(topic.name),
@@ -168,7 +169,11 @@ export class ClusterCutter {
     return omitted
   }
 
-  /** Runs `work` while the transaction coordinators hold their markers: steps 1 and 3. Throws if a hold has expired before its release. */
+  /**
+   * Runs `work` while the transaction coordinators hold their markers: steps 1 and 3. Throws if a hold has expired before its release.
+   * The request has the lease twice: `leaseMs` is capped at what every release accepts, and newer brokers use the full `longLeaseMs`.
+   * @param unavailable the partitions that the cut leaves out. A hold does not wait for their markers.
+   */
   async #whileMarkersHeld<T>(
     coordinators: readonly Leadership[],
     unavailable: readonly AssignedPartition[],

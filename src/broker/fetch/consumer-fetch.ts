@@ -225,8 +225,10 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   }
 
   /**
-   * Turns a read into the partition's result. An unfiltered client gets the stored batches. Any other gets the consumer view, if the read
-   * may have hidden offsets.
+   * Turns a read into the partition's result. An unfiltered client gets the stored batches, except after a read of nothing but empty
+   * batches, for which Kafka's clients need a special response. Any other client gets the consumer view, if the read may have hidden
+   * offsets. For a client from before transactions, which sends no `isolation`, the view also covers the hidden offsets that directly
+   * follow the read (`looksAhead`).
    */
   #toData(
     replica: ReadableReplica,

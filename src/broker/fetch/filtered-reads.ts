@@ -82,8 +82,11 @@ export class FilteredReads {
   }
 
   /**
-   * Whether retention has passed the reader without deleting any of its records, as it can during a long poll (KEY-19). The epochs
-   * of deleted offsets are forgotten, so divergence can be ruled out only if the reader's epoch lasts until the log start.
+   * Whether a fetch from below the log start may continue at that start, instead of failing as out of range (KEY-19). During a long poll,
+   * retention can delete the offsets at which the reader waits. The reader has lost nothing if the watch knows that none of those offsets
+   * had one of its keys.
+   * The log forgets the leader epochs of deleted offsets. So a reader that sends an epoch may skip only if the log still starts in that
+   * epoch. Otherwise its position could have diverged unnoticed.
    */
   maySkipToLogStart({ partition, filter, position }: FilteredFetch): boolean {
     const { fetchOffset, lastFetchedEpoch } = position
@@ -111,7 +114,8 @@ export class FilteredReads {
     const watch = this.#watches[isolation].get(partition)
     if (watch?.fill(page, filter, endOffset) === true || page.nextOffset >= endOffset) {
       const data = dataResult({ batches: page.toBatches(cpu), bounds })
-      // Progress alone does not count for `minBytes`, or the records of other keys would complete every long poll.
+      // A page without a match only moves the reader's position. It counts as 0 bytes for `minBytes`, or the records of other keys would
+      // complete every long poll.
       return page.recordsCount === 0 ? { ...data, storedBytes: 0 } : data
     }
     return this.#scanner

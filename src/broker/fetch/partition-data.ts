@@ -21,7 +21,10 @@ export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly mustCompleteNow: boolean
   /** The size of the batches in the log, if `batches` is a smaller view of them. It counts for `minBytes` and `maxBytes`. */
   readonly storedBytes?: number
-  /** The offset from which the session goes on reading without a new request, to push further records. */
+  /**
+   * Set if the fetch session has moved on to this offset, after the batches. The broker may then *push* the records from there, which means
+   * that it sends further responses without a new request.
+   */
   readonly continuesAt?: Offset
 }
 

@@ -54,7 +54,8 @@ export async function whenReplicaReady(
   { clock, connection }: { readonly clock: Clock; readonly connection: Connection },
 ): Promise<void> {
   const { after, maxWaitMs } = request
-  // A token says how fresh the result must be. Without one, a follower first requests any high watermark that its leader is delaying.
+  // A token says how fresh the result must be. Without a token, the result should be as fresh as possible. A leader may delay telling its
+  // followers of a new high watermark, so a follower first asks for it.
   const refreshed = after.length === 0 ? partition.follower?.replica.refreshHighWatermark() : null
   if (refreshed) await settledWithin(clock, [refreshed], maxWaitMs)
   const isReady = (): boolean => typeof checkReplicaReady(partition, request) !== 'string'

@@ -39,9 +39,9 @@ async function readRange(
     // If no batch fits in the requested range, read one batch past its end: compaction may have replaced several batches with one
     // empty batch that extends beyond the corrupt range.
     const { batches } = inRange.batches.length > 0 ? inRange : await replica.read({ ...read, maxBytes: 1 })
-    // The response also says how far this log is compacted. Records may be missing below `compactedBelow`, and tombstones below
-    // `removedBelow`. Below `cleanedBelow`, compaction is complete. A compaction or a repair may have finished meanwhile, so these offsets
-    // must hold both before and after the read.
+    // The response also says how far this log is compacted, so that the other replica can tell whether these batches fit into its log.
+    // Records may be missing below `compactedBelow`, and tombstones below `removedBelow`. Below `cleanedBelow`, compaction is complete. A
+    // compaction or a repair may have finished during the read, so `cleanedBelow` is the lower of its values before and after.
     const { compactedBelow, removedBelow, level } = log.compaction
     const offsets = {
       compactedBelow,

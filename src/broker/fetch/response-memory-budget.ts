@@ -177,6 +177,7 @@ export class ResponseMemoryBudget {
     return account
   }
 
+  /** What a priority may still take. Each other priority counts with its use or its reserve, whichever is larger. */
   #freeBytes(pool: PriorityMemoryPool): number {
     let bytes = this.limitBytes
     for (let i = 0; i < this.#pools.length; i++) {
@@ -186,7 +187,11 @@ export class ResponseMemoryBudget {
     return Math.floor(Math.max(bytes, pool.reservedBytes) - pool.usedBytes)
   }
 
-  /** The size limit for the connection's next response; 0 if the connection must wait for memory. */
+  /**
+   * The size limit for the connection's next response; 0 if the connection must wait for memory. The connection has a fair share of the
+   * memory, and waits while it holds all of that share. Otherwise it gets the rest of its share, raised to RESERVATION_MIN_BYTES, but no
+   * more than is free.
+   */
   #nextResponseMaxBytes(account: ConnectionMemoryAccount): number {
     const { pool, heldBytes } = account
     const freeBytes = this.#freeBytes(pool)

@@ -41,7 +41,10 @@ const DEFERRED: KeyResult = { error: null, batchBytes: -1 }
 interface Snapshot extends IndexedReplica, OffsetRange {
   readonly lastStableOffset: Offset
   readonly counters: TopicCounters
-  /** Throws if the log has changed so that a lookup may have missed a record. */
+  /**
+   * Throws if a lookup may have missed a record: since the snapshot, the replica's role has ended, the log was truncated, the index has
+   * withdrawn entries (which raises its `revision`), or compaction has advanced beyond the snapshot's end.
+   */
   requireIntact(): void
 }
 
@@ -121,7 +124,8 @@ export class GetHandler {
     if (verdicts.some((verdict) => verdict !== 'met')) return { error: null, verdicts, committed, reads: [] }
     const { revision } = index
     const { compactedBelow } = log.compaction
-    // Compaction removes a record in favor of a later one, so a key would look absent to a lookup that ends between the two.
+    // A follower may have copied a compacted part that ends beyond its high watermark. A key's record may have been removed there in favor
+    // of a later one that the lookup does not reach, so the key would look absent.
     if (partition.leader === null && compactedBelow > endOffset)
       throw new VltavaError('REPLICA_BEHIND', 'The replica has not yet copied the compacted part of the log.')
     const requireIntact = (): void => {
@@ -164,7 +168,7 @@ export class GetHandler {
         requireKeyPartition(this.#services, log, key)
         const found = await lookup.latestRecord(snapshot, key, snapshot.endOffset, snapshot.lastStableOffset)
         snapshot.requireIntact()
-        // Retention may have deleted the record after a newer one arrived.
+        // The key may only seem absent: since the snapshot, it may have got a newer record, and retention may have deleted the older one.
         if (found === null && log.logStartOffset > snapshot.startOffset) throw logChangedError()
         const batch = found === null || found.cursor.valueBytes < 0 ? null : found.batch
         const batchBytes = batch?.length ?? 0

@@ -47,7 +47,10 @@ export class FollowerLogChanges {
   readonly #log: PartitionLog
   readonly #replica: ReadableFollower
   #comparedFromOffset: Offset = 0
-  /** The leader could not compare the records below this offset, and they may be uncommitted. Not even a standby's point keeps them. */
+  /**
+   * Set if the leader's log began after the records that this follower knew to be committed. The records below this offset can then no
+   * longer be compared with the leader's, and may be uncommitted. So they are deleted even if a standby's point would keep them.
+   */
   #doubtfulBelow: Offset = 0
   #localStartLoader: LocalStartLoader | null = null
   #hasGap: boolean
@@ -71,8 +74,8 @@ export class FollowerLogChanges {
   }
 
   /**
-   * Whether records are missing between the objects and the local log. Only a gap from before this role counts. A new one is no
-   * damage: the leader's deletion has arrived before the metadata that explains it.
+   * Whether records are missing between the objects and the local log, so that the log is damaged. Only a gap from before this role counts.
+   * A gap that opens later just means that the leader's deletion has arrived before the metadata that explains it.
    */
   get hasGap(): boolean {
     this.#hasGap &&= this.#log.hasGap
@@ -136,7 +139,11 @@ export class FollowerLogChanges {
     return { kind: 'outdated', logStartOffset: response.logStartOffset }
   }
 
-  /** Call after the state machine has seen a response. If the leader's log start has moved, this freezes the high watermark. */
+  /**
+   * Call after the state machine has seen a response. If this log must advance its start to the leader's, this freezes the high watermark.
+   * The batches from the frozen value up to the new start may never have been committed. So the producer state forgets them, or a retry of
+   * one would pass for a duplicate.
+   */
   checkLogStart(highWatermarkBefore: Offset): void {
     const offset = this.#pendingLogStartOffset
     if (offset === null) return
@@ -169,7 +176,10 @@ export class FollowerLogChanges {
     this.#replica.setAwaitsLogStartAdvance(false)
   }
 
-  /** Removes the records from `offset` on, which diverge from the leader's. */
+  /**
+   * Removes the records from `offset` on, which diverge from the leader's. A compacted log may have to be emptied instead (`emptiesLog`),
+   * because compaction may have dropped earlier records on account of a record or a transaction marker that goes now.
+   */
   async truncate(action: { readonly offset: Offset; readonly belowHighWatermark: boolean }): Promise<void> {
     const { stateMachine, environment, log } = this.#options
     const fields = { ...this.#logFields(action.offset), leaderEpoch: stateMachine.leaderEpoch }

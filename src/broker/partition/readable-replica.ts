@@ -52,7 +52,10 @@ export function requireLeaderEpoch(
   throw new VltavaError(code, detail)
 }
 
-/** The fetcher that connects a follower to its leader. */
+/**
+ * The fetcher that connects a follower to its leader. `heardAtMs` is when the leader last sent it something. A leader may delay the news of
+ * a higher high watermark, unless the follower's broker has consumers that need it.
+ */
 export interface LeaderLiveness {
   readonly heardAtMs: number
   /** Asks the leader to send new high watermarks without delay, because a consumer reads from this broker. */

@@ -36,7 +36,12 @@ export class MemberDemand {
   }
 }
 
-/** How many of the waiting records `member` may take: enough to draw level with the idle members, and at least an equal part. */
+/**
+ * How many of the waiting records `member` may take; Infinity if no other member is idle. It may take enough to draw level with the idle
+ * members in this burst, and at least an equal part of the waiting records.
+ * For example, 9 records wait, and two other members are idle. `member` may take 3. If the other two have just got 6 each, and `member`
+ * none, it may take 7, which is a third of all 21.
+ */
 export function fairShare(
   member: MemberDemand,
   members: Iterable<MemberDemand>,

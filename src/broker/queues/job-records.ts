@@ -36,6 +36,7 @@ export interface JobScan {
   readonly showsContent: boolean
   /** Leaves out the records with another key. */
   readonly key?: Uint8Array | null
+  /** Whether a read waits for records that are only in the object store. Default false. */
   readonly waitsForStore?: boolean
 }
 

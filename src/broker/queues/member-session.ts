@@ -39,7 +39,10 @@ export interface MemberSessionOptions extends ShareMember, Pick<ShareContext, 'm
   readonly onClosed: () => void
 }
 
-/** A host that this session uses, and the write of its state that the coordinator must confirm before the session gets records. */
+/**
+ * A host that this session uses. The queue may have been reset since the host last wrote its state to the coordinator. So the session gets
+ * no records until the coordinator has confirmed a new write, whose number is `sessionWrite` (Q-24).
+ */
 type Attachment = Pick<FetchTarget, 'host' | 'sessionWrite'>
 
 export class MemberSession implements ShareSession {
@@ -89,7 +92,7 @@ export class MemberSession implements ShareSession {
     if (this.#isClosed) return Promise.resolve({ partitions: [], hasMore: false })
     for (const earlier of this.#fetches) if (earlier.isPush) earlier.complete()
     if (request.freeSlots === 0) for (const earlier of this.#fetches) earlier.withdraw(request.priority)
-    // The oldest fetch makes room. It has no records, or it would not be parked.
+    // At the limit of fetches, end the oldest one. It has no records, or it would not be parked.
     for (const oldest of this.#fetches)
       if (this.#fetches.size >= SHARE_FETCHES_PER_SESSION_MAX) oldest.complete()
     const targets: FetchTarget[] = []
@@ -138,6 +141,7 @@ export class MemberSession implements ShareSession {
   /**
    * Resolves to null once the acknowledgements are stored, or else to the error. A session that never fetched the partition has no locks
    * there.
+   * @param mayWait whether the write that stores accepted jobs may be delayed briefly, so that later acknowledgements can share it
    */
   acknowledge(
     partition: TopicPartition,

@@ -28,7 +28,8 @@ export function addShareHandlers(
   router.handle(shareFetch, (call, permissions) => handleShareFetch({ shares, counters }, call, permissions))
   router.handle(shareAcknowledge, async ({ body, connection }) => {
     const session = shares.find(body)
-    // With `mayWait`, the write of an accepted job is delayed so that it can be shared. An empty request asks to start those writes now.
+    // With `mayWait`, the write that stores an accepted job is delayed, so that later acknowledgements can share it. A request without
+    // acknowledgements asks to start the delayed writes now.
     if (body.acknowledgements.length === 0) shares.startDelayedWrites(body.groupId)
     const errors = await Promise.all(
       body.acknowledgements.map((acknowledgement) => {

@@ -12,6 +12,10 @@ type Request = RequestOf<typeof clusterMetadata>
 type Response = ResponseOf<typeof clusterMetadata>
 type TopicMetadata = Response['topics'][number]
 
+/**
+ * A partition's `cutOff` lists the members of its ELR whose log end was cut off by crash recovery. `keyCheck` is present while the topic
+ * waits for a key index, or after that index was refused.
+ */
 function topicMetadata(topic: TopicImage): TopicMetadata {
   return {
     error: null,
@@ -19,7 +23,7 @@ function topicMetadata(topic: TopicImage): TopicMetadata {
     topicId: topic.topicId,
     configs: [...topic.configs]
       .map(([name, value]) => ({ ...configMetadata(name, value), isInherited: !topic.overrides.has(name) }))
-      // With every default repeated for every topic, a list of all topics could outgrow a message.
+      // Of the inherited defaults, send only those that producers need. With all of them, a list of all topics could outgrow a message.
       .filter(({ name, isInherited }) => !isInherited || PRODUCER_CONFIGS.includes(name)),
     partitions: topic.partitions.map((partition) => ({
       partition: partition.partition,
@@ -63,6 +67,7 @@ function pendingTopicMetadata(name: string): TopicMetadata {
 export interface MetadataImages {
   /** The image that clients see. */
   readonly applied: ClusterImage
+  /** The newest image from the controller. It is ahead of `applied` while the partitions change their roles. */
   readonly newest: ClusterImage
 }
 

@@ -22,7 +22,10 @@ export interface HiddenLag {
 }
 
 export class HiddenLagCache {
-  /** `bounds` is null if the scan used up its budget, so that later records cannot change the result. */
+  /**
+   * Each result comes with what can outdate it: the log's count of erasures, and its bounds at the time of the scan. `bounds` is null if
+   * the scan found a visible record and stopped at its size limit, so that later appends cannot change the result.
+   */
   readonly #scans = new TwoGenerationCache<
     HiddenLag & { readonly bounds: ReplicaBounds | null; readonly erasures: number }
   >(CACHED_RECORD_TIMESTAMPS_MAX)

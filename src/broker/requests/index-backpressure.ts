@@ -38,9 +38,10 @@ export class IndexBackpressure {
   }
 
   /**
-   * Delays a produce response while records arrive too fast for its key indexes, until those are at most LAG_MAX_RECORDS behind. The delay
-   * ends after half of the request's timeout or DELAY_MAX_MS, whichever is less. Call it when the request arrives. A request that also has
-   * a partition without an index is never delayed.
+   * Delays a produce response until its key indexes are at most LAG_MAX_RECORDS behind. It waits only for an index that is *outrun*, which
+   * means that it lags because records arrive too fast. Slower producers would not help an index that is being rebuilt, or a full disk.
+   * The delay ends after half of the request's timeout or DELAY_MAX_MS, whichever is less. Call it when the request arrives. A request that
+   * also has a partition without an index is never delayed.
    */
   delay<R extends Response>(response: Promise<R>, appends: readonly Append[], timeoutMs: number): Promise<R> {
     const { registry, environment } = this.#options

@@ -302,7 +302,8 @@ class ProduceOperation {
         return recompressed
           .then((batches) => {
             const leader = requireWritableLeader(append)
-            // The topic may have begun to get a key index since the batches were validated.
+            // The topic may have begun to get a key index during the compression. Each key must then be in its right partition, which the
+            // earlier validation did not check.
             if (enforcedKeyPartition(leader.limits) && !enforcedKeyPartition(limits))
               leader.validate(batches, this.acks)
             this.#append(append, batches)
@@ -458,6 +459,10 @@ class AppendedPartition implements PendingAck, WriteListener {
     else this.#role.pendingAcks.add(this)
   }
 
+  /**
+   * Completes a partition with acks 0 or 1. But if the leader's own fsync is all that a commit needs, `holdUntilReadable` delays an acks=1
+   * response until that fsync, so that a read after the response finds the records.
+   */
   onWriteSucceeded(): void {
     if (this.#operation.acks === 1 && this.#role.holdUntilReadable(this)) return
     if (this.#operation.acks !== -1) this.settle(null)

@@ -1,4 +1,4 @@
-// Describes a topic of the metadata as the target of timers.
+// Describes a topic of the metadata as the *target* of timers, which is the topic to which they are published when they are due.
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
 import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'

@@ -23,7 +23,8 @@ export function addTransactionHandlers(
   router.handle(initTransactions, async ({ body }) => ({ body: await coordinator.initProducer(body) }))
   router.handle(endTransaction, async ({ body }) => {
     const next = await coordinator.end({ ...body, version: 2 })
-    // A read after the response then sees the outcome. The next transaction would have to wait for the markers anyway.
+    // Respond only once the markers are written, so that a read after the response sees the outcome. The producer's next transaction would
+    // have to wait for them anyway.
     await coordinator.waitForMarkers(body.transactionalId)
     return { body: next }
   })
@@ -39,7 +40,10 @@ export function addTransactionHandlers(
   }))
 }
 
-/** Groups adjacent entries that add to the same transaction, because each addition stores all of its partitions again. */
+/**
+ * Groups adjacent entries of one transaction, because each addition of partitions stores the transaction's whole list again. Only entries
+ * of transaction version 2 (KIP-890) add a partition. Those of version 1 merely check one, and stay alone.
+ */
 function groupAdditions(entries: readonly VerifyRequest[]): VerifyRequest[][] {
   const fields = ['transactionalId', 'producerId', 'producerEpoch', 'version', 'coordinatorEpoch'] as const
   const groups: VerifyRequest[][] = []

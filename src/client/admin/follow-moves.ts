@@ -1,4 +1,5 @@
-// The loop of a drain and of a balance: start a few reassignments, wait for some to end, start the next.
+// The loop that drains a broker or balances the cluster. A *move* is the reassignment of one partition. Each *round* checks the running
+// moves and starts further ones, and the loop pauses between rounds.
 
 /** Each move copies a whole partition over the network. */
 export const CONCURRENT_MOVES_DEFAULT = 10

@@ -13,7 +13,7 @@ const PROPAGATION_WAIT_MS = 5_000
 interface PropagationOptions {
   /** A topic whose partitions must also all have a leader. */
   readonly awaitLeadersOf?: string | undefined
-  /** The name of the broker resource whose configs were changed. */
+  /** The id, as text, of the broker whose configs were changed; empty for the cluster-wide defaults. */
   readonly changedBroker?: string | undefined
 }
 

@@ -5,7 +5,9 @@ import type { Clock } from '../../base/clock.ts'
 
 export class CommitTimes {
   readonly #clock: Clock
+  /** Sets the timeout of each attempt, and also learns from the attempts that time out. */
   readonly #attempts: AdaptiveTimeout
+  /** Learns only from the attempts that succeed. */
   readonly #responses: AdaptiveTimeout
 
   constructor(clock: Clock) {

@@ -142,7 +142,12 @@ export class CausalOrder {
     else this.#timedOutDependencyOffsets.set(target, offset)
   }
 
-  /** Whether an earlier record has already waited in vain for the same thing, so that this one need not wait again. */
+  /**
+   * Whether an earlier record has already waited in vain for the same thing, so that this one need not wait again. If the awaited partition
+   * is missing from the metadata (`target` is null), that is so if the same or a lower partition of its topic did not appear. Otherwise the
+   * consumer must still be short of the offset that timed out, and either the partition is paused or failing, or that offset is beyond its
+   * high watermark and this record needs at least as much.
+   */
   #hasDependencyTimedOut(target: PartitionState | null, dependency: TokenPosition): boolean {
     if (target === null)
       return (
@@ -231,8 +236,11 @@ export class CausalOrder {
 }
 
 /**
- * Whether the awaited partition is advancing toward the dependency. A backlog or slow handler must not cause a timeout, nor an
- * open transaction, which has its own.
+ * Whether the awaited partition is advancing toward the dependency, so that the wait must not time out. A throttled partition counts as
+ * advancing, and a paused one does not.
+ * A dependency beyond the readable end counts only if an open transaction holds it back, which is so up to `unstableEndOffset`. That
+ * transaction has a timeout of its own. A readable dependency counts while its partition has batches to deliver, is itself blocked, or has
+ * moved since the last check. So a backlog or a slow handler causes no timeout.
  */
 function isMakingProgress(
   target: PartitionState,

@@ -34,9 +34,11 @@ interface OutOfRangeResponse {
 }
 
 /**
- * An offset below the log start is out of range for every leader, but one beyond the log end may be so only for a deposed leader.
- * A position with a leader epoch is never sent to such a leader. Without an epoch, the error is trusted only after
- * `verifyOutOfRangeMs` and a metadata refresh, which is awaited for up to `requestTimeoutMs` more (REP-33).
+ * Whether to believe a leader's OFFSET_OUT_OF_RANGE. An offset below the log start is out of range for every leader. But one beyond the log
+ * end may only seem so to a deposed leader, whose log is outdated. A position with a leader epoch is never sent to such a leader, so the
+ * error is final for it too.
+ * For a position without an epoch, the error must last for `verifyOutOfRangeMs`. If the metadata has not been refreshed since the first
+ * such error, it must last for `requestTimeoutMs` more (REP-33).
  */
 export function isOutOfRangeFinal(
   { position, logStartOffset, sinceMs, nowMs, refreshedAtMs = -Infinity }: OutOfRangeResponse,

@@ -9,8 +9,10 @@ export const sum = (values: readonly number[]): number => values.reduce((total, 
 export class TopicBufferBudgets {
   readonly usedBytes: number
   readonly #equalBytesPerTopic: number
+  /** What each of the other topics gets if they equally divide the space that the topics above their share have left. */
   readonly #leftoverBytesPerTopic: number
   readonly freeBytes: number
+  /** How much more the topics above their share may buffer before they hold half of the buffer. */
   readonly #busyTopicsHeadroomBytes: number
 
   /** @param bufferedBytes one entry per topic. */
@@ -32,6 +34,7 @@ export class TopicBufferBudgets {
     return ownBytes > this.#equalBytesPerTopic
   }
 
+  /** How much a topic may buffer in all: its equal share, or less if the other topics have not left that much. */
   topicLimitBytes(ownBytes: number): number {
     const limitBytes = Math.min(this.#equalBytesPerTopic, this.freeBytes + ownBytes)
     return this.exceedsEqualBudget(ownBytes) ? limitBytes : Math.min(limitBytes, this.#leftoverBytesPerTopic)
@@ -41,7 +44,12 @@ export class TopicBufferBudgets {
     return ownBytes >= this.topicLimitBytes(ownBytes)
   }
 
-  /** The byte limit of one fetch; 0 or less forbids it. `allowedBytes` lists how much more each of its topics may buffer. */
+  /**
+   * The byte limit of one fetch; 0 or less forbids it. `allowedBytes` lists how much more each of its topics may buffer.
+   * The whole response may belong to one topic, so only the smallest allowance is sure to keep each topic within its share. The fetch may
+   * ask for more, up to the sum of the allowances, as far as the busy topics have headroom. It never asks for more than the free space that
+   * the fetches in flight leave.
+   */
   fetchLimitBytes(allowedBytes: readonly number[], inFlightBytes: number): number {
     if (allowedBytes.length === 0) return 0
     const pooledBytes = Math.min(sum(allowedBytes), this.#busyTopicsHeadroomBytes - inFlightBytes)

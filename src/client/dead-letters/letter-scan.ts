@@ -1,9 +1,10 @@
 // Reads a dead-letter topic up to the end offsets that it had when the scan began, and tells which letters are *pending*: neither replayed
-// nor skipped yet.
+// nor skipped yet. A *replay* is an operator's call that copies letters to a topic from which they are handled again.
 //
 // Replays store their progress as committed offsets of *progress groups*: one for the whole dead-letter topic, and one for each *source*
 // (the topic and group that a letter failed in). A letter is pending unless it is before the offset of either group, or has a *mark*, which
-// records a single letter that was done out of order.
+// records a single letter that was done out of order. Marks are stored in the metadata of the committed offsets of the topic's progress
+// group. Each has its letter's leader epoch, so it does not hide another letter that gets the same offset after the log has lost records.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { fetchPositions } from '../../formats/protocol/groups/positions.ts'
@@ -209,8 +210,11 @@ export class LetterScan {
 }
 
 /**
- * Fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end. It does not wait for offset
- * commits of open transactions. A replay has fenced the previous one by then, which completed that replay's transaction in every partition.
+ * Begins a scan. It fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end.
+ * A replay commits its progress in transactions, and this function does not wait for the offsets of a transaction that is still open. A new
+ * replay misses no progress by that. All replays of a topic share one transactional id, and each takes that id before it scans, which
+ * completes the previous replay's last transaction in every partition.
+ * @param waitMs how long to wait for open transactions that hide letters in the dead-letter topic
  */
 export async function startScan(call: DeadLetterCall, topic: TopicView, waitMs = 0): Promise<LetterScan> {
   const group = topicProgressGroup(topic.name)

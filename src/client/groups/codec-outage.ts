@@ -10,8 +10,10 @@ const PAUSE_MIN_MS = 250
 export const CODEC_PAUSE_MAX_MS = 5_000
 
 /**
- * Whether the failure is such an outage. An outage in the handler's own code, as when it encodes a record to send, counts only with
- * `exactlyOnce`. Any other handler may already have had effects, so it must not be repeated without a limit.
+ * Whether the failure is such an outage. `context.decoded` is undefined until the record is decoded, so it shows that the failure came
+ * before the handler. LEADER_NOT_AVAILABLE at that stage is how the check for erased records fails.
+ * A codec's outage in the handler's own code, as when it encodes a record to send, counts only with `exactlyOnce`, which sets
+ * `collectOutput`. Any other handler may already have had effects, so it must not be repeated without a limit.
  */
 export function costsNoAttempt(thrown: unknown, context: WorkerHandlerContext): thrown is VltavaError {
   if (thrown instanceof VltavaError && thrown.code === 'LEADER_NOT_AVAILABLE')

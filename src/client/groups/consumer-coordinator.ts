@@ -187,7 +187,10 @@ export class ConsumerCoordinator {
     )
   }
 
-  /** Like `awaitPositions`, but also commits the initial offsets of topics whose partitions have no owner yet. */
+  /**
+   * Like `awaitPositions`, but also commits the initial offsets of topics whose partitions have no owner yet. So a start such as `from:
+   * 'end'` is fixed when this resolves. With `from: 'beginning'` there is nothing to fix.
+   */
   async ready(): Promise<void> {
     const { client, options } = this.#context
     const attempt = async (): Promise<unknown> => {
@@ -195,7 +198,7 @@ export class ConsumerCoordinator {
       if (this.exactlyOnce !== null) await this.exactlyOnce.prepare()
       if (this.isClosing) throw closedError('consumer')
       if (this.#startOffsetResolver === null || options.from === 'beginning') return null
-      // Do not ask for stable offsets: with other members committing in transactions, some partition may always have one pending.
+      // `false` means not to wait for offset commits in open transactions: on a busy group, some partition may always have one pending.
       return await this.#startOffsetResolver
         .resolve(this.#topicWatcher.partitions(), false)
         .catch(toVltavaError)

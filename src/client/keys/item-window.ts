@@ -6,7 +6,11 @@ import type { AppendItem } from './append-item.ts'
 const WINDOW_ITEMS_MAX = 4096
 const WINDOW_MAX_BYTES = 4 * 1024 * 1024
 
-/** Gives one `sendAll` with ids the backpressure that a producer's buffer gives a plain one. */
+/**
+ * Limits how many records of one `sendAll` call are in flight if they have ids. Such records bypass the producer and its buffer: each is
+ * sent as an append of its own, called an *item*. `enqueue` returns false while the window is full, and `writable` resolves when the next
+ * item has settled.
+ */
 export class ItemWindow {
   readonly #append: (item: AppendItem) => Promise<Receipt>
   #count = 0

@@ -64,7 +64,10 @@ export class Delivery implements Attempt, HandlerContext {
   /** `open`: the handler's outcome counts. `decided`: the verdict waits to be sent. `ended`: it is sent, or the lock is lost. */
   status: 'open' | 'decided' | 'ended' = 'open'
   verdict: Verdict = RETURN
-  /** Whether its previous delivery may have crashed a worker. */
+  /**
+   * Whether the job's previous delivery may have been *abandoned*, which means that it ended with an expired lock or a lost connection. The
+   * job may then have crashed its worker.
+   */
   mayBeAbandoned = false
   /** Whether the job was cancelled. The broker has then finished the record, and only waits for the handler to end. */
   isCancelled = false

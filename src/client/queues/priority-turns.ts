@@ -14,6 +14,7 @@ export interface PriorityTurn {
 export class PriorityTurns {
   /** How many urgent records went ahead of waiting ones. For every SHARE_PRIORITY_RATIO of them, the other priorities are owed one slot. */
   #overtakenCount = 0
+  /** The less urgent priority that got the last owed slots. */
   #lastOther = 0
 
   /** Call while only one priority has records, so that an old debt does not delay the next urgent ones. */
@@ -22,9 +23,13 @@ export class PriorityTurns {
   }
 
   /**
+   * Chooses the priority of the next fetch. The slots that are owed go first, to the less urgent priorities in turn. Otherwise the most
+   * urgent priority gets all free slots. If that one is `busy`, the result is null, and the slots wait for it.
+   * `settle` keeps the account. Owed slots that their fetch did not fill are owed again. Urgent records add to the debt if others were
+   * waiting. But records pay the debt off if they were fetched while a more urgent priority was `held`.
    * @param ready the priorities that have records and can be fetched now
    * @param busy the most urgent priority that can be fetched again after a response; Infinity if there is none
-   * @param held the priorities whose records wait for a limit of the queue
+   * @param held the priorities whose records wait for the queue's concurrency limit or rate limit
    */
   next(
     ready: readonly number[],

@@ -20,7 +20,10 @@ interface PoolEntry {
   nodeId?: NodeId
   opening?: Promise<ReaderConnection>
   hasFailed?: boolean
-  /** The node that an earlier connection found at this address. */
+  /**
+   * The node that an earlier connection found at this address. If it is the wanted broker, the address is known to be right, so an error
+   * gets no hint about wrong addresses.
+   */
   readonly lastNodeId?: NodeId | undefined
 }
 

@@ -60,7 +60,8 @@ export async function findBlockedPartitions({
         blocked.push({ topic, partition, lastStableOffset, highWatermark, blockedBy })
     }
     const leftMs = deadlineMs - clock.monotonicMs()
-    // The caller's own transaction cannot end before the read. Waiting for the others could make two such reads wait for each other.
+    // If the read runs inside a transaction that blocks it, give up at once, because that transaction cannot end before the read does. Do
+    // not wait for the other partitions either: two such reads could each wait for the other's transaction.
     const isBlockedByCaller = transactionScope
       ?.enclosing()
       .some(({ producerId }) => blocked.some(({ blockedBy }) => blockedBy?.producerId === producerId))

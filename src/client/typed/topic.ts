@@ -136,6 +136,7 @@ export type TopicValue<T> = T extends Topic<infer Value, unknown, never, never> 
 /** The type of the keys that the consumers of a topic get. */
 export type TopicKey<T> = T extends Topic<unknown, infer Key, never, never> ? Key : never
 
+// This type is always `Options`. Its second branch is never taken, and only serves the inference.
 /** The options of `consume()` and `consumeBatches()`. The compiler infers `Once` and `Given` from a call. */
 export type WorkerArgument<Options, Once, Given> = [Once] extends [unknown]
   ? Options
@@ -143,12 +144,19 @@ export type WorkerArgument<Options, Once, Given> = [Once] extends [unknown]
 
 // The following types stay in this file and unexported. The compiler then writes them out in the declarations of a user's library.
 
-/** The compiler infers `never` from an empty array, and for options that a callback does not get. `Fields` then has its default. */
+/**
+ * The type of an argument, from which a send's result type is chosen. It is normally `Given`, the argument's own type. But the compiler
+ * infers `never` for `Given` from an empty array, and for options that a callback does not get. `Fields` then keeps its default, which has
+ * every string as a key, and stands in for the argument.
+ */
 type OrFields<Given, Fields> = Given | (string extends keyof Fields ? Fields : never)
 
 /**
- * `Once` is the type of the option `exactlyOnce`. `Given` only shows whether the options are `any`, because the compiler needs the
- * handler's type before it knows the whole type of options that have a callback.
+ * Chooses `Then` for a worker with `exactlyOnce`. So a handler that uses `tx` compiles with the options `{ exactlyOnce: true }`, and does
+ * not compile without that option.
+ * `Once` is the type of that option, or `never` if none was inferred. Options of the type `any` also get `Then`, and `0 extends 1 & Given`
+ * is the test for `any`. `Given`, the whole type of the options, serves for nothing else, because the compiler needs the handler's type
+ * before it knows the whole type of options that have a callback.
  */
 type IfExactlyOnce<Once, Given, Then, Otherwise> = [Once] extends [never]
   ? 0 extends 1 & Given
@@ -168,16 +176,20 @@ type ConsumeBatchesHandler<Value, Key, Once, Given> = (
 ) => unknown
 
 /**
- * `Parameters<Topic['work']>[1]` is the handler of a worker with results. No function has the property `~result`, but the compiler
- * infers `Result` from it, so that `work` takes a handler of that type without the option `results` too.
+ * The handler of `work`. `Result` is `never` for a worker without the option `results`. Otherwise the handler must return a `Result`.
+ * A user's `Parameters<Topic['work']>[1]` yields the second form, and `work` must accept a handler of that type without `results` too. The
+ * property `~result` makes that compile: no function has it, but the compiler infers `Result` from it.
  */
 type WorkHandler<Value, Key, Result> = [Result] extends [never]
   ? QueueHandler<Value, Key>
   : ResultHandler<Value, Key, NoInfer<Result>> & { readonly '~result'?: Result }
 
 /**
- * `Mark` is `true` if the function of an `update` can return `UNCHANGED`, and otherwise `never`. In `ReturnType`, and inside a wrapper
- * or a fake of `update`, it is its constraint. That gives the ordinary update, which programs of 0.4.0 expect there.
+ * Chooses `Then` if the function of an `update` can return `UNCHANGED`, and `Mark` is therefore `true`. Only then does the call's result
+ * type include `UnchangedResult`, so a caller whose function always returns a value can read the receipt's `offset` without a check. In
+ * that case, `Mark` is `never`, and so is this type.
+ * In `ReturnType`, and inside a wrapper or a fake of `update`, `Mark` is its constraint, `NonNullable<unknown>`. That chooses `Otherwise`,
+ * the ordinary update, which programs written for 0.4.0 expect there.
  */
 type IfUnchanged<Mark, Then, Otherwise> = Mark extends unknown
   ? NonNullable<unknown> extends Mark
@@ -185,7 +197,7 @@ type IfUnchanged<Mark, Then, Otherwise> = Mark extends unknown
     : Then
   : never
 
-/** Is `Unchanged`, and makes the compiler infer `Mark` from its property. */
+/** Always `Unchanged`. The second branch is never taken, but the compiler infers `Mark` from its property. */
 type InferringUnchanged<Mark> = [Mark] extends [unknown] ? Unchanged : { readonly '~unchanged': Mark }
 
 type Changed<Input, Mark> = Input | IfUnchanged<Mark, InferringUnchanged<Mark>, Input>
@@ -198,14 +210,16 @@ type UpdateOutcome<Value, Mark> = [Mark] extends [unknown]
   ? UpdateReceipt<Value> | IfUnchanged<Mark, UnchangedResult<Value>, UpdateReceipt<Value>>
   : never
 
-/** Only for an array does the compiler point at the wrong property of an element. */
+/** An array is iterable anyway. It is listed because only for an array does a compiler error point at the wrong property of an element. */
 type ArrayOrIterable<Item> = readonly Item[] | Iterable<Item>
 
 type Receipts = AwaitedRecord | readonly AwaitedRecord[]
 
 /**
- * The second argument of `waitForGroup`. If it can only be the options, the type says so, and the compiler's error then names the wrong
- * option. `Parameters`, where `Fields` is `unknown`, has only the receipts.
+ * The second argument of `waitForGroup`, which takes receipts or options. `Fields` has the argument's properties. An object with the name
+ * of an option and no `offset`, such as `{ timeout: true }`, can only be the options. The type then leaves out the receipts, so that the
+ * compiler's error names the wrong option. In `Parameters`, `Fields` is `unknown`, and the type has only the receipts. The last branch is
+ * never taken, but the compiler infers `Fields` from it.
  */
 type ReceiptsOrOptions<Fields> = [Fields] extends [unknown]
   ? [Fields] extends [object]

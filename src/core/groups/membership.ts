@@ -70,6 +70,7 @@ interface Subscription {
 
 export interface LeaveRequest {
   readonly memberId: string
+  /** Whether a static member is only restarting. It then keeps its place and its partitions for one session timeout. */
   readonly willReturn: boolean
 }
 
@@ -110,6 +111,7 @@ export class Membership {
   #epoch: number
   #epochChangedAtMs: number
   #nextAssignorRunAtMs = Number.NEGATIVE_INFINITY
+  /** Whether the group has changed since the assignor last ran. The assignor's runs are rate-limited, so it may have to wait. */
   #isTargetStale = false
 
   /** Restores a group from its stored state. Members keep their epochs and partitions, and get time to find this coordinator. */
@@ -188,7 +190,8 @@ export class Membership {
     const member = isJoin
       ? this.#join(request, subscription, ctx)
       : this.#resumeMember(request, subscription, ctx)
-    // An outdated target assignment may have topics that this member is not allowed to describe (`hidden`), and must not learn of.
+    // The member's pattern may match topics that it is not allowed to describe (`hidden`). A stale target assignment may still give it
+    // their partitions, so such a member gets no new partition until the assignor has run again.
     const mayReceive = !this.#isTargetStale || !request.matches?.hidden.length
     const current = reconcile(member.current, isJoin ? { memberEpoch: this.#epoch, owned: [] } : request, {
       groupEpoch: this.#epoch,
@@ -299,8 +302,8 @@ export class Membership {
   }
 
   /**
-   * Stores the member's resolved pattern, and passes its matches to the members with the same pattern. Returns whether their topics
-   * changed.
+   * Stores the member's resolved pattern, which says which topics its regular expression matches. It passes those matches on to the
+   * *peers*, the other members with the same pattern. Returns whether the topics of a peer changed.
    */
   #applyPattern(member: Member, { metadata, pattern }: Subscription): boolean {
     member.patternState = pattern?.resolved ?? null

@@ -45,10 +45,12 @@ export function epochOf({ leaderEpoch, storedInEpoch }: EpochOffset): LeaderEpoc
 }
 
 /**
- * Chooses the `storedInEpoch` for a commit that came without an epoch. Normally that is the current leader epoch.
- * An offset beyond the log's end does not refer to this leader's log. A consumer has such an offset from the log of its previous commit, so
- * it keeps that commit's epoch, if that is an older one. A tool that mirrors groups means records that are yet to come, so its offset gets
- * no epoch, and no election rewinds it.
+ * Chooses the `storedInEpoch` for a commit that came without an epoch. Normally that is the current leader epoch. But an offset beyond the
+ * log's end cannot refer to this leader's log. Two cases matter:
+ * - A consumer has the offset from the log of an earlier leader. The offset keeps the epoch of the previous commit, if that is an older
+ *   one.
+ * - A tool that mirrors groups commits it for records that are yet to come. It gets no epoch, so no election rewinds it.
+ * @param previousOfConsumer the group's previous offset; undefined if it has none, or if neither a member nor a transaction commits
  */
 export function epochToStore(
   current: CommitEpoch,

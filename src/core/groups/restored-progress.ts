@@ -26,8 +26,8 @@ export interface BackedUpTopic extends TopicIdentity {
 }
 
 /**
- * Removes members whose position may be beyond the log. Their commits are then refused, and they rejoin at the committed
- * offsets. Like any change of members, this also restarts the retention of those offsets.
+ * Removes members that joined before a restore, because they may have read further than the restored log reaches. Their commits are then
+ * refused, and they rejoin at the committed offsets. Like any change of members, this also restarts the retention of those offsets.
  */
 export function evictMembers(
   group: Group,
@@ -76,8 +76,9 @@ export function progressRecords(
 }
 
 /**
- * The offset to restore. One with another topic id belongs to an earlier topic of that name, so the group begins at the start. One beyond
- * the end of the backup moves back to the end, or it would skip new records.
+ * The offset to restore, if any. An offset with another topic id belongs to an earlier topic of that name, so the group begins at the
+ * start. An offset beyond the end of the backup moves back to that end, or it would skip new records. Its leader epoch may then not be that
+ * of the record before it, and is kept only as an upper bound, in `storedInEpoch`, which clients never see.
  */
 function restoredOffset(
   committed: CommittedOffset,
@@ -150,7 +151,8 @@ function restoreOffsets(
     ctx,
   )
   offsets.restore(topic, restored, ctx)
-  // Classic members assign partitions by name. One that has missed the topic's deletion would go on from its old position.
+  // Members of Kafka's classic protocol know topics only by name. A member that has missed the deletion of the original topic would read
+  // the restored one from its old position, so it is evicted.
   const unaware = classic?.storedMembers.filter(({ assignment }) =>
     assignsTopic(classic.protocolType, assignment, topic.name),
   )

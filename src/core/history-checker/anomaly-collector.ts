@@ -11,7 +11,10 @@ import {
 /** Anomalies that are tolerated by default, because interleaved transactions cause them legitimately (CHK-15). */
 const ALLOWED_BY_DEFAULT: readonly CheckName[] = ['int-send-skip', 'G0', 'G0-process', 'G0-realtime']
 
-/** The anomalies that are tolerated if the check that found them names this exemption, such as a jump in offsets during a rebalance. */
+/**
+ * The anomalies that are tolerated if the check that found them names an exemption. `rebalance`: the consumer is in a group, so a rebalance
+ * may have moved its position. `write-order`: the cycle rests on the order of offsets, which is not an order of transactions.
+ */
 const EXEMPTED_CHECKS: Readonly<Record<AnomalyExemption, readonly CheckName[]>> = {
   rebalance: ['poll-skip', 'nonmonotonic-poll'],
   'write-order': ['G1c', 'G1c-process', 'G1c-realtime'],

@@ -36,6 +36,7 @@ export class RunFilter {
     for (let word = 0; word < GROUP_WORDS; word++) this.#words[group + word]! |= maskOf(high, low, word)
   }
 
+  /** The index of the first of a hash's four words. It scales `high`, a signed 32-bit number, to the number of such groups. */
   #groupOf(high: number): number {
     return GROUP_WORDS * Math.floor((high / 2 ** 32 + 0.5) * (this.#words.length / GROUP_WORDS))
   }

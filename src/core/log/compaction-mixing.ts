@@ -30,15 +30,20 @@ export function hasMissedRemovals(
 }
 
 /**
- * The `removedBelow` that a follower stores before it appends. Beyond its log end, only the current leader's value counts: that
- * leader may still have records whose tombstones an earlier one had removed.
+ * The `removedBelow` that a follower stores before it appends. It takes the leader's value if that is beyond its log end, because the
+ * batches that come next may lack tombstones. Otherwise it keeps its own value, but lowers it to its log end. A higher value stems from an
+ * earlier leader, and the current one may still have records whose tombstones that leader had removed.
  */
 export function removedBelowForAppend(follower: FollowerLog, leaderRemovedBelow: Offset): Offset {
   const { removedBelow, logEndOffset } = follower
   return leaderRemovedBelow > logEndOffset ? leaderRemovedBelow : Math.min(removedBelow, logEndOffset)
 }
 
-/** Why the source's batches cannot replace a range of the local log; null if they can. */
+/**
+ * Why the source's batches cannot replace a corrupt range of the local log; null if they can. There are two conflicts:
+ * - The local log has removed tombstones or markers, and the source may still have records in the range that need them.
+ * - The source has removed tombstones or markers from the range, and the local log may still have records that need them.
+ */
 export function repairConflict(
   { offset, endOffset }: { readonly offset: Offset; readonly endOffset: Offset },
   { local, source }: { readonly local: CompactionLevel; readonly source: CompactionLevel },

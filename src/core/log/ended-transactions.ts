@@ -56,7 +56,7 @@ export class EndedTransactions {
   truncateTo(endOffset: Offset): TransactionRange[] {
     const keptCount = this.#ranges.findLastIndex(({ lastOffset }) => lastOffset < endOffset) + 1
     const cut = this.#ranges.splice(keptCount).filter(({ firstOffset }) => firstOffset < endOffset)
-    // The first range that is cut may also stand for markers that stay.
+    // A merged range that is cut may also stand for transactions whose markers stay, so its part below the new end is kept.
     if (cut[0]?.producerId === MERGED) this.#ranges.push({ ...cut[0], lastOffset: endOffset - 1 })
     return cut
   }

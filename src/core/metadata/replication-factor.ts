@@ -52,8 +52,9 @@ export function factorFromSetting(image: ClusterImage, configured: number, obser
 }
 
 /**
- * The fewest replicas that a topic should have if there are enough brokers. A default above 3 does not count for existing topics:
- * a topic with 3 is usually older than that default, and survives the loss of a broker.
+ * The fewest replicas that a topic should have if there are enough brokers: the factor that was requested for it, or else the configured
+ * one. For a user's topic, a configured default above 3 counts as 3. A topic with 3 replicas is usually older than that default, and
+ * survives the loss of a broker.
  */
 export function expectedReplicationFactor(
   image: ClusterImage,
@@ -68,8 +69,8 @@ export function expectedReplicationFactor(
 
 /**
  * Whether the controller adds replicas to the topic by itself as brokers join. It does so for the topics that Vltava created, since they
- * have no owner who would. Workers of every release set this max.message.bytes on their dead-letter and retry topics, which tells those
- * from a user's topics with such names.
+ * have no owner who would: the internal topics, and the workers' dead-letter and retry topics. A user's topic can have a name like the
+ * latter. So those are also recognized by their max.message.bytes, which workers of every release set to BATCH_ABSOLUTE_MAX_BYTES.
  */
 export function growsAutomatically({ name, overrides }: TopicImage): boolean {
   return (

@@ -111,7 +111,10 @@ export function mapVoterProgress(
   })
 }
 
-/** Whether the node is close enough to the log end that it would not delay commits as a voter. */
+/**
+ * Whether the node is close enough to the log end that it would not delay commits as a voter. It must be responding, and have the log up to
+ * `targetIndex`, which is where the leader's log ended one to two election timeouts ago.
+ */
 export function isCaughtUp(raft: RaftState, progress: Progress): boolean {
   const { nowMs, config, leadership } = raft
   return (

@@ -44,9 +44,15 @@ export class FollowerProgress {
   isObserver = false
   /** Whether the follower's last fetch reported corruption in its log. */
   isDamaged = false
-  /** Whether the follower has been in the ISR or the ELR in this leader epoch. */
+  /**
+   * Whether the follower has been in the ISR or the ELR in this leader epoch. The leader does not track the ELR, so it must assume that
+   * such a follower could be elected while the ISR is below min.insync.replicas.
+   */
   mayBeInElr = false
-  /** Whether the leader refuses the follower's fetches until its log is empty, because that log starts too late. */
+  /**
+   * Whether the leader refuses the follower's fetches until its log is empty, so that it copies the log again. That happens to a follower
+   * outside the ISR whose log starts later than the leader's: if it joined the ISR and was elected, the first records would be lost.
+   */
   isToldToCopyAgain = false
 
   /** `caughtUpAtMs` is -Infinity if the follower has not been caught up in this leader epoch. */
@@ -95,7 +101,10 @@ export class FollowerProgress {
     return this.#mustFetchToRejoin
   }
 
-  /** How far a follower trails that keeps pace with the leader without gaining, as on a slow disk or link; else 0. */
+  /**
+   * If the follower keeps pace with the leader but has stopped gaining on it, as on a slow disk or link, this is the time by which it
+   * trails: the length of its last catch-up round. Otherwise it is 0.
+   */
   get steadyLagMs(): number {
     return this.#steadyRounds >= STEADY_ROUNDS_MIN ? this.#roundMs : 0
   }

@@ -1,9 +1,15 @@
 // Follower logic for one partition and leader epoch: what to fetch next and how to handle the response. The caller
 // (broker/partition/follower-role.ts) executes each step and reports its completion before the next fetch.
 //
-// A follower truncates only at the divergence point found through leader epochs, never to its high watermark. The high watermark
-// lags the records, so a restarted follower would drop committed ones (REP-01). It discards committed records only if the metadata
-// has a decision to do so (ADR 92): an unclean election, or a forced recovery. Such records are said to be *given up*.
+// A follower truncates only at the divergence point found through leader epochs, never to its high watermark. The high watermark lags the
+// records, so truncating to it would drop committed ones (REP-01). It discards committed records only if the metadata has a decision to
+// do so (ADR 92): an unclean election, or a forced recovery. Such records are said to be *given up*.
+//
+// A forced recovery begins a new history, so matching leader epochs do not prove that a log from before it matches the leader's. Such a
+// follower first compares its last batch with the leader's batch at that offset. If they differ, it copies the whole log again.
+//
+// To *restart* a log means to empty it, and to fetch again from a given offset. To *save* records means to copy them to a file for the
+// operator before they are discarded.
 import { assert, unreachable } from '../../base/assert.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
@@ -22,9 +28,12 @@ export interface InitialLogState extends LogBounds {
 export interface PartitionFollowerOptions extends InitialLogState {
   readonly leaderId: NodeId
   readonly leaderEpoch: LeaderEpoch
-  /** Committed records of lower leader epochs may be discarded. By default, none may. */
+  /**
+   * The leader epoch of the last unclean election or forced recovery, if this replica has not been in the ISR since. Committed records of
+   * lower leader epochs may be discarded. By default, none may.
+   */
   readonly discardableBelowEpoch?: LeaderEpoch
-  /** The last leader epoch whose leader may have had a rolled-back disk. */
+  /** The last leader epoch whose leader may have started on an old copy of its disk, and so may lack committed records. */
   readonly suspectElectionEpoch?: LeaderEpoch | undefined
   /**
    * For a standby, also while it is being promoted. It saves the committed records that an unclean election makes it discard, unless
@@ -224,8 +233,10 @@ export class PartitionFollower {
   }
 
   /**
-   * Whether a `truncate` step must save the records first. The high watermark can lag behind a commit, so only the leader's
-   * election proves that a diverging tail is uncommitted. That proof fails if the winner may have had a rolled-back disk.
+   * Whether a `truncate` step must save the records first. That is so for the committed records that `savesCommittedFromEpoch` covers, and
+   * for a tail that may be committed without this follower's knowledge.
+   * The high watermark can lag behind a commit, so only the leader's election proves that a diverging tail is uncommitted. That proof fails
+   * if the tail begins before `suspectElectionEpoch`. Such a tail is saved, unless a decision has given up all of it.
    */
   mustSaveTail(offset: Offset): boolean {
     if (this.#savesCommittedFrom(offset)) return true
@@ -313,7 +324,8 @@ export class PartitionFollower {
   }
 
   #onRecords<B>(response: Extract<FetchResponse<B>, { kind: 'records' }>): FollowerAction<B> {
-    // The leader has compared no record of a log that ends at its own start.
+    // If this log ends where the leader's starts, the leader has accepted the fetch without checking any record. After a forced recovery,
+    // those records then count as given up.
     if (!this.#matchesLeader) this.#noteGivenUp(this.#logEndOffset, response.logStartOffset)
     if (this.#givenUpFrom !== null) return this.#restartAt(response.logStartOffset)
     if (this.awaitsComparison) {

@@ -4,8 +4,9 @@ import type { NodeId } from '../../model/ids.ts'
 import type { PartitionLeader } from './partition-leader.ts'
 
 /**
- * The replicas that a clean election could choose next. Only an acting leader can add to them, so no other broker has led a later
- * epoch while they all follow this one. A majority would not do, because any single ISR member can be elected.
+ * The replicas that a clean election could choose next. This set grows only when a leader adds a replica to the ISR. So if all of them
+ * still follow this leader's epoch, no other broker has led a later one. A majority would not do, because any single ISR member can be
+ * elected.
  */
 export function possibleSuccessors(leader: PartitionLeader): readonly NodeId[] {
   // Below min.insync.replicas there is an ELR, which the leader does not track.
@@ -16,8 +17,10 @@ export function possibleSuccessors(leader: PartitionLeader): readonly NodeId[] {
 }
 
 /**
- * Whether the high watermark covers what earlier leaders have committed. A leader whose disk was rolled back cannot tell from its
- * own log, so its in-sync followers must also have matched it.
+ * Whether the high watermark covers what earlier leaders have committed. It must have reached the start of this leader epoch
+ * (`isHighWatermarkCurrent`). But a leader that started on an old copy of its disk may lack committed records without knowing it. So each
+ * in-sync follower must also have fetched without diverging (`areOldEpochsFinal`).
+ * That second check is left out in epoch 0, which has no earlier leader, and below min.insync.replicas, where it can never pass.
  */
 export function coversEarlierEpochs(leader: PartitionLeader): boolean {
   return leader.leaderEpoch === 0 || leader.isBelowMinIsr

@@ -69,7 +69,10 @@ export class AclIndex {
     }
   }
 
-  /** With `prefixMinLength`, ACLs with a shorter prefix can only deny. */
+  /**
+   * With `prefixMinLength`, ACLs with a shorter prefix can only deny. It keeps an ACL for the prefix `vltava-`, which is meant for
+   * generated transactional ids, from also allowing the ids with which other people's dead letters are replayed.
+   */
   allows(
     { principal, host, prefixMinLength }: Requester & { readonly prefixMinLength?: number },
     operation: Operation,

@@ -42,8 +42,12 @@ const FREE_BELOW_POSITION = 16
 const JOB_STATE_POSITION = 22
 
 export interface StoredJob {
+  /** `pending`, `cancelled`, or `publishing`, in which case the job's record may be in the target topic already. */
   readonly state: (typeof JOB_TIMER_STATES)[number]
-  /** The timer is obsolete if the job's id has a record at this offset or a later one. */
+  /**
+   * An offset in the target partition. If a record with the job's id exists there or later, the timer is obsolete. Records with that id
+   * below the offset do not count.
+   */
   readonly freeBelow: Offset
 }
 

@@ -31,7 +31,10 @@ export interface TransitionContext {
   readonly wallMs: number
   /** An unused producer id, once the transition has asked for one. */
   readonly newProducerId: number | null
-  /** Lower ids are from before a forced recovery, which may have lost their later epochs. They get no further epoch. Default 0. */
+  /**
+   * Producer ids below this one were handed out before a forced recovery, which may have lost their latest epochs. A raised epoch could
+   * repeat one of those, so such a producer gets a new id instead. Default 0.
+   */
   readonly firstProducerId?: number
 }
 
@@ -133,7 +136,11 @@ export function checkPartitions(found: Stored, request: AddPartitionsRequest): T
   )
 }
 
-/** Stores the decision to commit or abort. A repeated request gets the stored outcome. */
+/**
+ * Stores the decision to commit or abort. A repeated request gets the stored outcome.
+ * In version 2, the markers carry the raised epoch. If the producer needs a new id, as when its epochs are used up, `nextProducerId` holds
+ * that id until the markers are written. Without an ongoing transaction there are no markers to write, so the state is complete at once.
+ */
 export function endTransaction(found: Stored, request: EndRequest, ctx: TransitionContext): Transition {
   if (found !== undefined && hasEndedEpoch(found, request)) return repeatOutcome(found, request, ctx)
   const stored = requireCurrent(found, request)
@@ -145,7 +152,8 @@ export function endTransaction(found: Stored, request: EndRequest, ctx: Transiti
     return { kind: 'respond', next: { ...decided, state } }
   }
   if (isPrepared(stored)) return { kind: 'await-markers', next: stored }
-  // Flink commits with version 1 when it resumes a transaction, perhaps before the original commit arrives (TX-12).
+  // Flink commits with version 1 when it resumes a transaction. The original commit, of version 2, may arrive after that, and must succeed
+  // too (TX-12).
   const repeatsCommit = stored.state === 'complete-commit' && stored.version === 1
   if (commit && stored.state !== 'ongoing' && !repeatsCommit) throw noTransactionError(stored)
   const producer = nextProducer(stored, ctx)
@@ -222,7 +230,10 @@ function repeatOutcome(
   return producer === null ? ALLOCATE_PRODUCER_ID : { kind: 'respond', next: { ...stored, ...producer } }
 }
 
-/** null if a new producer id is needed, and none is at hand. */
+/**
+ * The same producer id with the next epoch, or else a new id with epoch 0. A new id is needed for a new transactional id, once the epochs
+ * have reached ASSIGNED_EPOCH_MAX, and below `firstProducerId`. Returns null if it is needed and `ctx` has none yet.
+ */
 function nextProducer(stored: Stored, ctx: TransitionContext): ProducerIdAndEpoch | null {
   const { newProducerId, firstProducerId = 0 } = ctx
   if (

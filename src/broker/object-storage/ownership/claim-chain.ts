@@ -93,7 +93,8 @@ export class ClaimChain {
   }
 
   /**
-   * Writes a claim above all claims of `before`. Resolves to the listing after the write, which has rivals only if the claim has failed.
+   * Writes a claim whose generation is higher than `above`, the highest generation in the store when the claim was proposed. Resolves to
+   * the listing after the write, which has rivals only if the claim has failed. A rival up to `above` is outbid, and does not count.
    * @throws VltavaError UNSUPPORTED_VERSION while a node is too old for claims, and the errors of the store and the controller
    */
   async claim(before: ClaimListing, { kind, ...request }: ClaimRequest): Promise<ClaimListing> {
@@ -126,6 +127,7 @@ export class ClaimChain {
       if (claim.generation < generation) await this.#store.delete(this.#directory + claimName(claim))
   }
 
+  /** Resumes the unfinished claim if it has the same kind, is still pending, and no rival is above it. Otherwise begins a new one. */
   #proposalFor({ claims, rivals, ownership }: ClaimListing, kind: ClaimKind): ClaimProposal {
     const unfinished = this.#unfinished
     const { waitingSince, pending } = ownership

@@ -28,8 +28,8 @@ export interface RestoredBatchesOptions {
   readonly range: RemoteRange
   readonly cpu: ChecksumsAndCodecs
   /**
-   * Replaces transaction markers by empty batches. Set it for batches that enter the log without an append, because a log that has never
-   * appended a marker would not hide one from consumers.
+   * Replaces transaction markers by empty batches, instead of by neutral markers, which end no transaction. Set it for batches that enter
+   * the log without an append. A log notes that it has markers only when it appends one, so it would not hide these from consumers.
    */
   readonly withoutMarkers?: boolean
 }

@@ -31,7 +31,10 @@ const REPLICA_BYTES = 10
  */
 const CLUSTER_EPOCH_GAP = 1_000
 
-/** `topic` is null for the restore of a whole cluster. Otherwise it names the one topic to restore, with its new name and id. */
+/**
+ * `topic` is null for the restore of a whole cluster. Otherwise it names the one topic to restore, with its new name and id. `configs`
+ * replace those of the backup's topics. `hasStore` says whether this cluster has an object store, without which no topic is tiered.
+ */
 export type PlanOptions = Pick<RestoreState, 'clusterId' | 'backupId' | 'topic' | 'configs' | 'hasStore'>
 
 /**
@@ -83,6 +86,10 @@ export function selectedTopics({ image }: BackupContents, { topic, backupId }: P
   )
 }
 
+/**
+ * Describes the topic that the restore creates. `overrides` has the topic's own configs, and `inherited` has the defaults that applied to
+ * it in the original cluster. Its replica counts are the highest of any partition, and a running reassignment counts as finished.
+ */
 function restoredTopic(
   topic: TopicImage,
   ranges: ReadonlyMap<PartitionKey, RemoteRange>,

@@ -117,7 +117,7 @@ export class RestoreRunner {
         this.#run(this.#want(restoreId, `end ${restoreId}`), 'Removing the pin', () => this.#end(restore))
     }
     for (const [key, task] of this.#tasks) if (!task.isWanted) this.#tasks.delete(key)
-    // Partitions that keep failing must not take the turns of the others.
+    // `#startCopies` takes from the end, so the copies that have not failed start first, and failing partitions cannot crowd them out.
     this.#waitingCopies.sort((a, b) => b.task.retryAtMs - a.task.retryAtMs)
     this.#startCopies()
   }
@@ -127,7 +127,7 @@ export class RestoreRunner {
     const finished: RestoringPartition[] = []
     for (const restoring of this.#ledPartitions(image, restoreId)) {
       if (restoring.source.download) {
-        // The leader downloads by itself. The backup is needed until the followers have replicated that.
+        // The replica does the download, so there is no task here. The backup is needed until the downloaded records are committed.
         const leader = this.#replicaOf(restoring)?.leader
         const isCurrent = leader?.leaderEpoch === restoring.partition.leaderEpoch
         if (isCurrent && leader.highWatermark >= restoring.remoteLog.range.endOffset) finished.push(restoring)
@@ -189,7 +189,11 @@ export class RestoreRunner {
     task.isCopied = true
   }
 
-  /** Commits the backup's metadata in steps, from the first step that is not committed yet. */
+  /**
+   * Commits the backup's metadata in steps, from the first step that is not committed yet.
+   * With `download-if-fits`, the controller decides for each topic that is not tiered whether the replicas download it, or its records stay
+   * in the object store. So a step of topics carries the state of the brokers' disks, and the space that the later steps will need.
+   */
   async #create(restore: RestoreState): Promise<void> {
     const catalog = catalogAt(this.#context, restore.url)
     const contents = await catalog.readContents(await catalog.readManifest(restore))

@@ -30,7 +30,7 @@ interface RemotePart {
   readonly range: RemoteRange
   /** Oldest first. */
   readonly dataObjects: AsyncIterable<ManifestEntry> | Iterable<ManifestEntry>
-  /** Which objects are known to have existed since when, by the monotonic clock. */
+  /** The objects below `known.endOffset` already existed at `known.sinceMs`. That gives them a minimum age by the monotonic clock. */
   readonly known: KnownObjects
 }
 
@@ -61,7 +61,10 @@ export async function planTieredRetention(
   return local === null ? plan : { logStartOffset: local.logStartOffset, cause: local.cause, objects }
 }
 
-/** The offset below which a replica may delete its segments; null if all stay. */
+/**
+ * The offset below which `local.retention.*` lets a replica delete its segments; null if all stay. It never passes `localDeletableBelow`,
+ * up to which the objects can stand in for the local records.
+ */
 export async function planLocalRetention(partition: Partition, limits: TimedLimits): Promise<Offset | null> {
   const segments = await segmentsAfter(partition.log, 0, limits)
   const { log, remote } = partition

@@ -45,7 +45,10 @@ export function* partitionProblems({ topics, quorum }: ObservedCluster): Iterabl
   }
 }
 
-/** One finding for each cause. An election of all partitions is advised only if none of them waits for a broker. */
+/**
+ * One finding for each cause of offline partitions. The remedy may be an unclean election. The command for all partitions is advised only
+ * if they all have the same cause, because it would also elect in partitions that should wait for a broker to return.
+ */
 function* offlineProblems(offline: readonly ObservedOfflinePartition[]): Iterable<Finding> {
   const byCause = groupBy(offline, ({ cause }) => cause.kind)
   for (const [kind, partitions] of byCause) {

@@ -1,5 +1,10 @@
-// Implements `job.cancel()`. It finds where the job is now, as a timer, a record of its queue or a replay in the retry topic, and cancels
-// it there. Each request names one offset or one send, so a repeated request cannot hit a later job with the same id.
+// Implements `job.cancel()`. It finds where the job is now, and cancels it there:
+// - A delayed job is still a timer. Only such a job has a `sendId`, which tells this send from others with the same job id.
+// - Any other job is a record of its queue. If it became a dead letter and was replayed, it also has copies in the queue's retry topic.
+//   These are its *replays*, and each unfinished one is cancelled too.
+//
+// Each request names one offset or one send, so a repeated request cannot hit a later job with the same id. The attempt returns an error,
+// instead of throwing it, to be tried again.
 import { resetQueue } from '../../../formats/protocol/queues/queue-admin.ts'
 import { cancelDelayedJob, cancelQueueJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -64,7 +69,10 @@ function warnIfUnknownId({ context }: Call, job: JobQuery['job']): void {
   context.warnings.warn('job-not-found', job.topic, detail)
 }
 
-/** Resolves to 1 if this call has cancelled the record, and otherwise to 0. */
+/**
+ * Resolves to 1 if this call has cancelled the record, and otherwise to 0. A cancellation is stored in the queue's state, so the queue is
+ * created if no worker has done that yet. It is then marked as *provisional*, because its name may be a typo.
+ */
 async function cancelRecord(
   call: Call,
   queue: string,

@@ -117,7 +117,8 @@ const ITEM_OPTIONS: OptionTable = {
   dependsOn: tokenOption(),
 }
 
-// A condition has no fallback: `undefined`, as from `current?.version`, must not turn it off.
+// An option without a `fallback` rejects an explicit `undefined`. The two conditions have none on purpose: otherwise `ifVersion:
+// current?.version` would silently make the append unconditional when `current` is null.
 export const APPEND_OPTIONS: OptionTable = {
   ifVersion: {
     allowed: 'a version, or null for an absent key (as in current?.version ?? null)',

@@ -51,7 +51,10 @@ export class KeyUpdate {
   readonly #options: UpdateOptions
   readonly #item: ItemOptions
   readonly #span: SendSpan | null
-  /** Whether an attempt of an earlier round may still be stored (KEY-05). */
+  /**
+   * Whether an earlier round ended in a conflict that was not definite, so that its append may have been stored after all, or may still be
+   * (KEY-05).
+   */
   #hasUnknownRound = false
 
   constructor(topic: TopicKeys, change: (value: unknown) => unknown, options: UpdateOptions) {
@@ -117,8 +120,9 @@ export class KeyUpdate {
   }
 
   /**
-   * Runs rounds until one is stored, or the attempts or the time are used up. `isConfirmed` means that `current` comes from a linearizable
-   * get.
+   * Runs rounds until one is stored, or the attempts or the time are used up. If the function throws or returns UNCHANGED (`item` is null),
+   * that outcome stands only if the key still has the version that the function saw. Otherwise the function runs again. `isConfirmed` means
+   * that `current` comes from a linearizable get, and needs no such check.
    */
   async #runRounds(key: Uint8Array): Promise<UpdateResult> {
     const { keys, context } = this.#topic.client

@@ -23,8 +23,9 @@ export interface StartRule {
   readonly partitionCount: number
   readonly start: QueueStart
   /**
-   * How often the cluster had been recovered when the group subscribed; absent for 0. A later recovery can undo the first stored state of a
-   * partition. The partition then starts anew, and must not skip the records that were written since that recovery.
+   * How many forced recoveries the cluster had been through when the group subscribed; absent for 0. A later forced recovery can lose the
+   * start offset that was stored for a partition. The partition then chooses its start again, and must not skip the records that were
+   * written since that recovery.
    */
   readonly recoveryCount?: number | undefined
 }
@@ -40,8 +41,8 @@ export interface ShareTopic {
   /** null until a member subscribes to the topic, as after a reset alone. */
   readonly startRule: StartRule | null
   /**
-   * Set while only the cancellation of a job has named this group and topic, perhaps by a typo (ADR 107). A member's subscription or a
-   * reset clears it.
+   * Set if this entry exists only because somebody cancelled a job before any worker had subscribed, so the queue's name may be a typo (ADR
+   * 107). A member's subscription or a reset clears it.
    */
   readonly isProvisional?: true | undefined
 }

@@ -46,7 +46,11 @@ export interface NonVoter {
 
 type QuorumContext = Pick<DecisionContext, 'image' | 'nodesBelowVersion'>
 
-/** The controllers that follow without a vote, and those that are expected but absent, except standbys. Sorted by node id. */
+/**
+ * The controllers that follow without a vote, and those that are expected but absent, except standbys. Sorted by node id.
+ * An absent node is `removed` if an operator took its vote, `missing` if its lost directory was removed and the new one has not joined, and
+ * otherwise `not-started`.
+ */
 export function nonVotersOf(context: QuorumContext, observation: QuorumObservation): readonly NonVoter[] {
   const { image } = context
   const learners = learnerStates(context, observation)
@@ -78,7 +82,10 @@ function isFromBeforeRecovery(image: ClusterImage, nodeId: NodeId): boolean {
   return broker === undefined || isRegisteredBeforeRecovery(image, broker)
 }
 
-/** Takes the next step, if one is due and safe. The response is the change that it made. */
+/**
+ * Takes the next step, if one is due and safe. The response is the change that it made. `spareVoters` is how many of the responding voters
+ * could fail without a loss of the majority.
+ */
 export function decideAutoJoin(
   context: DecisionContext,
   observation: QuorumObservation,
@@ -126,8 +133,9 @@ export function canRecordVoteChanges({ nodesBelowVersion }: QuorumContext): bool
 }
 
 /**
- * Says why each learner has no vote. Only one that is `joining` gets a vote. `removed` is an operator's choice. The state `standby` is
- * unrelated to standby nodes: it means that the quorum is full, or would have exactly two voters, which tolerate no failure either.
+ * Says why each learner has no vote. Only one that is `joining` gets a vote. `removed` is an operator's choice. `other-address` means that
+ * the learner has the id of a voter, but may be another node. The state `standby` is unrelated to standby nodes: it means that the quorum
+ * is full, or would have exactly two voters, which tolerate no failure either.
  */
 function learnerStates(
   context: QuorumContext,

@@ -70,13 +70,15 @@ export function decideRegisterBroker(
     )
   }
   const brokerEpoch: BrokerEpoch = context.nextOffset as number
-  // A forced recovery leaves only the survivor eligible, and has accepted its logs as they are.
+  // This is the directory's first registration since a forced recovery. That recovery has left only its surviving node eligible to lead,
+  // and has accepted that node's logs as they are, so there is nothing more to take away.
   const isRecovered =
     registered?.directoryId === directoryId && isRegisteredBeforeRecovery(context.image, registered)
   const trust = isRecovered ? 'all' : assessWhichLogsAreIntact(registered, request)
   const detail = `broker ${brokerId} registered: ${trust === 'none' ? possibleDataLossReason(registered, request) : 'it continues'}`
-  // A registered broker without a host has just been upgraded, and its older release dropped the hosts of all brokers. So leave its host to
-  // its first heartbeat, which then writes the hosts of the other brokers again too.
+  // `host` names the broker's machine. A registered broker without one has just been upgraded, and its older release dropped the hosts of
+  // all brokers from its copy of the metadata. So the registration leaves the host out. The broker's first heartbeat then records it, and
+  // writes the other brokers' hosts again too. `mayRepeatHosts` says whether the metadata version allows that.
   const isUpgraded =
     registered !== undefined && registered.host === undefined && mayRepeatHosts(context.image)
   const records: MetadataRecord[] = [

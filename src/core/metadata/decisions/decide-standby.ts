@@ -92,6 +92,7 @@ export function addStandbyRecords(context: DecisionContext, wanted: readonly Nod
   ]
 }
 
+/** Throws if the node has a vote or a synchronous replica. `hosted` lists the partitions with a replica on a node that is being added. */
 function requireNoDuties(
   image: ClusterImage,
   nodeId: NodeId,
@@ -137,7 +138,10 @@ function removeRecords(
   ]
 }
 
-/** A reassignment adds the node to each partition. So it keeps its logs, and no write waits for it until it has caught up. */
+/**
+ * Turns a standby into an ordinary node. A reassignment adds it to each partition, so it keeps its logs, and no write waits for it until it
+ * has caught up.
+ */
 function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecord[] {
   const { image } = context
   const broker = image.brokers.get(nodeId)

@@ -19,6 +19,10 @@ export function isStorePinned({ objectStoreId, backups, topics }: ClusterImage):
   )
 }
 
+/**
+ * A compare-and-set: the change is accepted only if the cluster is still bound to `previousStoreId` (null for no store), and may leave that
+ * store. A refusal is no error. The response has the id that is bound afterwards.
+ */
 export function decideBindStore(
   context: DecisionContext,
   { storeId, previousStoreId }: { readonly storeId: string; readonly previousStoreId: string | null },

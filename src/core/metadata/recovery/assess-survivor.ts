@@ -173,6 +173,11 @@ function assessPartition(
   }
 }
 
+/**
+ * The survivor's log is `in-sync` only if its metadata has it in the ISR or the ELR, and nothing casts doubt on that. There is doubt if the
+ * log may have lost its last records, now or in an earlier crash (`droppedTails`), or if it has a later leader epoch than the metadata,
+ * which is then outdated.
+ */
 function outcomeOf(
   { nodeId, image, keptBrokers, isAtPoint }: Survivor,
   partition: PartitionImage,
@@ -181,7 +186,7 @@ function outcomeOf(
   const isEligible = isInIsrOrElr(partition, nodeId)
   const isEstablished =
     (partition.reassignment?.original ?? partition.replicas).includes(nodeId) || isStandbyNode(image, nodeId)
-  // The log of a move that has copied nothing yet must not replace the partition.
+  // An empty log that a running reassignment has only just created must not become the partition's only replica.
   const isPlaceholder = log.endOffset === log.startOffset && !isEligible && !isEstablished
   if (log.endOffset === null || isPlaceholder) return 'no-replica'
   if (isAtPoint) return 'at-point'

@@ -53,8 +53,8 @@ export function planRewind(image: ClusterImage, point: StandbyPoint, logs: reado
     const at = points.get(keyOf(target)) ?? null
     const log = logsByKey.get(keyOf(target))
     const { remoteLog, ...withoutObjects } = current
-    // Tiered objects that end after the point's last stable offset are given up for those of the point, because objects carry the outcomes
-    // of their transactions.
+    // An object records how its transactions ended, which the point does not know beyond its last stable offset. So a remote log that ends
+    // after that offset is replaced by the one that the point has, if any.
     const isAhead =
       remoteLog !== undefined && (at === null || remoteLog.range.endOffset > at.lastStableOffset)
     const discardedOffsets = Math.max(0, (log?.endOffset ?? 0) - (at?.endOffset ?? log?.startOffset ?? 0))
@@ -63,7 +63,7 @@ export function planRewind(image: ClusterImage, point: StandbyPoint, logs: reado
       losses.push({ topic: name, partition: current.partition, discardedOffsets, unusedObjectsEnd })
     // A log that had no record at the point can simply be emptied, whatever has happened to it since.
     const needed = at?.endOffset === 0 ? null : at
-    // A log that is missing or unreadable has lost the point's records, so its partition stays offline.
+    // An unreadable log is not rewound, nor is a missing one that had records at the point. Their partitions stay offline.
     if (log === undefined ? needed === null : log.endOffset !== null) {
       rewinds.push({ ...target, point: needed })
       logsByKey.set(keyOf(target), rewoundLog(target, log, needed))

@@ -196,7 +196,7 @@ function parseConcurrencyLimit(value: string): number {
   return value === 'none' ? 0 : Math.max(0, Number(value))
 }
 
-/** Returns undefined if the value is not allowed. */
+/** Returns undefined if the value is not allowed. A `max` of 0 stands for no limit, as does a concurrency limit of 0. */
 function parseRateLimit(value: string): QueueRateLimit | undefined {
   return value === 'none' || value === '-1' ? { max: 0, perMs: 1 } : parseRate(value)
 }
