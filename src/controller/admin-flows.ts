@@ -96,6 +96,7 @@ export class AdminHandlers {
   createTopic({ body }: Call<typeof createTopic>): Reply<typeof createTopic> {
     return this.#runNonIdempotent(body, (context) => {
       const decide = () => decideCreateTopic(this.#placementContext(context), body)
+      // `isAutomatic` marks the auto-creation of a topic that a client has used without creating it.
       if (!body.isAutomatic) return this.#decideExplicitCreation(body, decide)
       if (!context.image.topicIds.has(body.name)) this.#refusedTopics.checkAutoCreation(body.name)
       return decide()
@@ -205,6 +206,7 @@ export class AdminHandlers {
       const decision = decideReassign(context, request.partitions, (brokerId, log) =>
         replicaAdjuster.isKnownDamaged(brokerId, log),
       )
+      // Null replicas cancel a reassignment. The adjuster then pauses the topic's automatic growth, or it would start the move again.
       for (const [i, { topic, error }] of decision.response.partitions.entries())
         if (error === null && request.partitions[i]!.replicas === null) replicaAdjuster.onCancel(topic)
       return decision

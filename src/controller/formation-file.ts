@@ -30,8 +30,11 @@ export interface QuorumMembership {
    */
   readonly voterDirectoryId?: DirectoryId
   /**
-   * Whether the directory joined as a learner under a release with auto-join, and has had no vote that the metadata does not record. An
-   * operator cannot have removed such a directory's vote without a record, so auto-join may give it one. Absent means false.
+   * Whether the directory joined as a learner under a release with auto-join, and has had no vote that the metadata does not record. Absent
+   * means false.
+   *
+   * Auto-join must not give back a vote that an operator has removed. If this is true, any such removal is recorded in the metadata, so
+   * auto-join can tell whether it may give the directory a vote.
    */
   readonly isNewcomer?: boolean
 }

@@ -48,6 +48,7 @@ export interface FetchSessionsOptions<Position> {
   readonly clock: Clock
   readonly memoryLimitBytes: number
   readonly servesFollowers: boolean
+  /** Whether a fetcher at this position is known to have all records, so that a read of the partition would find none. */
   readonly isCaughtUp: (position: Position) => boolean
   readonly canDelayHighWatermark: (position: Position) => boolean
 }
@@ -251,6 +252,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   #closeListener: (() => void) | null = null
   #partitionsCountedInQuota = 0
   readonly #highWatermarkDelay: HighWatermarkDelay | null
+  /** Whether the latest request wants a partition to be reported even if only its log start offset has moved. */
   #reportsLogStartMoves = false
 
   constructor(id: number, options: FetchSessionsOptions<Position>, quota: SessionCacheQuota) {
@@ -361,10 +363,15 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     return !this.mustComplete && this.#state.everyDirty(this.#canWait)
   }
 
+  /** A dirty partition needs no read if the fetcher is caught up. A follower's partition also needs its high watermark to be delayed. */
   readonly #canWait = (partition: SessionPartition<Position>): boolean =>
     this.#options.isCaughtUp(partition.request) &&
     (!this.#options.servesFollowers || this.delayHighWatermark(partition))
 
+  /**
+   * Call once all partitions of a request have gone through `update`. Returns the partitions that have changed since the previous request,
+   * and that this one does not list. By omitting them, the fetcher confirms that its position there is the same as before.
+   */
   takeChangedNotInRequest(): readonly SessionPartition<Position>[] {
     return this.#state.takeChangedPartitions()
   }

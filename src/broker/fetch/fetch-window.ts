@@ -24,8 +24,9 @@ export class FetchWindow {
   }
 
   /**
-   * Call when a request arrives. Returns its number.
-   * @param fetchesInFlight null if the request grants no window
+   * Call when a request arrives. It ends the previous window, and returns the number of the request.
+   * @param fetchesInFlight how many earlier fetches still awaited their response when the fetcher sent this one. The round trip is measured
+   * by it. null if the request grants no window.
    */
   onRequest(fetchesInFlight: number | null, nowMs: number = this.#clock.monotonicMs()): number {
     this.#pacing.onRequest(fetchesInFlight, nowMs)

@@ -78,7 +78,10 @@ export interface GroupShardOptions extends Pick<OffsetTransactionsOptions, 'veri
   readonly memory: GroupMemory
   readonly histories: Pick<GroupHistories, 'forget'>
   readonly waitBudget: OffsetWaitersOptions['budget']
-  /** Records of earlier leader epochs come from a backup, or from a standby's point. */
+  /**
+   * The first leader epoch after a restore from a backup, or after a forced recovery from a standby's point; 0 without either. Members that
+   * were stored in earlier epochs belong to the original cluster, so `load` removes them.
+   */
   readonly restoredEpoch: LeaderEpoch
 }
 
@@ -334,6 +337,7 @@ export class GroupShard {
     })
   }
 
+  /** Like `apply`, but it responds only after `confirmLeadership`, even if the operation has written no record. */
   async #applyAndConfirm<T>(groupId: string, operation: Operation<T>): Promise<T> {
     this.#writer.requireWritable()
     try {

@@ -1,4 +1,6 @@
 // A caller sees only those topics of a group that its ACLs let it describe. This file decides whether that hides a part of the lag.
+//
+// A group can have a *retry topic* for each topic that it reads. A dead letter is *replayed* by copying it there, in a transaction.
 import type { GroupView } from '../../core/groups/group-view.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {
@@ -16,8 +18,9 @@ export interface HiddenLagParts {
 }
 
 /**
- * Returns the ids of the groups whose lag is partly hidden. A monitor often has no ACL for a group's own retry topics, which add
- * nothing while they are drained. Other hidden topics always count, or the result would reveal their traffic.
+ * Returns the ids of the groups whose lag is partly hidden. A monitor often has no ACL for the retry topics of the topics that it sees.
+ * Those are measured, and count as hidden lag unless their lag is known to be 0. Any other hidden topic counts without a measurement, or
+ * the result would tell the caller whether that topic has traffic.
  */
 export async function groupsWithHiddenLag(
   { image, lagMeter }: HiddenLagParts,
@@ -26,6 +29,7 @@ export async function groupsWithHiddenLag(
 ): Promise<ReadonlySet<string>> {
   const hiding = new Set<string>()
   const { topics } = image()
+  // The offsets in hidden retry topics, for the groups that have no other hidden topic.
   const unknown = groups.flatMap((group) => {
     if (!readsHiddenTopic(group, isVisible)) return []
     const { groupId } = group
@@ -41,7 +45,8 @@ export async function groupsWithHiddenLag(
       .map((position) => ({ groupId, position }))
   })
   if (unknown.length === 0) return hiding
-  // Do not skip the ages: only the full measurement subtracts the transaction marker that ends a replay to a retry topic.
+  // With `skipsAges`, the leaders read no records, and count transaction markers as lag. The marker at the end of a replay would then make
+  // a drained retry topic look behind.
   const positions = unknown.map(({ position }) => position)
   const lags = await lagMeter.measure({ relay: true, positions, skipsAges: false })
   for (const [i, { groupId }] of unknown.entries()) if (lags[i]?.lag !== 0) hiding.add(groupId)

@@ -54,6 +54,7 @@ export class OffsetWaiters {
   async wait(request: OffsetWait, connection: WaitingConnection): Promise<void> {
     const { clock, budget } = this.#options
     const { groupId, topicId, offsets, maxWaitMs } = request
+    // A connection has one wait for each group and topic, so a new request ends the previous one.
     for (const earlier of this.#groups.get(groupId)?.waiters ?? [])
       if (earlier.connection === connection && earlier.request.topicId === topicId) earlier.end()
     const cost = REQUEST_COST_IN_OFFSETS + offsets.length

@@ -1,4 +1,7 @@
-// Finding and cancelling single jobs, which takes the key index, the queues and the timers together (ADR 107).
+// Adds the request handlers that find and cancel single jobs (ADR 107). The key index turns a job's id into an offset, and the queue's
+// state tells what became of that offset. A delayed job has no offset yet, and is found among the timers.
+//
+// The *copies* of a job are its records in a dead-letter topic, or in a retry topic, through which a dead letter is delivered again.
 import {
   cancelDelayedJob,
   cancelQueueJobs,

@@ -51,6 +51,7 @@ export interface KeyScan extends Pick<ReadRequest, 'maxBytes' | 'atLeastOneBatch
 }
 
 interface ScanStep extends KeyScan {
+  /** The replica's count of truncations when the step began. If it changes, the offsets may have other records, and the step fails. */
   readonly truncations: number
   bytesLeft: number
   /** Below `candidatesEnd`, only these offsets can match. Descending, so that passed ones are popped. */
@@ -93,6 +94,8 @@ export class KeyScanner {
       limit: INDEX_CANDIDATES_MAX,
     })
     requireUnchangedLog(step)
+    // The index is of no use unless it covers `startOffset`. The page also needs the leader epoch of each offset that it skips unread, so
+    // the log must know the epoch at `startOffset`.
     if (found === null || found.endOffset <= startOffset || replica.log.epochs.epochAt(startOffset) < 0)
       return this.#read(step, step.bytesLeft)
     step.candidates = found.offsets.toReversed()
@@ -148,6 +151,7 @@ export class KeyScanner {
   #filter(step: ScanStep, read: ReadResult): void {
     const { page, filter, erasures } = step
     const aborted = new AbortedBatches(read.aborted)
+    // `cutByKey` makes one copy of the batch for each value that this returns, and leaves out the records for which it is undefined.
     const groupOf = (key: string, offset: Offset): KeyFilter | undefined =>
       offset >= page.nextOffset && filter.keyStrings.has(key) && offset >= (erasures?.get(key) ?? 0)
         ? filter

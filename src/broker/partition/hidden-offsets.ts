@@ -21,7 +21,7 @@ export interface HiddenScan extends Pick<ReadRequest, 'waitsForStore'> {
   readonly fromOffset: Offset
   readonly endOffset: Offset
   readonly maxBytes: number
-  /** A lower limit that applies once a record is found. */
+  /** A smaller budget that replaces `maxBytes` once the scan has met a record that a consumer gets. Default: `maxBytes`. */
   readonly maxBytesWithRecord?: number
   /** Whether the offsets of erased records count too. */
   readonly countsErased?: boolean
@@ -111,7 +111,11 @@ function countMissing({ log }: Replica, batch: Uint8Array, fromOffset: Offset, e
   return count
 }
 
-/** Where the last `count` records before `endOffset` begin. Each round goes back by as many offsets as the last found hidden. */
+/**
+ * Where the last `count` records before `endOffset` begin. The first round scans the last `count` offsets. If some of them are hidden, as
+ * many records are still missing, so the next round scans that many earlier offsets. For example, if 3 of the last 10 offsets are markers,
+ * the second round scans the 3 offsets before those 10.
+ */
 export async function offsetOfLastRecords(
   replica: Replica,
   search: Pick<HiddenScan, 'isolation' | 'endOffset' | 'maxBytes' | 'waitsForStore'> & {

@@ -122,6 +122,7 @@ export class PartitionRegistry {
     return this.appliedImage !== EMPTY_IMAGE && this.#unopenedStartupLogs.size === 0
   }
 
+  /** The logs that are missing, are too corrupt to open, or have lost fsynced records at their end. null until `areStartupLogsOpen`. */
   get offlineLogs(): readonly TopicPartition[] | null {
     return this.areStartupLogsOpen ? this.#logs.offlineLogs : null
   }
@@ -286,6 +287,7 @@ export class PartitionRegistry {
     // While this broker was down, topics may have been deleted and partitions reassigned. A metadata snapshot may have replaced
     // the records of those changes, so check every log on disk.
     if (before === EMPTY_IMAGE) {
+      // "Unsorted" logs are from before a forced recovery, and the recovered metadata does not assign them to this broker.
       for (const key of this.#logs.findUnsortedLogs(this.#targetImage)) removed.add(key)
       for (const key of this.#logs.partitionsOnDisk) {
         const target = partitionOfKey(key)
@@ -429,6 +431,8 @@ export class PartitionRegistry {
     // Clear the outdated flag before the update, so that metadata that arrives meanwhile sets it again.
     this.#outdatedPartitions.delete(key)
     try {
+      // A log that may have lost fsynced records at its end must not lead. Outside the ISR and the ELR, the replica has to catch up before
+      // it is eligible again, so the flag is no longer needed.
       if (log.health.mayHaveLostLastRecords && !isInIsrOrElr(image, nodeId))
         await log.health.clearLostRecordsFlag()
       log.updateSettings(logSettings)

@@ -70,6 +70,7 @@ export class RemoteReplica {
       highWatermark: role.highWatermark,
       objectsEndOffset: log.remoteRange.endOffset,
       untrustedRanges: untrustedRanges(this.remoteLog.damage),
+      // A follower's records may differ from those in the objects until the leader has confirmed that its log matches.
       mayDiverge:
         follower !== null && (!follower.stateMachine.matchesLeader || follower.stateMachine.isTruncating),
     }
@@ -86,6 +87,7 @@ export class RemoteReplica {
 
   update(target: RemoteTargetState): void {
     this.#target = target
+    // The range is null if there are no objects, or if a restore downloads them to the replicas instead of serving reads from them.
     this.#host.log.setRemoteRange(rangeInPlace(target.remoteLog))
   }
 
@@ -105,6 +107,10 @@ export class RemoteReplica {
       alignment.trimTo(() => trimmableBelow(this.remoteLog.range.startOffset, leader.highWatermark))
   }
 
+  /**
+   * For a follower whose fetch offset the leader has only in the object store. The follower then empties its log, and starts again at the
+   * end of an object. The loader reads from the store the state that the log needs there.
+   */
   createStartLoader(): LocalStartLoader {
     return new LocalStartLoader(this.#workOptions())
   }

@@ -85,7 +85,10 @@ export interface ShareContext extends BrokerContext {
   readonly counts: ShareCounts
   readonly losses: RetentionLosses
   readonly notifyMember: (groupId: string, jobs: CancelledJobs) => void
-  /** `group.share.persist.deliveries`, until the broker begins to shut down. */
+  /**
+   * Whether each delivery is stored before a worker gets it, so that the attempt counts even if the job crashes this broker. It is the
+   * setting `group.share.persist.deliveries`, until the broker begins to shut down.
+   */
   readonly persistsDeliveries: () => boolean
   readonly memory: { usedBytes: number; readonly limitBytes: number }
 }
@@ -420,6 +423,8 @@ export class SharePartitionHost implements PartitionWatcher {
       )
     const { core, stateWriter, controls, predecessorStopped } = this.#loaded
     const nowMs = this.#context.environment.clock.monotonicMs()
+    // An accept may share a later write, unless the queue `needsPromptWrites`. With order by key or a concurrency limit, other records wait
+    // for that write. And if deliveries are stored, a crash before it would cost the finished job an attempt.
     const isDelayed =
       mayWait && !controls.needsPromptWrites && acknowledgements.every(({ type }) => type === 'accept')
     if (isDelayed) stateWriter.storeChanges()
@@ -499,6 +504,7 @@ export class SharePartitionHost implements PartitionWatcher {
     }
   }
 
+  /** Tells a test cluster that jobs are ready for a worker, and wait only for the queue's rate limit; null otherwise. */
   #rateWait(): RateWait | null {
     const limit = this.policy?.rateLimit
     if (!limit || this.#sessionCount === 0 || this.controls!.rateDueMs === null) return null
@@ -554,6 +560,7 @@ export class SharePartitionHost implements PartitionWatcher {
         to: state.endOffset,
       })
     const core = new SharePartition(state, policy, counts, environment.random)
+    // Due times are normally rounded up. In a test cluster, skipping exactly the backoff must end it.
     core.hasExactBackoffs = timeSkipsOf(environment.clock) !== undefined
     if (this.#context.persistsDeliveries()) core.startPersistingDeliveries()
     const stateWriter: ShareStateWriter = new ShareStateWriter({

@@ -12,6 +12,7 @@ export interface ConverterAppend {
   readonly principal: string
   readonly batches: Uint8Array
   readonly acks: -1 | 0 | 1
+  /** Whether the producer sent these batches while earlier ones were still unacknowledged. The log needs it to check their sequence. */
   readonly isPipelined: boolean
   readonly transactionVersion: TransactionVersion | undefined
   /** Throws if the leadership or the transaction has ended. Call it immediately before the append. */

@@ -95,7 +95,11 @@ export class ListOffsetsHandler {
     return role
   }
 
-  /** Like `lookUpOffset`. With `atRecovery`, the latest offset is at most where the log ended after the last forced recovery. */
+  /**
+   * Like `lookUpOffset`, but it also serves the flag `atRecovery` of a lookup of the latest offset. That flag asks where the log ended
+   * right after the last forced recovery, so that a reader who starts there skips no record that was written since. The result is still no
+   * higher than the ordinary latest offset. In a cluster without a forced recovery, the flag has no effect.
+   */
   #lookUp(...args: Parameters<typeof lookUpOffset>): ReturnType<typeof lookUpOffset> {
     const [role, spec] = args
     const { recovery } = this.#registry.appliedImage
@@ -136,6 +140,7 @@ export class ListOffsetsHandler {
       const bound = consumerBound(isolation)
       const searchedEndOffset = role.bounds[bound]
       let offset = (await this.#lookUp(role, spec, bound))?.offset ?? null
+      // `minus` asks for the offset from which a consumer gets that many last records.
       if (offset !== null && spec.type === 'latest' && spec.minus !== undefined) {
         const maxBytes = Math.min(HIDDEN_SCAN_MAX_BYTES, REQUEST_SCAN_MAX_BYTES / partitions.length)
         offset = await this.#findLastRecords(role, {
@@ -148,7 +153,8 @@ export class ListOffsetsHandler {
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
       const { leaderEpoch, bounds } = role
       const { logStartOffset, lastStableOffset, logEndOffset } = bounds
-      // Without a match, a consumer starts at the high watermark, so it must not be beyond the records that were searched.
+      // If no record matches the timestamp, the consumer starts at the high watermark of this response. Report the end of the search as
+      // that, or the consumer would skip the records that were committed during the search.
       const highWatermark = offset === null ? Math.max(searchedEndOffset, logStartOffset) : bounds[bound]
       const epochEnd = request.endOfEpoch !== undefined && {
         epochEndOffset: findEpochEnd(role, request.endOfEpoch),
@@ -205,6 +211,7 @@ async function lookUpOffset(
   throw searchOvertakenError()
 }
 
+/** The offset at which the first leader epoch after `epoch` starts, or the log end offset if there is none. */
 function findEpochEnd(role: LeaderRole, epoch: LeaderEpoch): Offset {
   requireEpochsFrom(role, epoch)
   return startOfLaterEpochs(role.log.epochs.entries, epoch) ?? role.log.logEndOffset

@@ -3,7 +3,7 @@
 //
 // Each job carries the random *send id* of the call that sent it, which tells a retry from another job with the same id. A cancellation
 // applies only to the job with its send id. An addition replaces an existing timer only if that job was cancelled or has ended
-// (`replaces`).
+// (`replaces`). The addition's `freeBelow` shows the latter: all jobs with this id below that offset of the target partition have ended.
 import { idHeaderOf } from '../../core/keys/index-batches.ts'
 import { readDueTime } from '../../core/timers/due-time.ts'
 import { cancelled, replaces, sendIdOf } from '../../core/timers/job-timer.ts'
@@ -52,12 +52,14 @@ export async function applyJobTimerUpdates(
     if (unreadable.length > 0) throw unreadable[0]!.error
     for (const { entry, timer } of timers) read.set(entry.offset, { ...timer, key: null, value: null })
   }
+  // `delayStartMs` is the time as the controllers have confirmed it, or null if they never have.
   const timestampMs = options.timerClock.delayStartMs() ?? Math.max(0, Math.ceil(clock.wallMs()))
   const shortageFor = writer.admission(log.index)
   const changes: { readonly timer: Timer; readonly timestampMs: number }[] = []
   let end = 0
   const results = operations.map(({ add, cancel }, i) => {
     const found = read.get(entries[i]?.offset ?? -1)
+    // A timer without `job` is not a delayed job, but an ordinary timer or a schedule with the same id.
     const existing = found?.job === undefined ? null : found
     let timer = existing && cancel ? cancelled(existing, cancel, timestampMs) : existing
     if (add !== null) {

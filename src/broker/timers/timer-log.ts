@@ -49,7 +49,8 @@ export class TimerLog {
   readonly #loader: ShardLoader
   readonly #onAppended: AppendListener
   /**
-   * The hashes of the timers that are about to be replaced, and so must not be published. A collision only makes another timer wait too.
+   * The timers that are about to be replaced, and so must not be published. Each is represented by `high`, 32 bits of the hash of its id. A
+   * collision only makes another timer wait too.
    */
   readonly #reserved = new Set<number>()
   /** The due timers that are being published as jobs, which needs no transaction. */
@@ -136,7 +137,7 @@ export class TimerLog {
       throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
   }
 
-  /** Like `commit`, for batches that may hold pending timers again, or the successors of schedules. */
+  /** Like `commit`, for batches in which the broker writes existing timers again, or the next run of a schedule. It moves `copiedBelow`. */
   commitCopies(batches: readonly Uint8Array[]): Promise<void> {
     const committed = this.commit(batches)
     if (batches.length > 0) this.#copiedBelow = this.index.endOffset
@@ -178,6 +179,7 @@ export class TimerLog {
       let readsCount = 0;
       unread.size > 0 && bytes.scanned < SCANNED_MAX_BYTES && bytes.kept < KEPT_MAX_BYTES;
     ) {
+      // As many reads as fit into `PARALLEL_READS.bytes`, going by the average size of the reads so far.
       const fitting =
         readsCount === 0 ? PARALLEL_READS.first : (PARALLEL_READS.bytes * readsCount) / bytes.scanned
       const reads = nextReads(unread.values(), Math.min(fitting, PARALLEL_READS.max))

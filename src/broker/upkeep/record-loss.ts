@@ -160,6 +160,7 @@ async function requireErasable(log: PartitionLog, range: CorruptRange): Promise<
     throw refusal(
       `The object store may have ${offsetsText(range)}. Wait for the repair, and check the store with "vltava cluster health".`,
     )
+  // The range may hold a commit or abort marker. Without that marker, its transaction would end with the producer's next one.
   const firstOffset = await findEndangeredTransaction(log, range)
   if (firstOffset !== null)
     throw refusal(

@@ -23,7 +23,12 @@ export interface CreatedTopic {
 
 type NewTopic = Omit<ReturnType<typeof resolveCreateTopic>, keyof TimeoutOptions>
 
-/** Creates a topic, and waits until the brokers know it. With `ifNotExists`, it returns an existing topic after calling `onExisting`. */
+/**
+ * Creates a topic, and waits until the brokers know it. With `ifNotExists`, it returns an existing topic after calling `onExisting`.
+ *
+ * `queue` says that the topic's retention must wait until its queues have finished the records, and `keyIndex` that it must have a key
+ * index. The caller has already added the matching configs to `topic.configs`. An existing topic that lacks one of those is an error.
+ */
 export async function requestTopicCreation(
   call: Call,
   { queue, keyIndex, ...topic }: NewTopic,

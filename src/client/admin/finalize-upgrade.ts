@@ -48,10 +48,12 @@ export function unfinishedUpgradeRemedy(
 ): string | null {
   const known = [...new Set(releases.values())].filter((one) => one !== null).sort(compareReleases)
   const newest = known.at(-1)
+  // If all brokers run the same release before the client's, no upgrade is in progress, and the client is merely newer than the cluster.
   if (newest === undefined || (known.length === 1 && compareReleases(newest, clientRelease) < 0)) return null
   const brokersWith = (test: (release: string | null) => boolean): NodeId[] =>
     [...releases].flatMap(([id, release]) => (test(release) ? id : []))
   const old = brokersWith((release) => release !== null && release !== newest)
+  // The controller is known to be old, so list it even if it is no broker, or has not reported its release.
   if (controllerId !== null && !releases.get(controllerId)) old.push(controllerId)
   const unknown = brokersWith((release) => release === null).filter((id) => !old.includes(id))
   const list = (ids: readonly NodeId[]): string => ids.toSorted((a, b) => a - b).join(', ')

@@ -83,6 +83,7 @@ export interface TopicView {
   readonly replication?: MetadataResponse['topics'][number]['replication']
   /** Whether retention deletes records of the topic; undefined if the broker is too old to say. */
   readonly expiresRecords?: boolean | undefined
+  /** The state of the check of its keys that an existing topic must pass before it gets a key index. */
   readonly keyCheck?: KeyCheck | undefined
   readonly maxMessageBytes: number
   /** Whether the topic is compacted, so that every record needs a key. */
@@ -337,6 +338,10 @@ function toTopicView(
   }
 }
 
+/**
+ * The configs that are set on the topic itself, without the inherited defaults. `configured` is the value as it was set, where a lower
+ * `value` is in effect, as for a `max.message.bytes` above 8 MiB.
+ */
 export function overridesOf({ configs }: MetadataResponse['topics'][number]): ReadonlyMap<string, string> {
   return new Map(
     configs

@@ -19,6 +19,7 @@ interface MsgpackText {
  * @param wholeBytes the size of the value, if `bytes` is only its start
  */
 export function msgpackText(bytes: Uint8Array, wholeBytes = bytes.length): MsgpackText | null {
+  // The first byte of a MessagePack value, its marker, tells its type.
   const [marker = 0] = bytes
   const isCut = bytes.length < wholeBytes
   // No UTF-8 begins with 0x80 to 0xc1, which spares most values the cost of an exception.

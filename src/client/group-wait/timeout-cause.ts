@@ -1,4 +1,5 @@
-// Explains why a wait for a group has timed out.
+// Explains why `waitForGroup` has timed out. That call waits until a group has committed past certain records. A *target* is the offset
+// after such a record, which the group's committed offset (`position`) must reach.
 import { VltavaError } from '../../model/errors.ts'
 import type { GroupDescription, GroupPartition } from '../admin/group-description.ts'
 import { describeBlockingTransaction } from '../common/blocking-transaction.ts'

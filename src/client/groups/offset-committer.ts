@@ -160,6 +160,8 @@ export class OffsetCommitter {
     if (due.length === 0) return []
     const positions = due.map(({ owned, position: { offset, leaderEpoch } }) => {
       const { topicId, partition } = owned
+      // The coordinator ignores a lower offset as a stale commit, unless `rewind` is set. It is set for an offset below one that this
+      // member has sent or committed before, as after a seek.
       return { topicId, partition, offset, leaderEpoch, rewind: owned.recordCommitSent(offset) }
     })
     try {

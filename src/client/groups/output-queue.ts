@@ -114,6 +114,7 @@ export class OutputQueue {
     // this member still owns the partition whose output it writes.
     for (const { owned } of outputs)
       if (!positions.has(owned)) positions.set(owned, owned.processedPosition ?? nextPosition(outputs, owned))
+    // Go backwards, so that each partition ends up at the earliest of its outputs that are left out.
     for (const { owned, offset, leaderEpoch } of this.#outputs.slice(count).reverse())
       positions.set(owned, { offset, leaderEpoch })
     this.#attemptOptions.checker.forgetTopics()
@@ -156,7 +157,10 @@ export class OutputQueue {
   }
 }
 
-/** The position after a partition's last output, for the time in which an offset reset looks up its new position. */
+/**
+ * The position after a partition's last output. It stands in for the processed position, which is null while an offset reset looks up where
+ * the partition continues.
+ */
 function nextPosition(outputs: readonly QueuedOutput[], partition: OwnedPartition): EpochPosition {
   const { offset, leaderEpoch } = outputs.findLast(({ owned }) => owned === partition)!
   return { offset: offset + 1, leaderEpoch }

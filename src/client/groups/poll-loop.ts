@@ -25,6 +25,7 @@ export class PollLoop<T> implements IteratorSource<T> {
     this.#context = context
     this.#assignment = assignment
     this.#options = options
+    // A loop processes one delivery at a time, and takes no records ahead of it.
     assignment.beginReading(false, null)
   }
 

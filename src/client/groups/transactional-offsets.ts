@@ -54,6 +54,7 @@ export class TransactionalOffsets {
     const entries = [...positions].map(([owned, position]) => {
       all.set(owned, position)
       const { topicId, partition } = owned
+      // `rewind` allows the committed offset to decrease, as after a seek.
       return { topicId, partition, ...position, rewind: owned.recordCommitSent(position.offset) }
     })
     return tx.commitGroupOffsets(

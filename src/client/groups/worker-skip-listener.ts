@@ -21,12 +21,14 @@ export function workerSkipListener(
       .filter((one) => one.phase === 'reading' && one.hasUncommittedProgress && one.commitError === null)
   }
   return {
-    // Without a commit, the group would look stalled after a skip, and retention could pass its offsets.
+    // The cluster calls this while it waits. It commits now instead of at the next interval, or the group would look stalled after a skip,
+    // and retention could pass its offsets. A partition with `hasUncommittedOffset` has a commit under way already.
     flush() {
       if (uncommitted().some((one) => !one.hasUncommittedOffset)) parts().coordinator.autoCommitNow()
     },
     activity() {
       const { coordinator, scheduler } = parts()
+      // The scheduler runs the handlers. A worker has none until it has started, and a consumer without a handler never has one.
       if (scheduler === null && !isWorker) return null
       if (scheduler?.isBusy) {
         const attempts = Array.from(assignment.inFlightDeliveries, (task) => [

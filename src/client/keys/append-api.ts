@@ -72,7 +72,8 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     const { condition, lastTarget, dependsOn } = item
     if (condition.type === 'version' || condition.type === 'absent')
       warnIfStateExpires(this.#context.warnings, topic)
-    // Only the log of the first attempt can recognize a retry, and an offset has a meaning in only one log.
+    // A pinned item stays with the topic and partition of its last attempt. If that attempt may have been stored, only that log can
+    // recognize the retry. And an expected end offset above 0 has a meaning only in that log.
     const isPinned =
       lastTarget !== null && (mayBeStored || (condition.type === 'end-offset' && condition.offset > 0))
     if (isPinned && lastTarget.topic.topicId !== topic.topicId) {
@@ -96,6 +97,7 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
   /** Sends the items in one request. Resolves to a function that reports each item's outcome. */
   async send(connection: Connection, calls: readonly Sent[], remainingMs: number): Promise<() => void> {
     requireSupport(connection, append)
+    // An older broker cannot store a delayed job with an id, or an id that becomes free when its job ends. Only those items fail.
     const unsupported = jobIdsUnsupportedError(connection)
     const refused = new Set(unsupported && calls.filter(({ call }) => needsSendId(call)))
     const groups = byPartition(refused.size === 0 ? calls : calls.filter((sent) => !refused.has(sent)))
@@ -133,8 +135,10 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     } else if (result.dueMs !== undefined) {
       sent.succeed(this.#delayedReceipt(sent, result))
     } else {
+      // `idleQueue` is set if the item is a duplicate of an unfinished job, and a queue without workers keeps that job's id taken.
       if (result.idleQueue !== undefined) this.#warnOfIdleQueue(topic.name, result.idleQueue.groupId)
       this.#context.lastPositions.advance(topic.topicId, partition, { offset, leaderEpoch })
+      // In a conflict, the condition has failed. With `isFinal`, no earlier attempt of the item was stored either, and none still can be.
       if (outcome === 'conflict')
         sent.fail(this.#conflictError(sent, result), result.isFinal ? 'never' : 'none')
       else sent.succeed(this.#receipt(sent, result))

@@ -38,8 +38,10 @@ export class KeyQueue<Call, Result> {
   #list: LinkedQueue<KeyQueue<Call, Result>> | null = null
   /** Where its first call was last routed to. */
   target: Target | null = null
+  /** The call for which `target` was chosen. */
   routedCall: PendingCall<Call, Result> | null = null
   failures = 0
+  /** When the backoff after a failure ends; Infinity while the queue waits for its topic's metadata. */
   notBeforeMs = 0
   lastError: VltavaError | null = null
 

@@ -1,4 +1,5 @@
-// Explains lost locks, and reports them to `onFailure` and to the log.
+// Explains why a queue's worker has lost the lock of a record, and reports that to `onFailure` and to the log. A worker must renew each
+// lock before it expires, or the record goes to another worker.
 import { VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { Delivery, RecordLock } from './delivery.ts'
@@ -22,6 +23,7 @@ export function lockLostError(reason: string, cause?: VltavaError): VltavaError 
 /** @param refusal the broker's error; null if the lock ran out by the consumer's own clock. */
 export function endedLockError(lock: RecordLock, refusal: VltavaError | null): VltavaError {
   const { durationMs, lateMs, renewalError } = lock
+  // `lateMs` is how late this process was for a renewal. Such a delay is the likely cause, whatever the broker has responded.
   if (lateMs >= durationMs / 3) {
     return lockLostError(
       `the event loop was blocked or the process was suspended for at least ${Math.round(lateMs)} ms, so the lock of ${durationMs} ms ` +
@@ -45,7 +47,9 @@ export class LockLosses {
     this.#context = context
   }
 
-  /** Reports a delivery that cannot be accepted. Only one whose handler was called is a failed attempt. */
+  /**
+   * Reports a delivery whose lock is lost. `onFailure` is called only if the handler had started, because only then has an attempt failed.
+   */
   report(delivery: Delivery, error: VltavaError): void {
     if (delivery.isCancelled) return
     const { clock, log, options } = this.#context

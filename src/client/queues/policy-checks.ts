@@ -17,7 +17,11 @@ export class PolicyChecks {
     this.#context = context
   }
 
-  /** @throws VltavaError UNSUPPORTED_VERSION if the coordinator ignores an option of the worker */
+  /**
+   * Checks two fields of a heartbeat response, whose absence reveals an older coordinator. `conflicts` is undefined if the coordinator
+   * predates the options in `ignoredByOlderNodes`. `supportsBurst` is absent if it ignores the `burst` of a rate limit.
+   * @throws VltavaError UNSUPPORTED_VERSION if the coordinator ignores an option of the worker
+   */
   check(conflicts: readonly QueuePolicyConflict[] | undefined, supportsBurst = false): void {
     const { options } = this.#context
     for (const conflict of conflicts ?? []) this.#warnOnce(conflict)

@@ -1,3 +1,4 @@
+// The shared state of a `Reader`, the small client for browsers that only reads.
 import type { CodecName } from '../../base/codec.ts'
 import { AnyBrokerSender } from '../cluster/any-broker.ts'
 import { type ClientInit, resolveBootstrap } from '../cluster/client-init.ts'

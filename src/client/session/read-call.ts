@@ -142,7 +142,8 @@ export class ReadCall {
       const cause = toVltavaError(thrown)
       if (cause.code === 'ABORTED') throw cause
       const { code, divergence } = cause
-      // Retry these: a corrupt log gets repaired, and retention may have deleted the start offset just after its lookup.
+      // Retry these two errors. A corrupt log gets repaired. And unless the caller gave an explicit offset (`place`), the broker has looked
+      // up the start offset itself, and retention may have deleted it just afterwards.
       const isTransient =
         code === 'CORRUPT_MESSAGE' || (code === 'OFFSET_OUT_OF_RANGE' && range.from.type !== 'place')
       const retriable = cause.retriable || isTransient

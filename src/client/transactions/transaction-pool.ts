@@ -108,6 +108,7 @@ export class TransactionPool {
       this.#giveBack(producer, options)
       throw thrown
     }
+    // While its id is still unused, the transaction may exchange it for an idle one whose coordinator leads the record's partition.
     const tx = new OpenTransaction(this.#context, producer, options, (record) => {
       producer = this.#lenders.get(options.transactionalId)!.exchangeFor(record, producer, options)
       return producer

@@ -1,3 +1,4 @@
+// Converts between two forms of a set of partitions: a list by topic, and a set of keys, which are strings that each name one partition.
 import { groupBy } from '../../base/group-by.ts'
 import {
   type PartitionIndex,
@@ -29,6 +30,7 @@ export function toPartitionSet(keys: Iterable<PartitionKey>): PartitionSet {
   }))
 }
 
+/** Adds the names of the topics, and leaves out those that no longer exist. */
 export function toAssignedTopics(
   keys: Iterable<PartitionKey>,
   catalog: TopicCatalog,

@@ -5,6 +5,8 @@
 //
 // A write has a whole snapshot or a patch, which is the difference from the previous snapshot (ADR 118). In a queue with a concurrency
 // limit or a rate limit, a write also requests permits, each of which allows the leader to deliver one job.
+//
+// A load and a write each have a `sequence` number, by which a request that arrives after a later one is recognized.
 import { applyPatch } from '../../base/byte-patch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
@@ -161,7 +163,11 @@ export class ShareStates {
     }
   }
 
-  /** The resets that still need `stampReset`. Their state has an empty snapshot, because a snapshot begins with the leader epoch. */
+  /**
+   * The resets that were stored without a leader epoch, as release 0.4.0 did. Without that epoch, a leader cannot tell whether an unclean
+   * election has replaced the records below the offset, so `stampReset` adds it. A snapshot begins with the epoch, so these states are
+   * recognized by their empty snapshot.
+   */
   resetsWithoutEpoch(): UnstampedReset[] {
     const resets: UnstampedReset[] = []
     for (const [key, { state }] of this.#partitions)

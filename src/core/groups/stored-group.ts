@@ -70,6 +70,8 @@ export class StoredGroup {
       this.retryProgress ??= new Map()
       setOrDelete(this.retryProgress, partitionKey(record.topicId, record.partition), record.value)
     } else if (record.type === 'offset') {
+      // This commit is later in the log than the pending ones for its partition, so those must not replace it when their transactions
+      // commit.
       this.pendingOffsets?.supersede(record)
       this.#setOffset(record, record.value)
     } else if (record.type === 'member') setOrDelete(this.members, record.memberId, record.value)

@@ -87,6 +87,7 @@ export function checkOrderBetweenPolls(
 /** Forgets the positions that an assignment, a subscription or a crash has reset. */
 function applyAssignment(consumer: ConsumerState, { operation, type }: IndexedOperation): void {
   if (operation.f === 'crash') consumer.lastReads = new Map()
+  // `f` is the kind of an operation. Only `assign` and `subscribe` have `keys`, which are the partitions to read from then on.
   if (!('keys' in operation) || type === 'fail') return
   consumer.isSubscribed = operation.f === 'subscribe'
   const covered = new Set<TopicPartitionKey>(operation.seekToBeginning === true ? [] : operation.keys)
@@ -106,6 +107,7 @@ function checkPollContinuity(
   const { log, lastRead, operation, next } = step
   const delta = distanceInObservedLog(log, lastRead.record, next)
   if (delta === 1) return
+  // A rebalance can move the position of a consumer that is in a group, so its anomaly is marked as possibly legitimate.
   const exemption = isSubscribed ? 'rebalance' : undefined
   const event = eventIndex(operation)
   const pair = { from: lastRead.record, to: next, delta }

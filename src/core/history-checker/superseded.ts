@@ -75,6 +75,7 @@ function visitRecordsBelowLogStart(
   if (deleted === 0) return
   for (const [value, { type }] of writerByValue) {
     if (type === 'fail') continue
+    // The deleted records have the ranks below `deleted`. Half a rank less than that lies after all of them, and before the first kept one.
     const rank = order.lastRankOf(value) ?? deleted - 0.5
     if (rank < deleted) track(value, rank)
   }

@@ -20,6 +20,7 @@ import type { BatchMetadata, ProducerEntry } from './producer-table.ts'
 
 export interface AppliedBatch {
   readonly bytes: Uint8Array
+  /** The position of the batch in `bytes`. */
   readonly at: number
   readonly nowMs: number
   /** The fallback timestamp for a batch that compaction has emptied. */
@@ -27,8 +28,9 @@ export interface AppliedBatch {
 }
 
 /**
- * Returns the entry after a batch of the producer. Batches arrive in offset order, except those restored by a log repair. Such an older
- * batch does not move the next sequence, and only counts as activity if it is of another epoch.
+ * Returns the entry after a batch of the producer. Batches arrive in offset order, except when a repair puts back a batch that was corrupt.
+ * Such an older batch does not move the next sequence. If it also has another producer epoch than the entry, it changes only the two times,
+ * `seenAtMs` and `maxTimestampMs`.
  */
 export function entryWithBatch(entry: ProducerEntry | undefined, applied: AppliedBatch): ProducerEntry {
   const { bytes, at } = applied

@@ -151,7 +151,10 @@ export function validStartOffset(equal: readonly ReportedLog[], partition: Parti
   return Math.max(...current.map(({ log }) => log.logStartOffset))
 }
 
-/** Whether the replica has neither rejoined the ISR nor copied a record since the last unclean election or recovery. */
+/**
+ * Whether the replica has neither rejoined the ISR nor copied a record since the last unclean election or forced recovery.
+ * `discardableBelowEpoch` is the first leader epoch after that decision, or -1 if there was none, or if the replica has rejoined.
+ */
 export function predatesAcceptedLoss({ brokerId, log }: ReportedLog, partition: PartitionImage): boolean {
   return lastEpochOf(log) < discardableBelowEpoch(partition, brokerId)
 }
@@ -190,7 +193,8 @@ function commonEndOffset(replica: LogReport, leader: LogReport): Offset {
   const common = replica.epochs.findLast(({ epoch }) => leader.epochs.some((entry) => entry.epoch === epoch))
   if (common !== undefined)
     return Math.min(endOfEpoch(replica, common.epoch), endOfEpoch(leader, common.epoch))
-  // The leader's log start is a deletion in the replica's history only if the leader's log came later.
+  // The logs share no leader epoch. If all of the leader's epochs are later than the replica's last, the leader's log came later, and its
+  // start counts as a deletion of the replica's earlier records. Otherwise no record is known to be common.
   return lastEpochOf(replica) < (leader.epochs[0]?.epoch ?? -1) ? leader.logStartOffset : 0
 }
 

@@ -15,7 +15,9 @@ export function msUntilCheck(
   intervalMs: number,
   { wallMs, uptimeMs }: { readonly wallMs: number; readonly uptimeMs: number },
 ): number {
+  // Both are metadata offsets: that at which an operator or new damage last called for a pass, and that at which the last pass began.
   if (requestedAt > (lastPass?.metadataOffset ?? 0)) return 0
+  // A pass that could not check some objects is repeated within an hour, even if periodic checks are off (an interval of 0).
   if (lastPass?.problem)
     return msLeft(Math.min(intervalMs || HOUR_MS, HOUR_MS), wallMs - lastPass.finishedAtMs)
   if (intervalMs === 0) return Number.POSITIVE_INFINITY
@@ -23,7 +25,10 @@ export function msUntilCheck(
   return msLeft(intervalMs, wallMs - lastPass.finishedAtMs)
 }
 
-/** An end far in the future comes from a wrong clock, and must not suspend the checks. */
+/**
+ * The rest of a pause. `elapsedMs` is negative if the last pass seems to have ended in the future. If that is by a whole pause or more, a
+ * clock was wrong, which must not suspend the checks.
+ */
 function msLeft(pauseMs: number, elapsedMs: number): number {
   return Math.abs(elapsedMs) >= pauseMs ? 0 : Math.ceil(pauseMs - elapsedMs)
 }

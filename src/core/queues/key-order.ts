@@ -39,6 +39,7 @@ export class KeyOrder {
   readonly #lastByKey = new Map<number, Entry>()
   /** Ascending: the available records that wait for no other. */
   readonly #ready: Offset[] = []
+  /** The changes that no write of the state to the coordinator has included yet. `#inFlight` has those of the write in progress. */
   #unsent = noChanges()
   #inFlight = noChanges()
 
@@ -97,7 +98,8 @@ export class KeyOrder {
 
   /**
    * Call when offsets are finished whose keys were never read, as when compaction has removed their records. A replica that is compacted
-   * less may still have those records, and deliver them if it becomes the leader. So later records wait until the change is stored.
+   * less may still have those records. If it became the leader before the change is stored, it would deliver them, possibly after later
+   * records of their keys. So the records from `scanOffset` on wait until the change is stored.
    */
   holdUnscanned(): void {
     this.#unsent.heldFromOffset = Math.min(this.#unsent.heldFromOffset, this.#scanOffset)

@@ -40,6 +40,7 @@ function commonEndOffset({ epochs, endOffset }: ShareSnapshot, log: LogShape): O
       log.epochs[at + 1]?.startOffset ?? log.logEndOffset,
     )
   }
-  // Retention removes epochs together with their records, which is no divergence.
+  // The two have no epoch in common. Offsets below the state's first epoch cannot be compared, and those below the log start offset were
+  // deleted together with their epochs. Neither is a divergence, so the logs count as equal up to the higher of the two.
   return Math.max(epochs[0]?.startOffset ?? endOffset, log.logStartOffset)
 }

@@ -157,7 +157,10 @@ export function decodeShareState(
   return { endOffset, ranges, leaderEpoch, epochs, ...(history && { history: decodeHistory(history, cpu) }) }
 }
 
-/** Each error text of a list is written once, at its first use. Later entries refer to it by its index. */
+/**
+ * The history has two lists: how jobs ended, and their attempts. In each, no entry is missing from the offset `completeFrom` on. Each error
+ * text of a list is written once, at its first use. Later entries refer to it by its index. `encoded` caches the result.
+ */
 function encodeHistory(history: JobHistoryState, cpu: SnapshotContext['cpu']): Uint8Array {
   if (history.encoded !== undefined) return history.encoded
   const writer = new SnapshotWriter()

@@ -1,5 +1,8 @@
 // Decides whether a standby's log has a partition exactly as it was at a *cut*: a set of offsets, taken from the leaders, at which all
 // partitions are consistent with each other. Once every log has the cut, it becomes the standby's point for a recovery (ADR 111).
+//
+// `point` is one partition's part of the cut. The standby needs the records from its `startOffset` to its `endOffset`, which was the high
+// watermark. `lastEpoch` is the leader epoch of the last of them, or -1 if there is none.
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
@@ -13,7 +16,10 @@ export interface LogRange {
 export interface StandbyLog extends LogRange {
   /** The partition's leader epoch in the standby's metadata, which is no older than the cut. */
   readonly leaderEpoch: LeaderEpoch
-  /** From this offset on, the current leader has found this log to match its own; null while it has not, or during a truncation. */
+  /**
+   * The leader's log start offset when it found that this log matches its own. It could not compare the records below that offset. null
+   * until the current leader has found that, and during a truncation.
+   */
   readonly comparedFromOffset: Offset | null
   readonly flushedOffset: Offset
   /** How far this log, or any leader from which it has batches, was compacted. */
@@ -39,6 +45,7 @@ export function checkPoint(point: PartitionPoint, log: StandbyLog): PointCheck {
   // A compaction beyond the cut may have dropped a record for a later one, or applied the outcome of a transaction that was open at the
   // cut.
   if (log.compactedBelow > lastStableOffset) return impossible('was compacted before it was copied')
+  // Records that the leader could not compare may differ from those of the cut, so they count as missing.
   if (Math.max(log.localLogStartOffset, comparedFromOffset) > startOffset)
     return impossible('had records deleted before they were copied')
   if (!endsAsPoint(point, log)) return impossible('has lost committed records')

@@ -55,11 +55,13 @@ export function planRun(
   { dueMs, nowMs, countMax }: DueRun,
 ): RunPlan {
   let nextMs = nextTime(dueMs)
+  // The runs after `dueMs` that are due too. An interval (`everyMs`) allows computing their number, but a cron pattern does not.
   let laterCount = 0
   if (everyMs !== null) laterCount = Math.floor(nowMs / everyMs) - Math.floor(dueMs / everyMs)
   else while (nextMs <= nowMs && ++laterCount < countMax) nextMs = nextTime(nextMs)
   const next = { dueMs: nextMs > nowMs ? nextMs : nextTime(nowMs), doneUntilMs: nowMs }
   const isTooLate = skipIfLateMs !== null && nowMs - dueMs > skipIfLateMs
+  // The first run that is at most `skipIfLateMs` late. It may lie in the future, and then no run is published.
   const runMs = isTooLate ? nextTime(nowMs - skipIfLateMs - 1) : dueMs
   return runMs <= nowMs
     ? { runMs, skippedCount: laterCount, next }

@@ -45,6 +45,7 @@ export class TargetBackoff {
   }
 
   onWriteFailed(partition: PartitionIndex, reason: string): void {
+    // Count at most one failure between two retries, however many partitions fail.
     if (this.failedPartitions.size === 0) this.#failedWrites++
     this.failedPartitions.set(partition, reason)
   }

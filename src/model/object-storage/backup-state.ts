@@ -141,6 +141,7 @@ export function isIntact(backup: BackupState): boolean {
   return isWhole(backup) && backup.damage === undefined
 }
 
+/** A random text that a client repeats in each attempt of a request. It ends the id of a new backup, so a retry finds the same backup. */
 export function newBackupToken(random: Random): string {
   const half = (): string =>
     random

@@ -20,6 +20,7 @@ export class Outages implements OutagePolicy {
     const nowMs = environment.clock.monotonicMs()
     const sinceMs = this.#sinceMs.get(key) ?? nowMs
     this.#sinceMs.set(key, sinceMs)
+    // A backup fails after `stallTimeoutMs` without progress, so leave the partition out well before that.
     return nowMs >= sinceMs + Math.min(PATIENCE_MS, settings.backup.stallTimeoutMs / 2)
   }
 

@@ -86,9 +86,12 @@ export async function takeUploadStep(
 }
 
 /**
- * Whether an erasure could remove a dead letter from this log without the next backup noticing. The first such removal raises
- * `compactedBelow`, which makes the next backup upload the partition again. The later removal of an earlier letter raises nothing, so from
- * then on no backup may build on this one's objects.
+ * Whether an erasure could remove a dead letter from this log without the next backup noticing. That backup must then not reuse this one's
+ * objects, because they would still have the letter.
+ *
+ * Erasing a key also removes its dead letters, which leaves no erasure marker in their log. The first such removal raises `compactedBelow`,
+ * the offset below which records may have been removed, and so makes the next backup upload the partition again. But a later removal of a
+ * letter below that offset raises nothing.
  */
 async function mayLoseLettersUnnoticed({ image }: BackupContext, { log }: LeaderRole): Promise<boolean> {
   if (log.compaction.compactedBelow <= log.logStartOffset) return false

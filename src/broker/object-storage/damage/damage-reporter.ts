@@ -55,6 +55,7 @@ export class DamageReporter {
     )
   }
 
+  /** The offsets of the partition that the metadata already lists as damaged or lost. */
   knownDamage(target: TopicPartition): OffsetRange[] {
     return untrustedRanges(partitionOf(this.#options.image(), target)?.remoteLog?.damage)
   }
@@ -71,7 +72,8 @@ export class DamageReporter {
 
   /**
    * Checks the objects with these offsets against the newest metadata, and resolves once any damage is recorded. It skips a partition that
-   * is being restored, which is one with a `source`.
+   * is being restored from a backup, which is one whose remote log has a `source`.
+   * @param readsRecords whether to read the records of each data object. Its size and its index are checked in any case.
    */
   async confirm(target: TopicPartition, ranges: readonly OffsetRange[], readsRecords = true): Promise<void> {
     const { topicId, partition } = target

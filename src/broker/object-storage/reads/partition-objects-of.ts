@@ -6,7 +6,11 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { PartitionIndex, TopicId } from '../../../model/ids.ts'
 import type { ObjectStores } from './object-stores.ts'
 
-/** Where a partition's objects are according to this image. During a restore, the older ones are still in the backup. */
+/**
+ * Where a partition's objects are according to this image. They are normally in the cluster's `own` store. While a restore from a backup is
+ * copying the partition, its remote log also has a `source`: the backup's directory, in the store that the restore names, where the older
+ * objects still are.
+ */
 export function partitionObjectsOf(
   stores: Pick<ObjectStores, 'own' | 'open'>,
   image: ClusterImage,

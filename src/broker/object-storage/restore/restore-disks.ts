@@ -12,6 +12,7 @@ import { activeBrokerIds, type RestoreContext } from './restore-context.ts'
 
 const REPORT_TIMEOUT_MS = 5_000
 
+/** `download`: the operator has asked to download all topics. `hasStore`: this cluster has an object store of its own. */
 type Options = Pick<RestoreState, 'download' | 'hasStore'>
 
 /** Asks the brokers for their free space. Leaves out those that are down, or that do not know it. */
@@ -27,7 +28,7 @@ export async function measureDisks({ peers, image }: RestoreContext): Promise<Di
 
 /**
  * Estimates how many bytes one broker must download for these steps. The partitions are not placed yet, so the estimate is an even share
- * plus the largest partition.
+ * plus the largest partition. A broker has at most one replica of each partition, which caps the estimate at `singleBytes`.
  */
 export function reservedBytes(image: ClusterImage, steps: readonly RestoreStep[], options: Options): number {
   const brokerCount = Math.max(1, placeableBrokerIds(image).length)

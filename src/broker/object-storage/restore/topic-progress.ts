@@ -73,6 +73,7 @@ export async function authorizeProgress(
       throwIfDenied(
         permissions.check('read', 'group', groupId) ?? permissions.check('read', 'topic', source.topic.name),
       )
+      // The records of a queue begin with `share-topic`, which has its options for the topic. Those can name a dead-letter topic.
       const [first] = records
       if (first?.type !== 'share-topic' || first.value === null) continue
       const config = queueConfigOf(context.settings.groups, context.image().groupConfigs.get(groupId))
@@ -90,6 +91,7 @@ export async function restoreTopicProgress(
   const refused = new Map<string, string>()
   let damage: string | null = null
   for (const partition of offsetsPartitions(source)) {
+    // `omitted` are offsets that were damaged when the backup was made, and so were left out of it.
     if (partition.omitted !== undefined) damage = `It lacks records of partition ${partition.partition}.`
     const groups = await readProgress(context, source, partition).catch((error: unknown) => {
       damage = messageIfOneOf(UNREADABLE, error)

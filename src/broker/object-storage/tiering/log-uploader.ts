@@ -83,6 +83,7 @@ export class LogUploader {
     let hasChecksumPass = false
     return (bytes, pass) => {
       hasChecksumPass ||= pass === 'checksum'
+      // The shares add up to 1: each pass counts a third, and sending also takes the third of a checksum pass that did not run.
       const share = pass === 'send' && !hasChecksumPass ? 2 / 3 : 1 / 3
       // Limit the waits after the scan, because a store ends a request that makes no progress.
       const waitMaxMs = pass === 'scan' ? undefined : this.#options.settings.remote.access.timeoutMs / 4
@@ -118,7 +119,8 @@ function logSource(
         offset,
         isolation: 'lastStableOffset',
       })
-      // An index that was rebuilt after a deletion knows only a later first offset, so the first report counts.
+      // A transaction is identified by `lastOffset`, the offset of its marker. If its first records are deleted and the log's index of
+      // aborted transactions is rebuilt, later reads report it with a later first offset. So keep the first report.
       for (const transaction of aborted)
         if (!byMarkerOffset.has(transaction.lastOffset))
           byMarkerOffset.set(transaction.lastOffset, transaction)

@@ -46,7 +46,9 @@ export class RemoteLogRepair {
   readonly #services: RepairServices
   #failureCount = 0
   #retryAtMs = Number.NEGATIVE_INFINITY
-  /** The last search for copies, and the replicas that it could ask. */
+  /**
+   * The last search for copies, and the replicas that it could ask. `count` is how often the lost ranges were retried, and sets the pause.
+   */
   #search: { readonly count: number; readonly atMs: number; readonly replicas: readonly number[] } | null =
     null
 
@@ -66,6 +68,7 @@ export class RemoteLogRepair {
       return false
     const search = this.#search
     if (damage.damaged.length > 0 || search === null) return true
+    // `hasUnaskedReplica`: a replica that may have a copy was down when the offsets were reported as lost. Search again once all are up.
     if (damage.hasUnaskedReplica && !this.#isReplicaDown) return true
     return (
       this.#nowMs >= search.atMs + backoffDelayMs(RECHECK, Math.max(1, search.count)) ||
@@ -117,6 +120,8 @@ export class RemoteLogRepair {
       else if (outcome !== null) replacements.push(outcome)
       wasReplicaDown ||= this.#isReplicaDown
       examined = { startOffset: Math.min(examined.startOffset, leaf.startOffset), endOffset: leaf.endOffset }
+      // `found` is a data object's entry, or the error of a damaged manifest. The size below such a manifest is unknown, so it ends the
+      // step.
       sizeBytes += found instanceof VltavaError ? STEP_BYTES : found.sizeBytes
       if (++objectCount === STEP_OBJECTS_MAX || sizeBytes >= STEP_BYTES) break
     }

@@ -1,4 +1,8 @@
-// Spreads the preferred leaders by reordering replicas, which copies nothing.
+// Spreads the preferred leaders by reordering replicas, which copies nothing. It changes a plan in memory: the first of a partition's
+// `synchronous` replicas is its preferred leader, and a broker's `leaders` counts the partitions that prefer it.
+//
+// A broker with a `restriction` gains no partitions: it is fenced, cordoned by an operator, or full. A full broker may still give up
+// partitions (`mayGiveUp`), but the other two keep theirs.
 import { type BrokerState, type Layout, mayGiveUp, meanOf, type PartitionState } from './layout.ts'
 
 /**

@@ -32,6 +32,7 @@ function areOtherCopiesKnown({ topics, brokers }: ObservedCluster): boolean {
   if (topics === null || topics.hidesTopics || topics.topics.some(({ offline }) => offline > 0)) return false
   return brokers.every((broker) => {
     const state = brokerState(broker)
+    // A fenced broker leads nothing, so its logs do not matter here. Any other broker that is not up may lead with a damaged log.
     if (state !== 'up') return broker.fenced
     const problems = 'problems' in broker.contact ? (broker.contact.problems ?? []) : []
     const isDamaged =

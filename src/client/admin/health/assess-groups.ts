@@ -1,4 +1,7 @@
-// The problems of consumer groups. No I/O.
+// Turns what a health check has observed into findings about consumer groups. It does no I/O.
+//
+// A *blocked* group is stalled because an open transaction holds its records back. It is reported with that transaction, and not again as
+// stalled. A *gap* is the reason why the check could not see all groups.
 
 import { plural } from '../../../base/number-text.ts'
 import type { Finding } from '../../../model/problems.ts'

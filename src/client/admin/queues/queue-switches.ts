@@ -25,12 +25,13 @@ export interface ConfigChange {
 
 export async function pauseQueue(call: Call, queue: string): Promise<void> {
   await switchOn(call, queue, PAUSE)
-  // After the lease, even a leader that does not respond has stopped. The client's sleeper may wake early.
+  // Once the lease has passed, even a leader that does not respond has stopped delivering. `call.pause` may return early, hence the loop.
   const lease = call.renewed(LEASE_WAIT_MS)
   while (!lease.isExpired && !call.isExpired) await call.pause(Math.min(lease.remainingMs, call.remainingMs))
   await awaitEffect(
     call,
     queue,
+    // `isPausing` means that the coordinator has the pause, but the leader of some partition may still deliver.
     ({ isPaused, isPausing }) => lease.isExpired && isPaused === true && !isPausing,
   )
 }
@@ -42,7 +43,8 @@ export async function switchOn(
   { config, field, feature }: Switch,
   others: readonly ConfigChange[] = [],
 ): Promise<void> {
-  // Any name can have configs, so a misspelt one would succeed.
+  // Fetch the queue first: group configs can be set for any name, so a misspelt one would succeed. A coordinator whose release lacks the
+  // switch leaves its field out of the response.
   if ((await fetchQueue(call, queue)).response[field] === undefined) throw olderNodeError(feature)
   await alter(call, queue, [{ name: config, value: 'true' }, ...others]).catch((thrown: unknown) => {
     const { code, message } = toVltavaError(thrown)

@@ -2,6 +2,9 @@
 // A loss matters only if the schema reads that part, or passes it on to consumers. Standard Schema cannot list a schema's fields, and a
 // transform can rename them. So the schema is run on a copy that has a getter in the place of each lost part, and the getter notes whether
 // it is called.
+//
+// A loss has one of three kinds. With `contents`, data is lost, such as the entries of a Map. With `method`, a function is left out. With
+// `item`, an undefined item of an array becomes null.
 import type { Loss } from './value-check.ts'
 
 /**
@@ -13,6 +16,7 @@ export function probeLosses(copy: unknown, losses: readonly Loss[]): (output: un
   for (const loss of losses) {
     const parent = valueAt(copy, loss.path.slice(0, -1)) as Record<string, unknown>
     const key = loss.path.at(-1)
+    // The lost part is the whole value, or its parent is no object in the copy. No getter can watch it, so the loss counts as noticed.
     if (key === undefined || Object(parent) !== parent) return () => loss
     const stored = parent[key]
     // The format has stored null for an undefined item of an array. Test that the schema accepts the undefined too.

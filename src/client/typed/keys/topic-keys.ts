@@ -250,6 +250,10 @@ export class TopicKeys {
     )
   }
 
+  /**
+   * The options of a send with an id. With `unique`, the id may be used again once its job has finished. `freeBelow` is only for brokers,
+   * which set it when they publish a delayed job.
+   */
   #jobOf({ unique }: SendWithIdOptions<unknown>, timing: DelayOptions, call: string): ItemOptions['job'] {
     const delay = hasDelayOptions(timing) ? resolveDelay(timing, this.client.context.environment, call) : null
     return { isUntilFinished: unique !== undefined, delay, freeBelow: null }
@@ -266,6 +270,7 @@ export class TopicKeys {
     const { headers, partition, dependsOn, retry } = options
     const item = this.itemOptionsOf(options, this.limitsOf(options, method), job)
     const isBatch = values.length > 1
+    // If the records may wait, their bytes are copied, because the caller could reuse its buffers meanwhile.
     const mayWait = isBatch || !this.#line.isClearFor('appends')
     const encodings: MaybeAsync<ProducerRecord>[] = []
     for (let i = 0; i < values.length; i++) {

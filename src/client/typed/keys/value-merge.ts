@@ -4,6 +4,13 @@
 // compares the function's result with it, and lists the untouched places, where the stored input should be put back.
 // Both assume that input and output correspond field by field. A schema need not keep to that, so merge-choice.ts tests each merge by
 // decoding it.
+//
+// For example, the input is `{ n: '1', old: true }`, and the schema parses `n`, does not know `old`, and has a default for `tags`. The
+// function gets `{ n: 1, tags: [] }`. If it changes nothing, there are three untouched places: `n` (`input`), `old` (`unknown`) and `tags`
+// (`default`).
+//
+// A *fingerprint* is a text that is the same for equal values. A `JsonNumber` is a stored number that is kept as text, because a JavaScript
+// number would round it.
 import { groupBy } from '../../../base/group-by.ts'
 import {
   fingerprint,
@@ -267,6 +274,7 @@ function hasUnknownFields({ stored, fields, isOpaque }: Part): boolean {
   return !isOpaque && fields !== undefined && Object.keys(stored as object).some((key) => !fields.has(key))
 }
 
+/** Whether a changed value of a transformed part may be in the form of the schema's output, and so may not be valid as its input. */
 function mayBeOutput({ stored, output }: Part, value: unknown): boolean {
   if (value === null || stored instanceof JsonNumber || isSameValue(stored, value)) return false
   if (typeof value !== 'object') return typeof value === typeof output

@@ -33,6 +33,7 @@ const VALUE_ERRORS: ReadonlySet<string> = new Set([
 /** Where the progress and the result of a job go. */
 interface Destination {
   readonly key: string
+  /** The id of the result's append, by which the leader recognizes the result of a repeated job as a duplicate. */
   readonly resultId: string
   readonly headers: Readonly<Record<string, string>>
 }

@@ -88,6 +88,7 @@ export function createDeliver(
     const delivery = new Delivery(record, raw, context)
     if (isQueue && raw.headers.length > 0 && ID_HEADER in record.headers)
       delivery.id = record.headers[ID_HEADER]
+    // `collectOutput` is set with `exactlyOnce`. It supplies the `tx`, whose sends are later committed with the record's offset.
     return context.collectOutput === undefined
       ? handler(delivery)
       : context.collectOutput((tx) => handler(Object.assign(delivery, { tx })))
@@ -180,6 +181,8 @@ export function toRecordHandler(parts: WorkerHandlerParts, deliverTyped: Deliver
     raw: ConsumerRecord,
     context: WorkerHandlerContext,
   ): Promise<never> => {
+    // An outage, such as a codec that is unavailable, is retried without counting as an attempt, so it is not reported. `isFinal` means
+    // that no retry follows this call.
     if (!context.isFinal && costsNoAttempt(thrown, context)) throw thrown
     const { partition, offset } = source
     // The cast is safe: only a batch can have the action "split", and the `onError` of a batch worker takes a FailedBatchAttempt.

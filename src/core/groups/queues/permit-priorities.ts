@@ -8,8 +8,8 @@ import { SHARE_PRIORITY_RATIO } from '../../../model/limits.ts'
 
 export class PermitPriorities {
   /**
-   * How many permits the most urgent partitions got while others waited. Each permit for the others subtracts SHARE_PRIORITY_RATIO, so the
-   * count is negative if they have had more than their part.
+   * How many permits the most urgent partitions got while others waited. At SHARE_PRIORITY_RATIO (9), it is the others' turn. Each permit
+   * that they get then subtracts 9, so the count is negative if they have had more than their part.
    */
   #overtakenCount = 0
   /** The most urgent priority among the waiting partitions; null unless they have several priorities. */

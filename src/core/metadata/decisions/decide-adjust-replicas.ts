@@ -118,7 +118,8 @@ function goalOf(
   const current = settledReplicationFactor(partition)
   const expected = expectedReplicationFactor(image, topic, facts.internalFactors)
   if (current >= expected || facts.pausedTopics.has(topic.topicId)) return current
-  // A cordoned broker takes no new replicas, and a drain is about to move its replicas away. So leave one broker free for each of them.
+  // An operator cordons a broker before a *drain*, which moves all of its replicas to other brokers. So leave one broker free for each
+  // replica that is on a cordoned broker.
   const leaving = nonObserverReplicas(partition).filter(
     (id) => image.brokers.get(id)?.cordoned === true,
   ).length
@@ -244,6 +245,8 @@ class Step {
     const { image } = this.#context
     const { leader, isr, elr, observers } = partition
     const { original, target: before } = partition.reassignment!
+    // An original replica is left out only if its broker is fenced, and a new one only if it is not in the ELR. The negative argument of
+    // `slice` keeps at most as many as the move adds.
     const unwanted = nonObserverReplicas({ replicas: before, observers })
       .filter((id) => {
         const { cordoned, fenced } = image.brokers.get(id)!

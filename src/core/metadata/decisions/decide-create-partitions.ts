@@ -44,6 +44,7 @@ export function decideCreatePartitions(
   const refusal = addedPartitionsRefusal(topic.name, topic.configs, topic.keyCheck)
   if (refusal !== null) throw new VltavaError('INVALID_PARTITIONS', refusal)
   const firstPartition = topic.partitions[0]!
+  // During a reassignment, `replicas` has both the old and the new replicas, so count the target.
   const firstPartitionReplicas = firstPartition.reassignment?.target ?? firstPartition.replicas
   const observersCount = firstPartition.observers.filter((brokerId) =>
     firstPartitionReplicas.includes(brokerId),
@@ -63,6 +64,7 @@ export function decideCreatePartitions(
     'operator',
     `an operator raised the partitions of ${topic.name} from ${existing} to ${totalPartitionsCount}`,
   )
+  // `synced` says that the partition's records are committed only once they are fsynced.
   const synced = config.flushMessages === 1
   const { topicId } = topic
   const records = placed.map((replicas, i) =>

@@ -68,6 +68,7 @@ export interface HeartbeatResponse {
 export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat): Decision<HeartbeatResponse> {
   const broker = registeredBroker(context, heartbeat)
   if (heartbeat.wantShutdown) return decideShutdown(context, broker, heartbeat)
+  // The broker epoch is the metadata offset of the broker's registration, so a broker is caught up once it has applied that offset.
   const unfencesBroker =
     broker.fenced &&
     heartbeat.wantUnfenced &&
@@ -243,6 +244,8 @@ function partitionChanges(
       partition.isr.some((member) => member !== brokerId && brokers.mayLead(member))
     const isElected = unfencesBroker && partition.leader === null
     const tail = isOffline ? null : reportedTail(target)
+    // Skip the partitions that stay as they are. An offline log matters only if its replica is in the ISR or the ELR. Any other log matters
+    // if it is damaged and another replica takes over, if the broker may be elected, or if crash recovery has truncated it.
     if (isOffline ? !isInIsrOrElr(partition, brokerId) : !isReplaced && !isElected && tail === null) continue
     const changed = changePartition({
       ...target,
@@ -252,6 +255,7 @@ function partitionChanges(
         ? brokerEligibilityWithOverride(context.image, { brokerId, serves: false, mayLead: false })
         : brokers,
       comparesLogs: isElected && needsComparison(context, partition, heartbeat),
+      // A distrusted replica leaves both the ISR and the ELR.
       distrusted: isOffline ? [brokerId] : [],
       cause: isOffline
         ? offlineCause
@@ -266,7 +270,10 @@ function partitionChanges(
   return records
 }
 
-/** Before a broker leads after an unclean start, its log is compared with those of the replicas that run. */
+/**
+ * Whether the election of a returning broker must wait until the replicas' logs are compared. It must if a comparison is pending already.
+ * It also must at the first unfencing after an unclean start, provided that another replica runs, and that every node supports comparisons.
+ */
 function needsComparison(context: DecisionContext, partition: PartitionImage, heartbeat: Heartbeat): boolean {
   const { image } = context
   if (awaitsComparison(image, partition)) return true

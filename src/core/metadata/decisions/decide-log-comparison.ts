@@ -118,6 +118,7 @@ export function electByComparison(
   const ends = describeLogEnds(
     [...logs, ...standbys].map((one) => ({ ...one, logEndOffset: one.log?.logEndOffset ?? null })),
   )
+  // The ELR members that the comparison has shown to lack committed records.
   const exposed = partition.elr.filter((brokerId) => distrusted.includes(brokerId))
   const finding = exposed.length === 0 ? '' : `, and [${exposed.join(', ')}] lack committed records`
   const cause = causeOf(context, 'unclean-restart', `the logs were compared${finding}; ${ends}`)
@@ -141,6 +142,7 @@ export function electByComparison(
     const best = longer ?? (base && withValidStart(partition, base, intact))
     return electAsOnlyIsrMember(change, best?.brokerId ?? inElr)
   }
+  // No intact ELR member can lead now, but some members are not exposed. Remove the exposed ones, and apply the ordinary rules to the rest.
   if (exposed.length < partition.elr.length) return changePartition(change)
   if (mayGrow) return null
   // Every ELR member lacks committed records. But they may have committed others on their own, beyond the high watermarks that they have
@@ -164,7 +166,10 @@ function intactElrLeader(
   return found?.longestTruncatedLog === null ? found.leader : null
 }
 
-/** Whether an unclean election or a forced recovery has given up this log, whose records must then not come back. */
+/**
+ * Whether an unclean election or a forced recovery has given up this log, whose records must then not come back. That is so if the replica
+ * has neither rejoined the ISR nor copied a record since that decision. A log with a `refusedLeader` is exempt.
+ */
 function isOverruled(partition: PartitionImage, replica: ReportedLog): boolean {
   return replica.log.refusedLeader === undefined && predatesAcceptedLoss(replica, partition)
 }
@@ -193,8 +198,10 @@ function lacksCommitted(
   witness: LogReport,
 ): boolean {
   if (witness.refusedLeader === brokerId) return true
+  // A witness proves nothing if it is empty, or if it ends before the partition's records in the object store or contradicts them.
   if (log === null || witness.isBehindObjects || lastEpochOf(witness) < 0) return false
   const offset = Math.min(witness.highWatermark, witness.logEndOffset) - 1
+  // The replica need not have a record that it has deleted, or that the object store has.
   if (offset < Math.max(log.logStartOffset, remoteLog?.range.endOffset ?? 0)) return false
   if (offset >= log.logEndOffset) return true
   const [own, committed] = [epochAt(log, offset), epochAt(witness, offset)]

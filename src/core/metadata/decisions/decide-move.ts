@@ -165,6 +165,7 @@ function moveVotes(context: DecisionContext, { targets, formers, facts: { quorum
   const [leaving] = formers
     .filter((id) => image.voters.some(({ nodeId }) => nodeId === id))
     .sort((a, b) => Number(isResponsive(a)) - Number(isResponsive(b)))
+  // Add a voter before removing one, unless the quorum is full and a former node can make room. Unresponsive former nodes leave first.
   if (newcomer !== undefined && (image.voters.length < VOTERS_MAX || leaving === undefined))
     return { ...decideAddVoter(context, { nodeId: newcomer, directoryId: null }, quorum), stage: 'votes' }
   if (leaving === undefined) return null
@@ -180,8 +181,8 @@ function moveVotes(context: DecisionContext, { targets, formers, facts: { quorum
 }
 
 /**
- * Step 4. The move is done once the former nodes that run have their consistent points. A standby is cordoned only if it was an ordinary
- * node before, so the move does not wait for a new standby that is making its first copy.
+ * Step 4. The move is done once the former nodes that run have their consistent points. Step 1 has cordoned them, which tells them from
+ * other standbys. So the move does not wait for a new standby that is making its first copy.
  */
 function makeStandbys(context: DecisionContext, { formers, facts }: Move): Step {
   if (formers.length > 0) return { stage: 'votes', records: addStandbyRecords(context, formers) }

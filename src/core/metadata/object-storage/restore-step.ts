@@ -178,7 +178,9 @@ function topicRecords(
           version: 1,
           range,
           source,
+          // The partition starts in this leader epoch, so batches of earlier epochs come from the backup.
           restoredEpoch: leaderEpoch,
+          // `kept` records that the operator has chosen to leave these records in the object store, and to have them read from there.
           ...(restore.history === 'in-place' && source?.download === false && { inPlace: 'kept' }),
         },
       },

@@ -74,6 +74,7 @@ function factorAfterMove(
 ): number {
   const synchronous = settledSynchronous(partition)
   const onTargets = synchronous.filter((id) => targets.includes(id)).length
+  // `requested` is a replication factor that the topic's owner has asked for, as opposed to the default.
   const isRequested = (topic.replication?.requested ?? null) !== null
   const current =
     isFirstStep && !isRequested ? synchronous.length : Math.max(onTargets, synchronous.length - onTargets)
@@ -105,7 +106,8 @@ function place(placement: Placement, { topic, partition, factor }: SizedPartitio
     return withMoreReplicas({ image, topology, partition: chosen, replicationFactor, candidates, loads })
   }
   const kept = settledSynchronous(partition).filter((id) => targets.includes(id))
-  // If a move is reversed, the observers are the replicas that the partition had before it.
+  // The first step prefers targets without a replica, so that the observers that somebody chose stay observers. Later steps prefer the
+  // observers: a move turns the former replicas into observers, so if the move is reversed, those are the replicas from before it.
   const [preferred, further] = isFirstStep ? [free, observing] : [observing, free]
   const synchronous = grow(grow(kept, preferred, factor), further, factor)
   if (synchronous.length < factor) {

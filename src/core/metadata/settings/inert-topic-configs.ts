@@ -1,6 +1,7 @@
 // The topic configs of Kafka that are stored and reported, but change nothing here. They are rows of TOPIC_SETTINGS.
 //
-// A `hint` tunes a part of Kafka that works differently here, and a `missing-feature` config belongs to a feature that Vltava lacks.
+// A `hint` tunes a part of Kafka that works differently here, and a `missing-feature` config belongs to a feature that Vltava lacks. A
+// config with `isHidden` is listed only for the topics that set it. With `acceptsLower`, a value below `min` stands for `min`.
 import { INT32_MAX } from '../../../model/id-schemas.ts'
 import { NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
 

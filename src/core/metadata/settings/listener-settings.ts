@@ -1,4 +1,7 @@
 // Named listeners; part of the table in node-settings.ts. src/server/listeners/ parses and checks the values.
+//
+// In a row, `fallback` is the default, and `form` selects how the value is normalized. With `isList`, a configuration file may give a list
+// instead of a string. `clusterWide` would require the same value on all nodes.
 
 const LIST_SETTING_BASE = { type: 'text', fallback: null, isList: true, clusterWide: false } as const
 

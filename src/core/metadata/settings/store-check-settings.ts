@@ -1,4 +1,7 @@
 // How often and how fast the objects in the store are checked; part of the table in node-settings.ts.
+//
+// In a row, `fallback` is the default, and `usedAs` names the component and the field that get the value. With `isLive`, a change needs no
+// restart. `clusterWide` would require the same value on all nodes.
 const DYNAMIC = { type: 'integer', isLive: true, clusterWide: false } as const
 const DAY_MS = 24 * 3_600_000
 

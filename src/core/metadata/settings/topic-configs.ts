@@ -1,5 +1,12 @@
-// Every topic config, with Kafka's names, and Kafka's defaults where those are safe. Validation and documentation are generated
-// from this table.
+// Every topic config, with Kafka's names, and Kafka's defaults where those are safe. Validation and documentation are generated from this
+// table.
+//
+// A row can have these marks:
+// - `since` names the gate of the metadata version that added the config. Any value but the default waits until every node supports it.
+// - `isDependent`: the config has an effect only together with another one of that version, so it need not wait itself.
+// - `inert`: the config is stored and reported, but changes nothing.
+// - `isHidden`: Kafka keeps the config internal or has removed it, so it is listed only for the topics that set it.
+// - `acceptsLower`: a value below `min` is accepted, and stands for `min`.
 
 import { VltavaError } from '../../../model/errors.ts'
 import { INT32_MAX } from '../../../model/id-schemas.ts'
