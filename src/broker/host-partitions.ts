@@ -71,6 +71,7 @@ export function hostPartitions(broker: ConnectedBroker, late: LateBinding): Host
     settings,
     directory,
     tasks,
+    // On a standby, this keeps changes of the logs from silently invalidating its point.
     pointGuard: broker.pointGuard,
     peers,
     brokerEpoch,
@@ -80,6 +81,8 @@ export function hostPartitions(broker: ConnectedBroker, late: LateBinding): Host
     followerLiveness,
     keyIndexes,
     isrProposer: new IsrProposer({ environment, controllerChannel, sleeper, brokerEpoch, counters }),
+    // A conflict is a leader that lacks committed records of another replica, and the heartbeat reports it to the controller.
+    // `mayBeRolledBack` means that this broker cannot rule out that its disk is an old copy, as after an unclean stop.
     conflicts: new LogConflicts({
       nodeId,
       environment,

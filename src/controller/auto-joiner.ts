@@ -64,6 +64,7 @@ export class AutoJoiner {
     const url = sender.url ?? this.#lastMessages.get(directoryId)?.url ?? null
     this.#lastMessages.delete(directoryId)
     this.#lastMessages.set(directoryId, { atMs, url, isNewcomer })
+    // Forget the directory that was heard least recently.
     if (this.#lastMessages.size > QUORUM_MEMBERS_MAX)
       this.#lastMessages.delete(this.#lastMessages.keys().next().value!)
 

@@ -80,8 +80,9 @@ export class BrokerHandlers {
 
   /**
    * Renews the broker's session, and commits what its report changes, such as its fencing. The same batch enables the journal or finalizes
-   * an upgrade, if that is due. A broker that reports `logConflicts` (a leader lacks records of another replica) learns whether this
-   * controller acts on them. A standby gets the controller's clock, by which its next report is dated.
+   * an upgrade, if that is due. A standby gets the controller's clock, by which its next report is dated.
+   * `logConflicts` names partitions whose leader lacks records of another replica. The controller can then stop the partition and compare
+   * the logs. `comparesLogs` tells the broker whether it does so on a leader's mere suspicion, which requires that every node supports it.
    */
   async brokerHeartbeat({ body, connection }: Call<typeof brokerHeartbeat>): Reply<typeof brokerHeartbeat> {
     const { controller } = this.#options
@@ -92,6 +93,7 @@ export class BrokerHandlers {
     sessions?.recordBrokerRequest(identity, connection)
     sessions?.heartbeat({ brokerId, brokerEpoch: body.brokerEpoch }, body)
     this.#options.replicaAdjuster.onHeartbeat(brokerId, body)
+    // A broker in a controlled shutdown may exit only once the others have applied the metadata that moves its leaders away.
     const appliedByOthers = sessions?.minAppliedOffsetExcluding(brokerId) ?? 0
     const isIncarnationRunning = (id: IncarnationId): boolean => sessions?.isAlive(id) ?? false
     const decide: DecideCommand<ResponseOf<typeof brokerHeartbeat>> = (context) => {

@@ -133,7 +133,8 @@ export class LineageGuard {
     else if (isVoteRequest(message)) this.#summaries.delete(from)
     if (summary !== undefined && isVoteRequest(message)) this.#checkCandidate(from, summary)
     if (!isLeaderMessage(message) || term < this.#options.driver.term || run.leaderTerm === term) return true
-    // A summary of a later term was taken after the message had been queued, and says nothing about the log that led.
+    // This is the first message of a leader in its term, so compare the histories. A summary is taken when its message is sent. If it has a
+    // later term, the sender's log may have changed since it led, so the message cannot be checked and is dropped too.
     if (summary !== undefined && (summary.term !== term || this.#isInConflict(from, summary))) return false
     run.leaderTerm = term
     this.#conflict = null

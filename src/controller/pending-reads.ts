@@ -1,4 +1,6 @@
-// Linearizable reads waiting for a majority to confirm that this node is still the leader (RAFT-31).
+// Holds the promises of the active controller's linearizable reads. A controller may have been replaced without knowing it, so such a read
+// waits until a majority has confirmed that this node still leads (RAFT-31). Raft knows each read by a number, and reports the confirmed
+// ones to `resolve`.
 import type { Clock, Timer } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 

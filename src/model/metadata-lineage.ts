@@ -81,6 +81,8 @@ export function lastPositionOf({ termEnds }: Lineage): MetadataPosition | null {
 
 /** Whether the log with this lineage certainly lacks the entry at `position`. Returns false if the lineage cannot tell. */
 export function lacksPosition({ base, termEnds }: Lineage, position: MetadataPosition | null): boolean {
+  // The lineage has no checksums up to the term of `base`. An entry of an earlier term must lie before `base`, so a higher index proves
+  // that the log lacks it.
   if (position === null || position.term === base.term) return false
   if (position.term < base.term) return position.index > base.index
   const end = termEnds.find(({ term }) => term === position.term)
@@ -95,6 +97,8 @@ export function lacksPosition({ base, termEnds }: Lineage, position: MetadataPos
 export function findConflictWithLeader(own: LogSummary, leader: LogSummary): MetadataPosition | null {
   if (lacksPosition(leader.lineage, own.committed)) return own.committed
   const checksums = new Map(leader.lineage.termEnds.map(({ term, checksum }) => [term, checksum]))
+  // The leader has every entry of its own term, so one that it lacks came from another leader of that term. For an earlier term, only a
+  // different checksum proves that.
   const hadOtherLeader = (end: MetadataPosition): boolean =>
     end.term === leader.term
       ? lacksPosition(leader.lineage, end)

@@ -21,6 +21,8 @@ const ELECTION_PAGE_REPLICAS_MAX = 10_000
 /** The leader epochs in one report. Logs that diverged before these epochs are compared as if they had nothing in common. */
 export const REPORTED_EPOCHS_MAX = 50
 
+// In a tiered partition, the old records are objects in the object store, and `isBehindObjects` compares the local log with those.
+// `refusedLeader` is set by a follower that had committed records which its last leader lacked, and so refused to truncate them.
 export const logReportSchema = struct({
   /** The first offset of the log, including the part in the object store. */
   logStartOffset: offsetSchema,

@@ -49,7 +49,7 @@ export interface ControllerChannelOptions {
 
 interface ControllerRequestOptions {
   readonly timeoutMs: number
-  /** A hard timeout. Unlike `timeoutMs`, it applies even while bytes are being transferred. */
+  /** A hard timeout. `timeoutMs` is extended while a slow network is still transferring bytes, and this limit is not. */
   readonly limitMs?: number
   /** Set this for a change that the broker repeats until it gets a response. The timeout then grows while commits are slow. */
   readonly isAdaptive?: boolean
@@ -68,6 +68,7 @@ export function knownControllers(
   image: ClusterImage,
 ): readonly ControllerAddress[] {
   const { voters, brokers } = image
+  // While the image lists no voters, every configured controller counts as one.
   const isVoter = (id: NodeId): boolean => voters.length === 0 || voters.some(({ nodeId }) => nodeId === id)
   const added = voters.filter(({ nodeId }) => !listed.some((known) => known.nodeId === nodeId))
   return [
@@ -156,6 +157,7 @@ export class ControllerChannel {
         return (await (options.isAdaptive ? this.#commitTimeout.run(minMs, send) : send(minMs))).body
       } catch (thrown) {
         lastError = toVltavaError(thrown)
+        // `limitMs` has expired while bytes were still flowing. The network is slow, but the controller is there, so the route is kept.
         if (isSlowNetworkTimeout(lastError)) throw lastError
         const moved = lastError.code === 'NOT_CONTROLLER' || lastError.code === 'CONNECTION_FAILED'
         if (moved || lastError.code === 'CONNECTION_LOST' || lastError.code === 'REQUEST_TIMED_OUT') {
@@ -193,8 +195,9 @@ export class ControllerChannel {
   }
 
   /**
-   * Rejects with CONNECTION_LOST when the channel closes or switches to a relay, so that a long wait does not hang. With
-   * `endsWithController`, it also rejects when another controller becomes active.
+   * Rejects with CONNECTION_LOST when the channel closes, or switches to a relay to the same controller, so that a long wait does not hang.
+   * @param endsWithController whether to reject also when another controller becomes active. It is set for a request whose adaptive timeout
+   * has grown, which would otherwise wait that long for the old controller.
    */
   #rejectOnCloseOrReroute<T>(
     promise: Promise<T>,

@@ -1,4 +1,8 @@
-// Serves the broker that takes a cut: holds the markers of this broker's coordinator, and notes where its partitions end.
+// Serves the requests of the broker that takes a cut. That broker first has every transaction coordinator *hold* the markers of new commits
+// and aborts. It then asks the leaders where their partitions end, and releases the holds. So no transaction has its marker below the cut
+// in one partition and above it in another.
+//
+// A hold ends by itself when its lease expires. `wasHeld` tells the caller whether the hold lasted until its release.
 import {
   cutPartitions,
   holdMarkers,
@@ -19,8 +23,10 @@ export function cutFeature(
       router.handle(holdMarkers, async ({ body }) => {
         await transactions.holdMarkers(
           body.holdId,
+          // Older releases limit `leaseMs`, so a longer lease has a field of its own.
           Math.max(body.leaseMs, body.longLeaseMs),
           body.partitions,
+          // The backup leaves these partitions out, so the hold does not wait for their markers.
           new Set(body.omitted.map(({ topicId, partition }) => partitionKey(topicId, partition))),
         )
         return { body: {} }
@@ -30,6 +36,7 @@ export function cutFeature(
       }))
       router.handle(cutPartitions, async ({ body }) => {
         await requireApplied(context, body.metadataOffset)
+        // A trial comes before the hold. It only finds the partitions that could not be cut now.
         if (body.isTrial)
           return { body: { cuts: [], unavailable: findUnavailable(context, body.partitions) } }
         return {

@@ -27,11 +27,13 @@ export function cutPartition(context: BrokerContext, target: Leadership): Partit
   try {
     const { log, bounds } = requireCurrentLeader(context, target)
     const { highWatermark } = bounds
-    // Take the remote log from the current image, which already shows the backup as running. The objects of an older range may already
-    // count as garbage.
+    // Take the remote log from the current image, which already shows the backup as running, so that its objects are kept for the backup.
+    // An older image may list objects that are about to be deleted as garbage.
     const { range, damage } = partitionOf(context.image(), target)?.remoteLog ?? {}
     const tiered = range?.manifest ? range : null
     const logStartOffset = Math.max(bounds.logStartOffset, range?.startOffset ?? 0)
+    // Only stable records are uploaded, so the last stable offset is at least the end of the objects, even if this leader does not know
+    // that yet.
     const lastStableOffset = Math.max(bounds.lastStableOffset, logStartOffset, tiered?.endOffset ?? 0)
     if (lastStableOffset > highWatermark)
       throw new VltavaError('OFFSET_NOT_AVAILABLE', 'The leader has yet to catch up with the object store.')

@@ -11,7 +11,7 @@ export interface DelayedFetchOptions {
   readonly maxWaitMs: number
   /** The lists that the fetch joins while it waits. A partition wakes the fetches in its list when it changes. */
   readonly waitLists: readonly ParkedFetches[]
-  /** Whether the caller has just found, without an `await` since, that the request cannot complete. */
+  /** Skips the first attempt. Set it if the caller has just found that the request cannot complete, and has not awaited anything since. */
   readonly isJustChecked?: boolean
 }
 

@@ -1,6 +1,7 @@
-// Handles the `read` API, a *point read*: a single read of one partition, without a consumer. It waits until this replica has the records
-// that the client's consistency token requires, and then reads. The response has one verdict for each position in the token, and has
-// records only if all verdicts are `met`.
+// Handles the `read` API, a *point read*: a single read of one partition, without a consumer. The request's `after` has the log positions
+// of the client's consistency token, such as those of its own writes. The read waits until this replica has committed them.
+// The response has one verdict for each position, and has records only if all verdicts are `met`. It has none either if a truncation has
+// removed the record before the start position; `divergence` then says where the logs last agreed. A read with `limit` 0 only waits.
 
 import { totalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -80,8 +81,8 @@ export class PointRead {
       } catch (error) {
         const remoteReads = (partition.leader ?? partition.follower?.replica)?.remoteReads
         if (remoteReads === undefined || error !== remoteReads.wouldWait) throw error
-        // The records are in the object store. While the read waits for them, it leaves the connection's queue of reads and holds no
-        // response memory, so that local reads can pass it.
+        // The first try has thrown `wouldWait`, because the records must be fetched from the object store. While the second try waits for
+        // them, it is outside the connection's queue of reads and holds no response memory, so that local reads can pass it.
         result = await remoteReads.withMemory(Math.max(request.maxBytes, FIRST_READ_BYTES), async () => {
           const page = await readNow(partition, { ...request, waitsForStore: true }, this.#options)
           return inTurn(() => Promise.resolve(page))

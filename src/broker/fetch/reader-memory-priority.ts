@@ -3,7 +3,11 @@ import type { ReadPriority } from './response-memory-budget.ts'
 /** A consumer loses the priority of caught-up consumers after this many responses that leave records unread. */
 const LAGGING_RESPONSES_MAX = 4
 
-/** The priority of a fetch session, or of a connection's sessionless fetches, when response memory is scarce. */
+/**
+ * The priority of a fetch session, or of a connection's sessionless fetches, when the memory for responses is scarce. Followers come first.
+ * Next are `tailing` consumers, which have recently read to the end of their partitions. All other consumers, including new ones, count as
+ * reading a `backlog`.
+ */
 export class ReaderMemoryPriority {
   readonly #isFollower: boolean
   #laggingResponseCount = LAGGING_RESPONSES_MAX

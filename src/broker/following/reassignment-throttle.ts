@@ -12,7 +12,10 @@ export interface ReassignmentThrottleOptions {
   readonly clock: Clock
   readonly image: () => ClusterImage
   readonly bytesPerSecond: () => number | null
-  /** Whether this broker is a standby that is still making its first copy. Only the standby knows, so only it throttles. */
+  /**
+   * Whether this broker is a standby that has had no point yet, and so is still making its first copy. All of its replicas are then
+   * throttled. The leaders cannot know this, so only the follower's side has the option.
+   */
   readonly isFirstCopy?: (() => boolean) | undefined
 }
 
@@ -33,7 +36,10 @@ export class ReassignmentThrottle {
     this.#options = options
   }
 
-  /** While false, no replica is throttled. After the limit is removed, this stays true until the budget has been reset. */
+  /**
+   * While false, no replica is throttled, and callers can skip the throttle. After the limit is removed, this stays true until the next
+   * check of a replica has passed that change on to the budget.
+   */
   get isOn(): boolean {
     return this.#options.bytesPerSecond() !== null || this.#budget.hasRateLimit
   }

@@ -54,14 +54,16 @@ export class CommitEpochs {
       const report = reports[i]
       const knownEpoch = partitionOf(registry.appliedImage, position)?.leaderEpoch ?? -1
       const leaderEpoch = Math.max(knownEpoch, report?.leaderEpoch ?? -1)
+      // Only the log end of the current leader counts. An offset beyond it does not refer to that leader's records.
       const isBeyondEnd = report?.leaderEpoch === leaderEpoch && position.offset > report.logEndOffset
       return { leaderEpoch, isBeyondEnd, isConfirmed: isFresh || isCommitted[i]! }
     })
   }
 
   /**
-   * Whether no other node need be asked: a replica on this broker has committed the records before the offset, and has no newer epoch than
-   * the metadata. Also true for offset 0 and for an unknown partition.
+   * Whether the epoch in this broker's metadata can be used without asking another node. That is so if a replica on this broker has
+   * committed the records before the offset, and its log has no newer epoch than the metadata. It is also true for offset 0 and for an
+   * unknown partition.
    */
   #isCommittedLocally(position: Position): boolean {
     const { registry } = this.#options

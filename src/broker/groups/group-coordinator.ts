@@ -82,7 +82,9 @@ interface OffsetsRead {
   /** null for all partitions. */
   readonly requested: PartitionSet | null
   readonly requireStable: boolean
-  /** Whether the response has no field for leader epochs. */
+  /**
+   * Whether the response has no field for leader epochs, so that the consumer cannot notice by itself that its offset's record was lost.
+   */
   readonly ignoresEpochs: boolean
 }
 
@@ -125,6 +127,7 @@ export class GroupCoordinator {
           memory: this.memory,
           histories: this.histories,
           waitBudget,
+          // Records of earlier leader epochs come from a standby's point or a backup. The shard removes the members that they name.
           restoredEpoch: Math.max(
             registry.appliedImage.recovery?.pointEpoch ?? 0,
             restoredEpochOf(partitionOf(registry.appliedImage, loader.role)?.remoteLog) ?? 0,
@@ -235,7 +238,9 @@ export class GroupCoordinator {
     return this.#shards.forKey(groupId).find(groupId)?.members.find(memberId)
   }
 
-  /** Whether an earlier group of this name left progress in a retry topic, through which replayed dead letters reach a group. */
+  /**
+   * Whether a group of this name, even a deleted one, has left progress in a retry topic, which brings replayed dead letters back to it.
+   */
   hasRetryProgress(groupId: string): boolean {
     return this.#shards.forKey(groupId).find(groupId)?.retryProgress.isEmpty === false
   }
@@ -356,8 +361,8 @@ export class GroupCoordinator {
   ): Promise<T> {
     const { clock } = this.#options.environment
     const partitions = requireStable ? requested : []
-    // First confirm that this broker is still the coordinator. A deposed one would return an offset that transactions have passed, and
-    // their input would be processed again.
+    // With `requireStable`, first confirm that this broker is still the coordinator. A deposed one would miss the offsets that transactions
+    // have committed at its successor, and the consumer would process their input again.
     if (partitions?.length !== 0 && this.#options.registry.appliedImage.topicIds.has(TRANSACTIONS_TOPIC))
       await this.#shards.forKey(groupId).confirmLeadership()
     const deadlineMs = clock.monotonicMs() + STABLE_OFFSETS_WAIT_MS

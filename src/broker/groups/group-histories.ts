@@ -46,6 +46,7 @@ export class GroupHistories {
     candidates: Iterable<HistoryCandidate<Extent>>,
   ): readonly { readonly series: GroupSeries; readonly extent: Extent }[] {
     const before = this.#series
+    // The ranks are: members and a history, only members, only a history, and neither.
     const ranked: HistoryCandidate<Extent>[][] = [[], [], [], []]
     for (const one of candidates)
       ranked[(one.hasMembers ? 0 : 2) + (before.has(one.groupId) ? 0 : 1)]!.push(one)

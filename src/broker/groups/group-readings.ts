@@ -55,6 +55,7 @@ export function probeGroup(
       const lags = positions.map(({ offset }, i) =>
         offset <= (measured[i]?.highWatermark ?? -1) ? measured[i]! : null,
       )
+      // The history watches these sums to tell whether a retry topic is in use: it is while it has a lag, or if its sum has changed.
       const retryEnds = new Map<TopicName, number | null>()
       for (const [i, { topic }] of positions.entries()) {
         if (!retryTopics.has(topic)) continue
@@ -117,8 +118,9 @@ function probeQueue({ topics }: ShareGroupView): Probe {
       stored.backoff += summary.backoffCount
       stored.finished += summary.endOffset - unfinishedCount(summary)
     }
-  // Two readings are comparable only if they have the same basis. The sums jump when a partition is added or gets its start offset, and
-  // when a topic is replaced.
+  // The history derives rates from the growth of `added` and `finished` between two readings. Those sums also jump when a partition is
+  // added or gets its start offset, and when a topic is replaced. `basis` changes in each of these cases, and readings with different bases
+  // are not compared.
   const basis = [partitionCount, stored.startedCount, ...topics.map(({ topicId }) => topicId)].join(' ')
   return {
     topics: topics.map(({ topic }) => topic),

@@ -37,13 +37,17 @@ export class GroupReplay implements Replay {
    */
   #restoredMembers: Map<string, Set<string>> | null = null
 
-  /** @param restoredEpoch batches of earlier leader epochs come from a backup */
+  /**
+   * @param restoredEpoch the first leader epoch after a restore of the cluster from a backup. Batches of earlier epochs come from that
+   * backup. With 0, no batch does.
+   */
   constructor(restoredEpoch: LeaderEpoch = 0) {
     this.#restoredEpoch = restoredEpoch
   }
 
   /** The members that a restore has brought back, and that no coordinator has removed yet. Call it after the last batch. */
   restoredMembersOf(groupId: string): readonly string[] {
+    // The log has no batch from after the restore, so all members come from the backup.
     if (this.#restoredMembers === null) return this.groups.get(groupId)?.memberIds ?? []
     return [...(this.#restoredMembers.get(groupId) ?? [])]
   }
@@ -72,8 +76,8 @@ export class GroupReplay implements Replay {
   }
 
   /**
-   * A member with a record after the backup no longer counts as restored. A native client rejoins with the id that it had, and must not be
-   * removed a second time.
+   * A member that has written a record since the restore no longer counts as restored. A native client rejoins with the id that it had in
+   * the original cluster, and the next load of the partition must not remove it again.
    */
   #forgetRestoredMembers(record: GroupRecord): void {
     const restored = this.#restoredMembers?.get(record.groupId)

@@ -13,8 +13,8 @@ const FIELDS = ['durationMs', 'lag', 'lagMs', 'backoff', 'added', 'finished', 's
 /** One measurement of a group. null stands for unknown. */
 export interface GroupReading extends Pick<GroupHistoryStep, 'lag' | 'lagMs' | 'backoff'> {
   /**
-   * For a queue, sums of offsets over its partitions. `basis` identifies the partitions that were summed, and two readings can be compared
-   * only if it is equal.
+   * For a queue, sums of offsets over its partitions. Their growth between two readings is the number of jobs that were added and finished.
+   * `basis` identifies the partitions that were summed, and two readings can be compared only if it is equal.
    */
   readonly offsets: { readonly basis: string; readonly added: number; readonly finished: number } | null
   /**
@@ -92,7 +92,9 @@ export class GroupSeries {
   onWrite({ topicId, partition, stateEpoch, state, attempts }: CountedWrite, topic: TopicName): void {
     const key = partitionKey(topicId, partition)
     const last = this.#lastWrites.get(key)
-    // Each attempt changes the state. So a write without a state has no attempts that an earlier write did not have.
+    // A write's attempts cannot be counted if its leader is too old to send them. Nor can those of a partition's first write here, whose
+    // totals may be from before this series. The step then reports no attempts at all. A write without a state does not spoil the step:
+    // each attempt changes the state, so that write has no attempts that an earlier one did not have.
     const hasUnknownAttempts =
       attempts === undefined || (last === undefined && attempts.succeeded + attempts.failed > 0)
     if (hasUnknownAttempts && state !== null) this.#counters.uncountedWrites++

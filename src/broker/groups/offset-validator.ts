@@ -43,7 +43,7 @@ interface OffsetValidatorOptions extends Pick<BrokerContext, 'environment' | 're
 interface Target extends TopicPartition {
   /** Whether the consumer neither sends nor validates epochs, and so cannot use one that its predecessor committed. */
   readonly ignoresEpochs?: boolean
-  /** The current leader epoch, if it may be ahead of the metadata. */
+  /** The partition's leader epoch as it was found for a commit. It can be newer than the one in this broker's metadata. */
   readonly currentEpoch?: LeaderEpoch | undefined
 }
 
@@ -57,7 +57,10 @@ export class OffsetValidator {
   readonly #sweepTimer: WakeTimer
   /** The latest leader epoch in which each offset was found to be valid. It is not stored, so a new coordinator checks again. */
   readonly #validInEpoch = new WeakMap<CommittedOffset, LeaderEpoch>()
-  /** The rewound offsets that no consumer has fetched yet. */
+  /**
+   * The rewound offsets that no consumer has fetched yet. A commit that names no member must not overwrite one, unless it is a reset.
+   * `hadMembers` says whether the rewind removed members. If it did, a fetch counts only while the group has a member again.
+   */
   readonly #unfetched = new WeakMap<CommittedOffset, { readonly hadMembers: boolean }>()
   #sweptTopics: ClusterImage['topics'] | null = null
 
@@ -114,6 +117,7 @@ export class OffsetValidator {
     isTransactional: boolean,
   ): Promise<OffsetCommitRequest> {
     const found = await this.#options.epochs.find(request.positions)
+    // A plain commit that names no member is a reset. It does not continue from the old offset, so that one needs no validation.
     const isReset = request.member === null && !isTransactional
     const targets = request.positions.map((entry, i) => ({
       ...entry,
@@ -205,7 +209,8 @@ export class OffsetValidator {
       const image = partitionOf(registry.appliedImage, target)
       if (stored === undefined || image === null || image.leader === null) continue
       const { committed } = stored
-      // A consumer that validates epochs reports the loss to its application, which may want to stop.
+      // Leave an offset that was committed with an epoch to its consumer, which reports a loss to its application. The exception is a
+      // classic member that ignores epochs, and has taken the offset over.
       if (committed.leaderEpoch >= 0 && !(target.ignoresEpochs && hasClassicMembers)) continue
       const validInEpoch = this.#validInEpoch.get(committed) ?? epochOf(committed)
       const isAtRisk = committed.offset > 0 || this.#mayHaveReadLostRecords(groupId, stored)
@@ -267,8 +272,10 @@ export class OffsetValidator {
   }
 
   /**
-   * Acts on the leader's report about one offset: accepts the offset, stamps it with an epoch, or rewinds it. Resolves to the delay before
-   * another attempt, or NEVER if the offset is settled.
+   * Acts on the leader's report about one offset, and resolves to the delay before another attempt, or NEVER if the offset is settled.
+   * An offset with an epoch is `valid` if the leader's log of that epoch reaches it, and otherwise needs a `rewind` to the end of that
+   * epoch. The verdict is `unknown` while the leader has no later epoch. An offset without an epoch gets the current one (`stamp`), unless
+   * it is above the high watermark (`beyond-end`).
    */
   async #apply(
     groupId: string,
@@ -289,6 +296,7 @@ export class OffsetValidator {
         return BEYOND_END_RETRY_MS
       case 'valid':
         if (this.#mayHaveReadLostRecords(groupId, stored))
+          // The offset stays as it is, but the members are removed, so that they read again from it.
           await this.#rewind(groupId, stored, { ...committed, storedInEpoch: leaderEpoch })
         this.#validInEpoch.set(committed, leaderEpoch)
         return NEVER

@@ -96,6 +96,7 @@ export class ShareGroupCoordinator {
     this.#shards = options.shards
     this.#gate = new VersionGate(options, SHARE_GROUPS)
     this.#jobControlsGate = new VersionGate(options, jobControl('Order by key, limits and jitter'))
+    // A test cluster can skip time, and the rate limits must count that time too.
     options.tasks.listenToSkips({
       onSkip: (skippedMs) => {
         for (const { groups } of this.#shards.active())
@@ -229,7 +230,10 @@ export class ShareGroupCoordinator {
     await this.#shards.forKey(groupId).shareGroups.reset(groupId, stamped, this.#callerOf(groupId, caller))
   }
 
-  /** Lets the group have state in the topics of these partitions before its first worker. Creates the group if needed. */
+  /**
+   * Lets the group have state in the topics of these partitions before its first worker has joined, so that jobs can be cancelled by then.
+   * Such a topic is *provisional*. Creates the group if needed.
+   */
   async addProvisionalTopics(
     groupId: string,
     partitions: readonly TopicPartition[],
@@ -293,6 +297,8 @@ export class ShareGroupCoordinator {
           permissions.check('read', 'topic', topic) ?? permissions.check('write', 'topic', deadLetterTopic)
         throwIfDenied(denial)
         if (
+          // The topic comes from the group's config, not from a worker's options. Someone could have set that config before the group
+          // subscribed, to get copies of records that they may not read.
           chosenBy === 'config' &&
           configExposesTopic(this.#options.authorizer, { groupId, topic, deadLetterTopic })
         )

@@ -60,8 +60,9 @@ export async function lookUpJobs(
   if (offsets.some((offset, i) => i > 0 && offset <= offsets[i - 1]!))
     throw new VltavaError('INVALID_REQUEST', 'The offsets must be ascending.')
   const role = context.registry.require(partitionKey(topicId, partition)).requireLeader()
-  // Confirm that this broker still leads. Otherwise it would report a job that its successor has stored as unknown.
+  // A deposed leader lacks the jobs that its successor has stored, and would report them as unknown. So confirm the leadership first.
   if (offsets.some((offset) => offset >= role.highWatermark)) await context.keys.leadership.confirm(role)
+  // `found` is undefined for a request by offsets. A timer or null has no record to describe.
   const found = id === null ? undefined : await findById(context, role, { key, id, send })
   return await context.inspector.admit(async () => {
     const view = await viewQueue(context, role, request)
@@ -73,8 +74,9 @@ export async function lookUpJobs(
 }
 
 /**
- * Finds the latest job with the id, or with `send`, the job of one delayed send.
- * @returns the offset of its record, its timer if it has no record yet, or null if there is no such job
+ * Finds the latest job with the id. Several jobs can have had one id in turn, so a request can name one delayed send in `send`, and then
+ * gets the job of that send.
+ * @returns the offset of the job's record, its timer if it has no record yet, or null if there is no such job
  */
 async function findById(
   context: JobLookupContext,
@@ -110,8 +112,8 @@ function delayedJob({ state, dueMs, sendId }: JobTimer): Job {
 }
 
 /**
- * The queue's state in the partition; null if the queue does not exist yet. If the topic has another regular queue, a missing or
- * provisional queue is probably a typo, so this throws GROUP_ID_NOT_FOUND.
+ * The queue's state in the partition; null if the queue does not exist yet. If the queue is missing or provisional, but the topic has
+ * another queue that is not, the name is probably a typo, so this throws GROUP_ID_NOT_FOUND.
  */
 async function viewQueue(
   context: JobsContext,
@@ -125,6 +127,7 @@ async function viewQueue(
     })
   const first = await view()
   if (first?.isProvisional === false) return first
+  // This asks the coordinators about all queues of the partition. Only the existence of a queue that is not provisional matters here.
   const [slowest] = await pollSlowestQueues(context, [role])
   if (!slowest || slowest.isProvisional) return first
   // Look again, because the queue that the coordinators have reported may be the requested one, whose first worker has just joined.
@@ -157,7 +160,8 @@ async function describeOffsets(
   if (first >= role.log.logEndOffset) return offsets.map(() => UNKNOWN)
   if (first >= role.highWatermark)
     throw new VltavaError('OFFSET_NOT_AVAILABLE', 'The job is not replicated yet; try again.')
-  // Jobs that an open transaction holds back are waiting too, but need a read of their own.
+  // `bound` is how far the queue may read. A job beyond it, which an open transaction holds back, is waiting too. One scan covers one side
+  // of that bound, and the first offset decides which.
   const isolation = first < role.bounds[bound] ? bound : 'highWatermark'
   const readable = offsets.filter((offset) => offset < role.bounds[isolation])
   const ranges = readable.map((offset) => ({ firstOffset: offset, lastOffset: offset }))

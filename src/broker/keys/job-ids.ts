@@ -88,6 +88,7 @@ export class JobIds {
   async findTimers(all: readonly JobItem[]): Promise<void> {
     const { image, environment } = this.#services
     const shared = this.#shared
+    // `strict` are the jobs with `unique` or a delay. Unlike a plain id, they fail if their timers cannot be looked up.
     const strict = all.filter(({ sendId }) => sendId !== null)
     if (strict.length > 0)
       await requireFinalized(
@@ -101,9 +102,10 @@ export class JobIds {
       (strict.length === 0 && nowMs < shared.plainIdsSkipUntilMs)
     )
       return
+    // `empty` remembers the partitions of the timer topic that had no delayed job for this topic, so that they are not asked again.
     if (shared.empty === null || nowMs >= shared.empty.untilMs)
       shared.empty = { partitions: new Set(), untilMs: nowMs + EMPTY_TIMERS_TRUST_MS }
-    // An item with a `freeBelow` is a due timer that is being published, so it is not compared with the timers.
+    // A request has a `freeBelow` only when a due timer publishes its job. That item would find its own timer, so it is not looked up.
     const items = all.filter(({ request }) => request.job?.freeBelow === null)
     const results = await requestJobTimers(
       this.#services,
@@ -122,6 +124,7 @@ export class JobIds {
       const item = items[i]!
       if (!(result instanceof VltavaError)) this.#timers.set(item, result)
       else if (item.sendId !== null) this.#errors.set(item, result)
+      // The lookup has failed for a plain id. For a while, requests with only plain ids skip it, so that they do not all wait for it.
       else shared.plainIdsSkipUntilMs = nowMs + EMPTY_TIMERS_TRUST_MS
     }
   }
@@ -180,6 +183,7 @@ export class JobIds {
    */
   decideByTimer(item: JobItem): Promise<ItemResult> | null {
     const { job, key } = item.request
+    // This item is no job, or is the job of a due timer, so no timer stands in its way.
     if (job?.freeBelow !== null) return null
     const freeBelow = (item.search!.original?.offset ?? -1) + 1
     const timer = this.#timers.get(item)
@@ -204,6 +208,7 @@ export class JobIds {
     const role = this.#role
     const { offset } = search!.original!
     const index = this.#services.registry.find(partitionKey(role.topicId, role.partition))?.keyIndex
+    // No erasure affects the records from `unerasedFrom` on.
     if (!index || offset >= index.unerasedFrom) return
     const marker = await index.latestErasure(key, { startOffset: offset + 1, endOffset: index.coveredBelow })
     if (marker === null) return
@@ -270,6 +275,10 @@ function isOwn({ sendId }: JobItem, timer: JobTimer): boolean {
   return sendId !== null && equalBytes(sendId, timer.sendId)
 }
 
+/**
+ * Whether the timer still holds its id. It does not if it was cancelled, or if the id has got a record since the timer was added.
+ * @param freeBelow the offset after the id's latest record; 0 if it has none
+ */
 function isPending(timer: JobTimer, freeBelow: Offset): boolean {
   return timer.state !== 'cancelled' && timer.freeBelow >= freeBelow
 }

@@ -20,6 +20,7 @@ export async function refuseKeysWithTimers(
   deadlineMs: number,
 ): Promise<(VltavaError | null)[]> {
   const { partition } = timers
+  // A listing has only the start of each key. So a long key is refused too if another key with the same start has a timer.
   const nameOf = (topicId: TopicId, key: Uint8Array): string =>
     `${topicId}/${toByteString(key.subarray(0, TIMER_LISTED_KEY_MAX_BYTES))}`
   const withoutTimers = new Set(erasures.map(({ topicId, key }) => nameOf(topicId, key)))

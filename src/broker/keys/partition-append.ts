@@ -70,7 +70,8 @@ export class PartitionAppend {
   /** Validates the items, and looks them up. */
   prepare(requests: readonly ItemRequest[], payload: Uint8Array, validate: ItemValidator): Promise<void> {
     this.#undecided = this.#validate(requests, payload, validate)
-    // A job is finished only once its result is stored, so results need the disk reserve as dead letters do (JOB-04).
+    // A full disk refuses writes, but keeps a reserve for those that let a queue finish its jobs. A job is finished only once its result is
+    // stored, so a batch with a job's result or progress may use that reserve (JOB-04).
     if (this.#role.isAnyDiskFull && this.#undecided.some(({ batch }) => isJobBatch(batch)))
       this.#services.requestDiskReserve(this.#role)
     if (this.#source === null || !this.#undecided.some(({ request }) => request.job !== undefined))
@@ -93,8 +94,9 @@ export class PartitionAppend {
   }
 
   /**
-   * Refuses the items with a failed condition unless the leadership is confirmed. The commit of any item of this request confirms it too.
-   * So a stored item waits for no extra round trip, and never overtakes the retry of an earlier item of its key.
+   * Refuses the items with a failed condition unless the leadership is confirmed. If this request has stored any item, the commit of that
+   * item is the confirmation, and no extra round trip is needed. That also keeps a key's items in order: an item is not refused here, and
+   * then retried, after a later item of its key was committed.
    */
   async #confirmFailedConditions(settled: Promise<unknown>): Promise<void> {
     try {
@@ -163,6 +165,7 @@ export class PartitionAppend {
     let count = 0
     for (const item of this.#undecided) {
       const scope = scopeOf(item)
+      // The decision depends on the accepted items, through its scope or through the log's end, so those must be appended first.
       if (this.#accepted.has(scope) || item.request.condition === 'end-offset') this.#appendAccepted()
       if (this.#blocked.has(scope)) this.#refuse([item], this.#blocked.get(scope))
       else if (item.search?.finish() === false) break
@@ -238,8 +241,8 @@ export class PartitionAppend {
   }
 
   /**
-   * Reports a conflict if the expected version is, or was, in this log. Otherwise it reports what is wrong with that version, for example
-   * that a failover has lost it.
+   * Reports a conflict if the expected version is, or was, in this log (the status `met`). Otherwise it reports what is wrong with that
+   * version, for example that a failover has lost it. The status is `behind` if this leader cannot tell yet.
    */
   #onVersionConflict(item: Item, latest: LatestEntry | null): void {
     const { condition, expectedOffset, expectedEpoch } = item.request
@@ -257,7 +260,8 @@ export class PartitionAppend {
       )
     else if (status !== 'met') this.#results[item.position] = blankResult(status)
     else {
-      // A key can become absent again, but it never returns to a version that was replaced (KEY-05).
+      // A key can become absent again, but it never returns to a version that was replaced (KEY-05). So only after such a replacement is it
+      // certain that a delayed attempt of this item will fail too.
       const isReplaced = condition === 'version' && latest !== null && latest.offset >= expectedOffset
       const conflict = this.#conflict(
         versionOffsetOf(latest),

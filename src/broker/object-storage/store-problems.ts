@@ -11,6 +11,7 @@ export interface StoreState {
 }
 
 export function* storeProblems({ probe, collector, temporaryUrl }: StoreState): Iterable<NodeFinding> {
+  // A copy of a cluster has the same prefix in the store, and only one of the two may change it. `refusal` says why this one may not.
   const refusal = probe.ownership?.refusal ?? null
   if (refusal !== null) yield { code: 'object-store-not-owned', ...refusal }
   const deletionRefusal = probe.deletionRefusal ?? collector.refused?.reason
@@ -21,6 +22,7 @@ export function* storeProblems({ probe, collector, temporaryUrl }: StoreState): 
       advice: `That is expected of a locked bucket, and the brokers try again later. ${deletionRefusal}`,
     }
   if (temporaryUrl !== null) yield temporaryStoreProblem(temporaryUrl)
+  // The garbage collector spares the objects that the metadata did not name at a forced recovery, or when an operator took the store over.
   if (collector.keptObjects > 0)
     yield {
       code: 'unknown-objects-kept',

@@ -1,6 +1,7 @@
-// Compares a follower's last batch with the leader's batch at that offset. Equal leader epochs usually prove that two logs are equal. But
-// a node whose disk was rolled back can use an epoch twice, for different records. A conflict of their metadata keeps two such
-// histories apart, until a forced recovery ends it. So a log from before a recovery is compared before it may join the ISR.
+// Compares a follower's last batch with the leader's batch at that offset. Equal leader epochs usually prove that two logs are equal. But a
+// node whose disk was restored from an old copy can use an epoch twice, for different records. Normally the nodes of two such histories
+// notice that their metadata differs, and do not replicate from each other. A forced recovery gives them the same metadata again. So a log
+// from before a forced recovery is compared before it may join the ISR.
 import { AssertionError } from '../../base/assert.ts'
 import type { BatchComparison } from '../../core/replication/partition-follower.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
@@ -13,7 +14,10 @@ import type { Peers } from '../cluster/peers.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 
-/** The checksum covers the producer and the timestamps too, so two histories do not end in the same batch by chance. */
+/**
+ * Compares the checksums of the two batches. They cover the producer and the timestamps too, so two histories do not match by chance.
+ * @returns `incomparable` if a batch is corrupt or deleted, or compaction may have changed the log; `failed` after any other error
+ */
 export async function compareLastBatch(
   peers: Pick<Peers, 'toBroker'>,
   leaderId: NodeId,
@@ -22,7 +26,8 @@ export async function compareLastBatch(
   const { topicId, partition, logEndOffset: endOffset } = log
   const range = { offset: endOffset - 1, endOffset, maxBytes: 1 }
   if (log.health.corruptRangeAt(range.offset) !== undefined) return 'incomparable'
-  // Compaction may have applied the outcome of a transaction whose marker a power loss has taken since.
+  // In a compacted log that has had transactions, an equal last batch proves too little. Compaction may have treated a transaction as
+  // committed, and a power loss may then have removed its marker. This log would keep records that the forced recovery has aborted.
   if (log.compaction.compactedBelow > 0 && log.producers.transactionsFlag.isSet) return 'incomparable'
   try {
     const request = { topicId, partition, ...range }

@@ -8,7 +8,10 @@ import type { NodeId, Offset } from '../../model/ids.ts'
 /** A produce request that waits for the high watermark, or with acks=1 the leader's fsync, to reach `endOffset`. */
 export interface PendingAck {
   readonly endOffset: Offset
-  /** Set for the broker's own writes, which take an error to mean that the leadership has ended. */
+  /**
+   * Set for the broker's own writes, such as a coordinator's. Their callers take any error to mean that the leadership has ended, so
+   * `failRequests` spares them.
+   */
   readonly isInternal?: true
   /** Called exactly once; null means success. */
   settle(error: VltavaError | null): void
@@ -51,7 +54,9 @@ export class PendingAcks {
     if (at >= 0) this.#pending.splice(at, 1)
   }
 
-  /** Fails the requests of clients, and keeps the broker's own writes. */
+  /**
+   * Fails the requests of clients, and keeps the broker's own writes. It is used when the leader's lease has expired, but its role goes on.
+   */
   failRequests(error: VltavaError): void {
     const pending = this.#pending.slice(this.#firstPendingIndex)
     this.#pending = pending.filter(({ isInternal }) => isInternal)

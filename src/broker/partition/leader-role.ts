@@ -228,6 +228,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   /**
    * Appends batches that `validate` has accepted, perhaps in an earlier event loop iteration.
+   * @param isPipelined whether the producer sent them while earlier batches were unacknowledged, which affects the check of their sequence
    * @throws VltavaError NOT_ENOUGH_REPLICAS, SERVER_BUSY, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, STORAGE_ERROR
    */
   appendValidated(
@@ -239,8 +240,9 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.#requireEnoughReplicas(acks)
     const { cpu, clock } = this.#options.environment
     if (usesLogAppendTime(this.#limits)) stampLogAppendTime(batches, Math.floor(clock.wallMs()), cpu)
-    // With 'replicate-first', followers can fetch a batch while its write is in flight. A leader that is alone in the ISR does not use
-    // that mode, because raising flush.messages would then commit a batch that is not written yet.
+    // The mode tells the log what the response waits for: the write ('ack-on-write') or the fsync (the other two). With 'replicate-first',
+    // followers can also fetch a batch while its write is in flight. A leader that is alone in the ISR does not use that mode. If
+    // flush.messages were raised meanwhile, the commit would need no fsync, and would include a batch that is not written yet.
     const modeForAll = this.#isr.length > 1 ? 'replicate-first' : 'ack-on-flush'
     const awaitsFlush = acks === -1 || (acks === 1 && this.stateMachine.commitsOnOwnFlush)
     return this.log.appendAsLeader(batches, this.leaderEpoch, {

@@ -64,7 +64,10 @@ export interface ReadRequest extends ReadLimit {
   readonly isolation: ConsumerBound | 'logEndOffset'
   /** Exclusive. Stops the read before the bound of `isolation`. */
   readonly endOffset?: Offset
-  /** Whether to wait for the object store. The caller must then hold nothing that local reads need. Default false. */
+  /**
+   * Whether to wait for records that must be fetched from the object store. The caller must then hold nothing that local reads need, such
+   * as response memory. By default, such a read gets only what is cached, and throws if it would have to wait.
+   */
   readonly waitsForStore?: boolean | undefined
 }
 

@@ -22,7 +22,7 @@ export class BlockageTracker {
     return nowMs - atMs > EXPIRY_MS ? null : { detail, forMs: Math.floor(atMs - sinceMs) }
   }
 
-  /** A change of the cause does not restart the time. */
+  /** Called when a fetch has got none of the waiting records, with the cause in words. A change of the cause does not restart the time. */
   record(detail: string): void {
     const atMs = this.#clock.monotonicMs()
     const sinceMs = this.current === null ? atMs : this.#latest!.sinceMs

@@ -25,7 +25,7 @@ const IDLE_MS = 60_000
 /** Erasures that follow each other this closely share a pass. It is also the pause after a failure. */
 const PAUSE_MS = 5_000
 const LOAD_TIMEOUT_MS = 10_000
-/** Removals within this time count as one, at the later time. */
+/** `check` reports when errors were removed. To save memory, the removals of one such period are remembered as a single one at its end. */
 const REMOVAL_PERIOD_MS = 60_000
 /** Forgetting an older period only makes `check` report a later time. */
 const REMOVAL_PERIODS_MAX = 1_024
@@ -167,7 +167,9 @@ export class JobErrorEraser {
 
 /**
  * A text that changes whenever more records of the log may have been erased, so that it needs another pass. Undefined for a log that can
- * have no erased records.
+ * have no erased records. `markersBelow` grows when a further erasure marker may have been committed, because the key index knows that no
+ * record from `unerasedFrom` on is erased. Letters are removed without a marker, by a rewrite of their segment or by retention, so for them
+ * the text also has the number of such rewrites and the log start.
  */
 function versionOf(partition: Partition): string | undefined {
   const { keyIndex, log, highWatermark } = partition

@@ -1,4 +1,5 @@
-// Ends the backoffs of a share partition at an operator's request, whether or not a worker runs.
+// Serves an operator's request to retry jobs now. A job that has failed waits in the state `backoff` until its next attempt. This ends that
+// wait for the job at one offset, or for all jobs of the share partition if the offset is null. It works whether or not a worker runs.
 
 import type { SharePartitionState } from '../../core/queues/share-partition.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -18,7 +19,8 @@ export async function retryJobs(
       ({ state, firstOffset, lastOffset }) =>
         state === 'backoff' && firstOffset <= last && lastOffset >= first,
     )
-  // The stored state counts too: an earlier attempt of this request may have changed only the memory.
+  // Without a backoff, the share partition need not be loaded. Check the state that the coordinator has stored too: an earlier attempt of
+  // this request may have ended the backoffs only in memory.
   if (
     !(await viewSharePartition(context, request).then((view) =>
       [view.current, view.stored()].some(hasBackoffs),

@@ -27,6 +27,7 @@ interface CachedRead extends Pick<UnerasedRead, 'checkedBelow'> {
   readonly batches: readonly ReadBatch[]
   readonly isolation: IsolationLevel
   readonly readAtMs: number
+  /** The cache of the partition that made this read. An eviction by the broker's budget removes the read from it. */
   readonly owner: Set<CachedRead>
   sizeBytes: number
 }

@@ -44,7 +44,10 @@ export interface ShareFetchRequest {
   readonly abandoned?: AbandonedFilter | undefined
   /** Whether the member has no use for erasure markers. */
   readonly skipsErasures?: boolean | undefined
-  /** Whether the broker repeats the member's fetch on its behalf, to save a round trip. The member's next fetch completes this one. */
+  /**
+   * Set on a fetch that the member has not sent. After a response, the broker can repeat the member's fetch on its behalf, and so send
+   * further jobs without a round trip. Such a fetch ends when the member's own next fetch arrives.
+   */
   readonly isPush?: boolean
 }
 
@@ -66,7 +69,7 @@ export interface ShareFetchResult {
   readonly hasMore: boolean
   /** Whether a partition has an abandoned record whose next delivery is the last one allowed. */
   readonly hasLastAttempts?: boolean
-  /** Whether permits are set aside for the member's remaining slots. */
+  /** Whether permits are set aside for the member's remaining slots, in the expectation that it will fetch again soon. */
   readonly expectsFetch?: boolean | undefined
   /** Why a partition delivers none of its waiting records. Of several such causes, this is the one that has lasted longest. */
   readonly blockage?: PartitionBlockage | undefined

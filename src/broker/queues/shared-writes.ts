@@ -86,6 +86,7 @@ export class SharedWrites {
     this.#delayed.delete(writer)
     this.startDelayed()
     if (!hasChanges) return
+    // Renew the other leases only in a busy queue, which is one with two changes within the time of a lease.
     const expectsJobs = nowMs - this.#changedAtMs < LEASE_MS
     this.#changedAtMs = nowMs
     const outdatedMs = nowMs - RENEWAL_INTERVAL_MS

@@ -50,7 +50,10 @@ export class UnerasedLog implements Pick<Replica, 'log' | 'hasEnded' | 'read'> {
     return read instanceof Promise ? read.then(filter) : filter(read)
   }
 
-  /** Whether an erasure may have been acknowledged since the read. */
+  /**
+   * Whether an erasure may have been acknowledged since the read. Its marker would lie at or after `checkedBelow`. It would also be
+   * committed, and so lie below the high watermark, and it cannot lie after the index's `unerasedFrom`, from which on no record is erased.
+   */
   isOutdated({ checkedBelow }: Pick<UnerasedRead, 'checkedBelow'>): boolean {
     const index = this.#hosted?.keyIndex
     return Boolean(index && checkedBelow <= index.unerasedFrom && checkedBelow < this.#role.highWatermark)
@@ -72,7 +75,8 @@ export class UnerasedLog implements Pick<Replica, 'log' | 'hasEnded' | 'read'> {
     }
     const markerOffsets = new Map<string, Offset>()
     let checkedBelow = fromOffset + 1
-    // A further round looks only at the newest markers. Starting over could starve the queue while keys are erased all the time.
+    // A new marker may be committed during a lookup, so repeat it until the result is current. Each further round looks only at the markers
+    // that have come since the last one. Starting over could starve the queue while keys are erased all the time.
     do {
       const lastChecked = checkedBelow - 1
       checkedBelow = this.log.logEndOffset

@@ -1,4 +1,6 @@
-// Loads a share partition for a change that a client requests, whether or not a worker runs.
+// Loads a share partition for a change that a client requests, whether or not a worker runs. The *host* is the object that serves a share
+// partition at the partition's leader. It loads the state from the queue's coordinator, and may be unloaded while no worker's session uses
+// it.
 import { VltavaError } from '../../model/errors.ts'
 import type { SharePartitionHost } from './share-partition-host.ts'
 import type { JobsContext } from './share-partition-view.ts'
@@ -16,7 +18,7 @@ export async function withLoadedHost<Result>(
   shares.load(request)
   const host = shares.findHost(request)
   if (host === undefined) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
-  // Without a session, the host would be unloaded during a slow load.
+  // Count as a session, so that the host is not unloaded during a slow load. This session has no member and holds no jobs.
   host.attachSession()
   try {
     while (host.loaded === null) {

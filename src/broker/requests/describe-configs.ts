@@ -104,6 +104,7 @@ export function topicConfigEntries(
       allowed: allowedValues(row),
       doc: row.inert === undefined ? row.doc : `Has no effect. ${row.doc}`,
       source: isDefault ? defaultSource : 'topic',
+      // Every topic config can be changed, except that a key index cannot be turned off.
       dynamic: setting !== KEY_INDEX || value !== 'true',
       hasEffect: row.inert === undefined,
     }
@@ -200,7 +201,8 @@ function describeClusterWideConfigs(image: ClusterImage): Response {
     configs: [...DYNAMIC_SETTING_NAMES, ...TOPIC_DEFAULT_NAMES].toSorted().map((name) => {
       if (isTopicDefault(name)) {
         const entry = topicDefaultEntry(image, name)
-        // A static value is not a setting of this resource, and must not be exported as one.
+        // A value from the brokers' own configuration counts as a default here. Otherwise an export of the cluster-wide configs would
+        // include it.
         return { ...entry, isDefault: entry.source !== 'all-brokers' }
       }
       const row = NODE_SETTINGS[name]

@@ -49,8 +49,8 @@ export class DescribeReplicasHandler {
   }
 
   /**
-   * A topic that is not tiered has objects after a restore. Its records are then `left` in the store, `kept` there on request, or
-   * `downloading`.
+   * A topic that is not tiered can still have records in the object store, because a restore reads them from there ("in place"). The result
+   * says what happens to them: they were merely `left` there, they are `kept` there on request, or the replicas are `downloading` them.
    */
   #inPlace({ topicId, partition }: PartitionLog): Pick<Tiers, 'inPlace'> {
     const topic = this.#registry.appliedImage.topics.get(topicId)

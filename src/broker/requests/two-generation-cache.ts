@@ -1,4 +1,7 @@
-/** An entry is evicted if it was not used while the newer generation filled up. */
+/**
+ * A cheap approximation of an LRU cache. Each use of an entry puts it into the new generation. When that is full, it becomes the old
+ * generation, and the former old one is dropped. So an entry is evicted if it was not used while one generation filled up.
+ */
 export class TwoGenerationCache<Value> {
   readonly #generationEntriesMax: number
   #newGeneration = new Map<string, Value>()

@@ -53,8 +53,8 @@ export function standbyFeature(options: StandbyFeatureOptions): StandbyFeature {
 
 /**
  * The metadata of this node's own controller, if the node is a standby and its broker has no metadata yet; otherwise null. After a restart,
- * that controller applies only the entries that it knew to be committed, which may not register this node yet. A stored point then shows
- * that the node is a standby.
+ * that controller applies only the entries that it knew to be committed, and those may not include this node's registration. The node then
+ * counts as a standby if it has a point on its disk.
  */
 function storedImageOf({
   nodeId,
@@ -97,8 +97,8 @@ async function describe(
       .map((id) => unreportedStatus(id, 'silent')),
     controllerId: null,
   }
-  // The wait is short, but the request's timeout is not. The search for a controller outlasts a short timeout, and a request that expires
-  // drops the route that the heartbeats use.
+  // Wait only briefly, but give the request a long timeout. A short one could expire just after a slow search for the controller, and a
+  // request that times out drops the connection to the controller, which the heartbeats use too.
   const timeout = { timeoutMs: CONTROLLER_TIMEOUT_MS }
   const forwarded = controllerChannel.request(describeStandbys, timeout, timeout).then((response) => {
     description = response

@@ -19,6 +19,7 @@ import type { WriteResult } from './timer-transaction.ts'
 
 /** Even with the longest keys, this number of items fits into the header of a request. */
 const ITEMS_PER_REQUEST_MAX = 200
+/** The job is appended like a send with an id. It has no condition on the version of its key, or on the end of the log. */
 const UNCONDITIONAL = {
   isIdGenerated: false,
   condition: 'none',
@@ -102,6 +103,8 @@ async function appendJobs(
         ...UNCONDITIONAL,
         key,
         batchBytes: batches[i]!.length,
+        // Earlier jobs with this id, whose records lie below `freeBelow`, have ended, and do not make this one a duplicate. A timer without
+        // `job` has no such offset, so there the id is free once every queue has finished the earlier job.
         job: { isUntilFinished: job === undefined, delay: null, freeBelow: job?.freeBelow ?? null },
       }))
       const request = { timeoutMs, partitions: [{ topicId, partition, currentLeaderEpoch: -1, items }] }

@@ -21,11 +21,13 @@ import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TransactionCoordinator } from '../transactions/transaction-coordinator.ts'
 
-/** Above the longest wait for a target. It matters only if a leader dies and its successor does not know of the transaction. */
+/**
+ * Longer than a transaction waits for a target topic. It matters only if a leader dies and its successor does not know of the transaction.
+ */
 const TRANSACTION_TIMEOUT_MS = 60_000
 /** Above the time for which a coordinator holds a request and waits for its write. */
 const REQUEST_TIMEOUT_MS = 8_000
-/** After this long, another id is initialized as well. It probably has another coordinator. */
+/** If an id is not ready after this long, another one is initialized as well. That one probably has another coordinator. */
 const INIT_PATIENCE_MS = 500
 const BACKOFF: Backoff = { baseMs: 50, maxMs: 1_000 }
 
@@ -81,8 +83,9 @@ export class PublisherPool {
   }
 
   /**
-   * Commits the publisher's transaction, and gives it back. After a slow response the markers may not be written yet, so the id is reset,
-   * which waits for them. If it throws, the outcome is unknown, and the caller must reset the publisher.
+   * Commits the publisher's transaction, and gives the publisher back. A coordinator waits only a limited time for the markers before it
+   * responds. So after a slow response they may not be written yet, and the id is reset, which waits for them. If this throws, the outcome
+   * is unknown, and the caller must reset the publisher.
    */
   async commit(publisher: Publisher): Promise<void> {
     const { clock } = this.#options.environment

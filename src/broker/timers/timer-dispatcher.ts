@@ -302,6 +302,7 @@ export class TimerDispatcher {
     for (const result of failed) this.#onWritten(result, null)
     this.#countPublished(stored, nowMs)
     for (const due of duplicates) {
+      // A job's id was taken, so it was not stored. That drops a single timer, and skips one run of a schedule.
       counts[due.successor === undefined ? 'dropped' : 'skippedRuns']++
       this.#countSkipped(due)
     }
@@ -357,6 +358,7 @@ export class TimerDispatcher {
     })
     const entries = ranked.sort((a, b) => a.rank - b.rank).map(({ entry }) => entry)
     const { schedules } = this.#log.index
+    // The round ends before the first schedule that exceeds its limit of schedules.
     let schedulesCount = 0
     const end = entries.findIndex(
       (entry) =>

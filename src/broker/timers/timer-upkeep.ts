@@ -61,12 +61,13 @@ export class TimerUpkeep {
   async #step(): Promise<number> {
     const { index, role } = this.#log
     const { topics } = this.#options.newestImage()
-    // The image includes the election of this leader, and so the creation of every target in its log.
+    // A target that the image lacks was deleted, and is not just too new: the image includes the election of this leader, and so the
+    // creation of every target in its log.
     const deleted = [...index.tables].filter(([topicId]) => !topics.has(topicId))
     let hasWorked = false
     for (const [topicId] of deleted) hasWorked = (await this.#dropTimers(topicId)) || hasWorked
     const [scattered] = index.scatteredBatches
-    // The timers of an open transaction are not in the index yet.
+    // Wait until the batch is below the last stable offset, because the timers of an open transaction are not in the index yet.
     if (scattered !== undefined && scattered < role.bounds.lastStableOffset) {
       await this.#rewriteBatch(index.scatteredBatches.shift()!)
       hasWorked = true
@@ -98,6 +99,7 @@ export class TimerUpkeep {
         reason: 'Their target topic was deleted.',
       })
     this.#reportedTargets.add(topicId)
+    // The table has the timers of one target. Those that could not be published are blocked, and the selection would skip them.
     table.unblockAll()
     const selection = new TimerSelection({ limit: TIMER_ROUND_MAX, isReadyOnly: true })
     table.select(selection)

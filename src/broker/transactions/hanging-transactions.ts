@@ -14,6 +14,7 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 import type { MarkerWriter } from './marker-writer.ts'
 import { identifyInCluster, type LookupOptions } from './transaction-lookup.ts'
 
+/** The coordinator epoch in an abort marker that an operator has ordered, and that no coordinator has written. */
 const OPERATOR_COORDINATOR_EPOCH = -1
 
 export interface HangingOptions extends LookupOptions {

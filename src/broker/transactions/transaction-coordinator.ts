@@ -83,6 +83,7 @@ export class TransactionCoordinator {
           memory: this.memory,
           counts: this.counts,
           allocateProducerId: () => this.#allocateProducerId(),
+          // A forced recovery may have lost the later epochs of the producer ids below this one, so those ids get no further epoch.
           firstProducerId: () => options.newestImage().recovery?.firstProducerId ?? 0,
         }),
     })
@@ -162,8 +163,11 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Delays the markers of new commits and aborts during a cut, and resolves once the earlier ones have all their markers (see
-   * `MarkerGate`). The shards must be loaded, because an earlier coordinator may have sent only some markers of a decision.
+   * Delays the markers of new commits and aborts during a cut, and resolves once the earlier ones have all their markers. No transaction is
+   * then ended in only some of its partitions. The hold lasts until `releaseMarkers`, or at most for `leaseMs`.
+   * @param partitions those of __transaction_state that the caller expects this broker to lead. Their shards must be loaded, because an
+   * earlier coordinator may have sent only some markers of a decision.
+   * @param omitted the partitions that the backup leaves out, and whose markers it does not wait for
    */
   async holdMarkers(
     holdId: string,
@@ -244,6 +248,7 @@ export class TransactionCoordinator {
     return {
       transactionalId: request.transactionalId,
       transition: (stored, ctx) => transition(stored, named, ctx),
+      // If the transaction has the partitions already, nothing is written. It does no harm if a deposed coordinator confirms that.
       maySkipWrite: true,
     }
   }

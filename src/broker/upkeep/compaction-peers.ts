@@ -60,7 +60,7 @@ export class CompactionPeers {
   cleanedByAllBelow(key: PartitionKey): Offset {
     const poll = this.#lastPolls.get(key)
     if (poll === undefined) return 0
-    // A change of the replicas raises the leader epoch.
+    // A poll is valid only in its leader epoch. A change of the replicas raises that epoch, so a new replica is not overlooked.
     const isCurrent = confirmedEpoch(this.#options.registry.find(key)) === poll.request.leaderEpoch
     return isCurrent ? poll.cleanedByAllBelow : 0
   }
@@ -71,6 +71,7 @@ export class CompactionPeers {
     const polls = new Map<PartitionKey, PartitionPoll>()
     const pollsByBroker = new Map<NodeId, PartitionPoll[]>()
     for (const hosted of registry.hostedPartitions) {
+      // The offset to which the other replicas must compact before this log can remove what has expired; null if nothing waits for them.
       const wantedBelow = hosted.log.compaction.awaitsRemovalBelow(nowMs)
       if (wantedBelow === null) continue
       const image = partitionOf(registry.appliedImage, hosted)

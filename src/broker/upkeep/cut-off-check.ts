@@ -52,11 +52,13 @@ export class CutOffCheck {
   tick(): void {
     const { environment, settings, lease } = this.#options
     const nowMs = environment.clock.monotonicMs()
-    // Ending locks cannot be undone, so a process that has stalled first gets the time to renew its lease.
+    // A stall, such as a long garbage collection, can let the lease expire although no other leader was elected. Stepping aside ends queue
+    // locks for good, so after a stall the broker first gets time to renew its lease.
     if (nowMs - this.#lastTickAtMs > STALL_MIN_MS)
       this.#graceEndMs = nowMs + settings.controllerRequestTimeoutMs
     this.#lastTickAtMs = nowMs
     lease.tick()
+    // The usual case, in which no partition needs a look. Without `coversAllPartitions`, the lease can still hold for single partitions.
     if (this.#cutOffSinceMs === null && (lease.coversAllPartitions || nowMs < this.#graceEndMs)) return
     this.#cutOffSinceMs ??= nowMs
     this.#checkPartitions()

@@ -66,6 +66,7 @@ export class LogCleaner {
   constructor(options: LogCleanerOptions) {
     this.#options = options
     this.#tasks = options.tasks.child()
+    // A test cluster can skip time. The poll and the erasures are then due at once.
     this.#tasks.listenToSkips({
       cleanUp: () => {
         this.#polledAtMs = Number.NEGATIVE_INFINITY
@@ -137,7 +138,8 @@ export class LogCleaner {
   async #eraseDue(run: TaskRun): Promise<void> {
     const { eraser, environment } = this.#options
     this.#erasedAtMs = environment.clock.monotonicMs()
-    // Dead letters come first: one that has omitted its key is easiest to recognize while its source still has the erased record.
+    // Dead letters come first. A letter that was written without its key is recognized most easily from its source record, which the
+    // erasure is about to remove.
     await this.#eraseLetters(run)
     for (const due of (await eraser?.findDue()) ?? []) {
       if (this.#tasks.isStopped || this.#isPausedForBackup) return

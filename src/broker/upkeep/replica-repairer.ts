@@ -84,7 +84,7 @@ export class ReplicaRepairer {
     for (const brokerId of this.#repairSources(partition))
       sources.set(brokerId, (offset) => this.#readFromReplica(brokerId, { ...request, offset }))
     // Do not use the store for records that a restore has downloaded. The download removed their aborted batches and producer ids, and the
-    // objects would bring those back.
+    // objects would bring those back. Such a partition has `inPlace` set, and its downloaded records count as compacted.
     const isDownloaded =
       partition.remote?.remoteLog.inPlace !== undefined && offset < partition.log.compaction.compactedBelow
     if (
@@ -98,8 +98,8 @@ export class ReplicaRepairer {
       try {
         const isRepaired = await partition.log.repair.repair(range, async (fromOffset) => {
           const batches = await source(fromOffset)
-          // A standby may have to give up its point for the repair. It does so only now that a source has responded, because a point with a
-          // corrupt range is better than none.
+          // The source may have compacted its batches beyond a standby's point, so a standby may have to give up its point for the repair.
+          // It does so only now that a source has responded, because a point with a corrupt range is better than none.
           await this.#options.pointGuard.beforeRepair(partition.key, offset)
           return batches
         })

@@ -50,8 +50,10 @@ export interface AddStandbysOptions extends TimeoutOptions {
 }
 
 /**
- * `AddStandbysOptions` if a call has `nodeIds`. In a user's mock of `add`, `Ids` is its own constraint. The result is then
- * `StandbyOptions`, so that a mock written for release 0.5.0 still compiles.
+ * Lets `add` take `{ nodeIds }` without breaking the mocks that users wrote for release 0.5.0, whose `add` took only `{ nodeId }`. Both
+ * `add({ nodeIds: [4, 5] })` and the mock `{ add: async ({ nodeId }) => {} }` must compile, and a plain union would reject the mock.
+ * In a call, `Ids` is inferred from `nodeIds`, and the result is `AddStandbysOptions`. In a mock nothing is inferred, so `Ids` is its
+ * constraint, `NonNullable<unknown>`, and the result is `StandbyOptions`.
  */
 type IfSeveral<Ids> = Ids extends unknown
   ? NonNullable<unknown> extends Ids
@@ -148,6 +150,7 @@ export class StandbyAdmin {
     requireNonNegativeInteger(nodeId, `${method}: the node`)
     await startCall(this.#context, rest, method).run(
       (call) => call.send(changeStandby, { nodeId, change }, CONTROLLER),
+      // The controller refuses a repeated `remove` or `promote` with this error, so it may mean that an unanswered attempt has succeeded.
       change === 'add' ? undefined : 'INVALID_REQUEST',
     )
   }

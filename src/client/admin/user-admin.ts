@@ -98,6 +98,7 @@ export class UserAdmin {
         : `the name must be text, got a value of type ${typeof name}.`,
       method,
     )
+    // Replacing a user's credentials by none deletes the user.
     const request = { name, mode: 'replace', credentials: [], removed: [] } as const
     await startCall(this.#context, options, method).run(
       (call) => call.send(alterUser, request, CONTROLLER),

@@ -6,13 +6,14 @@ export interface BrokerAddress {
   /** The broker expected at the URL; null for a bootstrap server, which may be any broker. */
   readonly brokerId: NodeId | null
   readonly fenced?: boolean
-  /** The named listener that the metadata came from. */
+  /** The named listener that the metadata came from. `isMissing` means that the broker has no listener of that name. */
   readonly listener?: { readonly name: string; readonly isMissing: boolean } | null
 }
 
 /**
- * Adds the setting to change to a failure to connect to an advertised address. Call it only for an address at which this client
- * has never found the broker: one that worked before is not the cause.
+ * Extends the error of a failed connection to a broker's advertised address by a hint, which names the setting to change. Call it only for
+ * an address at which this client has never found the broker: one that worked before is not the cause. A fenced broker is probably just
+ * down, so it gets no hint.
  */
 export function withAddressHint(thrown: unknown, { brokerId, fenced, listener }: BrokerAddress): unknown {
   const { code, message, cause } = toVltavaError(thrown)

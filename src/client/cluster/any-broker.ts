@@ -68,8 +68,8 @@ interface SilentBroker<C> {
 export class AnyBrokerSender<C extends RequestChannel = Connection> {
   readonly #options: AnyBrokerOptions<C>
   /**
-   * The addresses whose last attempt waited in vain: all if the cluster has a standby, and otherwise those of no running broker.
-   * They are tried last, or the timeouts of a lost region could use up every deadline before the turn of its survivor.
+   * The addresses whose last attempt waited in vain. They are tried last, because otherwise the timeouts of a lost region could use up
+   * every deadline before a surviving node is tried. In a cluster without standbys, the address of an unfenced broker does not stay here.
    */
   readonly #silent = new Map<string, SilentBroker<C>>()
 
@@ -125,7 +125,9 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
         const tlsFailure = tlsFailureCause(error)
         if (tlsFailure !== null) tlsFailures.push(tlsFailure)
         if (isStandby) continue
-        // With BROKER_FENCED, a broker that is cut off or starting sends its clients to any other.
+        // Once an ordinary broker has responded, even with an error, the standbys are skipped. BROKER_FENCED does not count: with it, a
+        // broker that is cut off or starting sends its clients to any other. An attempt without a response marks the address as silent if
+        // it has taken at least SILENCE_MIN_MS.
         if (isConnected && !NO_RESPONSE.has(error.code))
           hasOrdinaryResponse ||= error.code !== 'BROKER_FENCED'
         else if (args.deadlineMs - clock.monotonicMs() <= Math.max(0, remainingMs - SILENCE_MIN_MS))
@@ -167,13 +169,14 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
   /** The brokers to try, in order; those of equal priority are shuffled to spread the load. */
   #brokersInTryOrder(tryLast: ReadonlySet<NodeId>): BrokerAddress[] {
     const { connections, view, bootstrapUrls } = this.#options
-    // A standby that was fenced may have been recovered since.
+    // A fenced standby is still tried, because an operator may have recovered the cluster on it since.
     const known: readonly BrokerAddress[] = view
       .brokers()
       .filter(({ fenced, isStandby }) => !fenced || isStandby)
     if (view.standbys.length === 0) for (const { url } of known) this.#silent.delete(url)
     const bootstrap: readonly BrokerAddress[] = bootstrapUrls.map((url) => ({ url, brokerId: null }))
     const tryLastUrls = new Set([...tryLast].map((brokerId) => view.broker(brokerId)?.url))
+    // Lower ranks go first: 0 connected, 1 not connected, 2 in `tryLast`, 3 in reconnect backoff, 4 a standby, 5 silent.
     const rank = (address: BrokerAddress): number => {
       if (this.#isStandby(address)) return 4
       const connection = connections.connectedTo(address)

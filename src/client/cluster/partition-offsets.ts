@@ -79,7 +79,10 @@ export function fetchOffsets(
   })
 }
 
-/** Returns FENCED_LEADER_EPOCH if the response's leader epoch is outdated, since a deposed leader may report stale offsets. */
+/**
+ * Returns FENCED_LEADER_EPOCH if the client already knows a later leader epoch than `epoch`, since a deposed leader may report stale
+ * offsets. It is checked before the request and again after it, because newer metadata can arrive meanwhile.
+ */
 function staleLeaderError(
   { view }: Call,
   topic: TopicView,

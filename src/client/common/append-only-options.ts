@@ -17,7 +17,8 @@ export function refuseAppendOptions(options: unknown, call: string, log: Log): v
   if ('ifEndOffset' in options) throw misplacedOptionError(call, 'ifEndOffset')
   const { id, delay, at } = options as Readonly<Record<string, unknown>>
   if (id === undefined || !Object.hasOwn(options, 'id')) return
-  // Released programs may pass any object for its signal, such as a request or a job, and that may have an id of its own.
+  // Programs for earlier releases may pass any object that has a `signal` as the options, such as a request or a job. Its `id` has nothing
+  // to do with deduplication. So `id` is refused only if all other properties are options of a send too.
   if (!Object.keys(options).every((name) => SEND_ONLY_OPTIONS.includes(name))) return
   if (delay === undefined && at === undefined) throw misplacedOptionError(call, 'id')
   // Such a program may also pass its own object, such as a reminder, for its `at` or `delay`. So this is only a warning.

@@ -6,12 +6,14 @@
 // computes its result from their types. test/client/typed/released-calls.ts has the calls that must keep compiling.
 
 /**
- * A parameter of the type `[Given] extends [unknown] ? Expected : Expected & Inferred<Given, Fields>` takes `Expected`, and the compiler
- * infers two views of the argument from the branch that is never taken. A parameter of the type `Given` would accept misspelled options.
- * Each such parameter type is exported and spells this out, so that the declarations of a user's library can name it.
+ * Lets a method check its options against a fixed type, and still learn their exact type. A parameter of the type `Given` would do the
+ * latter, but would accept misspelled options. So the parameter has the type
+ * `[Given] extends [unknown] ? Expected : Expected & Inferred<Given, Fields>`. The condition is always true, so the argument must be
+ * `Expected`. Yet the compiler infers `Given` and `Fields` from the other branch. Each such parameter type is exported and spells this out,
+ * so that the declarations of a user's library can name it.
  *
- * `Given` is the argument's own type. `Fields` has its properties, and is never one of the caller's type parameters, so a condition on
- * it has an answer in generic code too. Of a union, `Fields` describes only one member.
+ * `Given` is the argument's own type. `Fields` has its properties, and is never one of the caller's type parameters, so a condition on it
+ * has an answer in generic code too. Of a union, `Fields` describes only one member.
  *
  * An optional parameter is a union with `undefined`, and the compiler would infer only one member of an argument such as
  * `isLater ? { delay } : undefined`. So options that may be left out are declared as a rest parameter.
@@ -34,7 +36,10 @@ export interface Absent {
   readonly '~absent': true
 }
 
-/** The type of an option, with `Absent` unless the options require it. */
+/**
+ * The type of the option `Name` in `Given`. For `delay`, it is `number` in `{ delay: number }`, includes `Absent` as well in
+ * `{ delay?: number }`, and is only `Absent` in `{}` and in a type with an index signature.
+ */
 export type OptionType<Given, Name extends string> = string extends keyof Given
   ? Absent
   : Name extends keyof Given
@@ -68,22 +73,32 @@ type SetBeside<Fields, Other extends string, Name extends string> = Name extends
     : never
   : never
 
-/** Refuses each of the options `Names` if both it and `Other` are certainly set. */
+/**
+ * Refuses each of the options `Names` if both it and `Other` are certainly set. With `Exclusive<Fields, 'delay', 'at'>`, `{ delay, at }`
+ * does not compile, unless one of the two may be undefined.
+ */
 export type Exclusive<Fields, Other extends string, Names extends string> = [
   SetBeside<Fields, Other, Names>,
 ] extends [never]
   ? unknown
   : { readonly [Name in SetBeside<Fields, Other, Names>]?: NotTogetherWith<Other> }
 
-/** `Options` if the argument has one of the options `Names`. Otherwise an object literal with those `Options` is refused. */
+/**
+ * Allows the `Options` only if the argument also has one of the options `Names`. For example, `{ delay, timerId }` compiles. In the literal
+ * `{ timerId }`, the compiler reports `timerId` as an unknown property.
+ */
 export type OnlyWith<Fields, Names extends string, Options> = [Names & keyof Fields] extends [never]
   ? unknown
   : Options
 
 /**
- * Accepts the options `All`. An object literal is checked against all of them, but a variable only against `Common`. The reason is that
- * `'10m'` in a variable has the type `string`, so only the running call can check it. This works because the compiler checks a literal
- * against the properties of both members of the union.
+ * Accepts the options `All`. An object literal is checked against all of them, but a variable only against `Common`. So the literal
+ * `{ delay: '10x' }` does not compile. The variable in `const options = { delay: '10m', signal }` does, although its `delay` has the type
+ * `string`, which only the running call can check. This works because the compiler checks a literal against the properties of both members
+ * of the union.
+ *
+ * `ifVersion` only stands for a property that `Common` lacks, as in the released `WithOptionalDelay`. It does not keep `ifVersion` out of a
+ * variable.
  */
 export type CheckedInLiterals<All extends Common, Common> =
   | All

@@ -21,6 +21,7 @@ export class ChangeNotifier {
     return this.#nextNotification.promise
   }
 
+  /** Resolves to the result of `work`, or to null once `isCancelled` is true. That is checked again after each `notify`. */
   async awaitUnlessCancelled<T>(isCancelled: () => boolean, work: Promise<T>): Promise<T | null> {
     let isDone = false
     const done = (): void => {

@@ -32,7 +32,10 @@ export class ConsistencyTokenWaiter {
     this.#options = options
   }
 
-  /** Whether the consistency token matches the topic's metadata. If not, a metadata update or `onRejected` follows. */
+  /**
+   * Whether the consistency token is known to match the topic's metadata. After a mismatch, the cached metadata may just be stale. So this
+   * returns false while fresh metadata is fetched, and then either checks again at the next call, or reports the token to `onRejected`.
+   */
   isValidFor(topic: TopicView): boolean {
     if (this.#tokenValidationState === 'unknown') {
       this.#validate(topic).catch((thrown: unknown) => this.#options.onRejected(null, toVltavaError(thrown)))
@@ -47,6 +50,7 @@ export class ConsistencyTokenWaiter {
     return true
   }
 
+  /** Sends a read of no records, to which the replica responds once it has the token's records. The partition may be fetched after that. */
   awaitReplicaCatchUp(pending: PendingPartitionRequest, broker: BrokerView, topic: TopicView): void {
     const { context, tokenPositions, isolation } = this.#options
     const { partition } = pending.state

@@ -30,11 +30,13 @@ export class RefCountedResponseBuffer {
     this.#recycle = null
   }
 
+  /** Returns whether this is the first reference. */
   retain(): boolean {
     this.#references++
     return this.#references === 1
   }
 
+  /** Returns whether this was the last reference. */
   release(): boolean {
     this.#references--
     return this.#references === 0

@@ -155,7 +155,10 @@ export class PartitionState {
 
   /** Partitions are requested in this order, so that those with records cannot starve the others. */
   fetchOrder = 0
-  /** The set of changed partitions of the fetch session that has this partition's request. `markChanged` adds `key` to it. */
+  /**
+   * Set while a fetch session includes this partition. `changed` is that session's set of the partitions that its next fetch must look at
+   * again, and `markChanged` adds `key` to it.
+   */
   sessionWatch: { readonly changed: Set<PartitionKey>; readonly key: PartitionKey } | null = null
   #planQueue: { add(state: PartitionState): void } | null
   #isPaused = false
@@ -264,11 +267,15 @@ class FetchReplicaSelector {
     return broker
   }
 
+  /** Whether `choose` should be called again. */
   isChoiceOld(nowMs: number): boolean {
     return nowMs >= this.#reviewAtMs
   }
 
-  /** Whether a metadata refresh is due because no preferred replica is in sync. False during a fallback to the leader. */
+  /**
+   * Whether a metadata refresh is due because no preferred replica is in sync. The preferred replicas are those that the consumer's option
+   * `readFrom` selects. False during a fallback to the leader.
+   */
   lacksPreferredReplica(context: ReplicaSelectionContext): boolean {
     return context.nowMs >= this.#useLeaderUntilMs && lacksPreferredReplica(this.#partition, context)
   }

@@ -122,6 +122,8 @@ export class RecordDelivery {
       try {
         const { slice, records } = this.#decodeBatch(current)
         if (slice.nextOffset > slice.firstOffset) this.#advancePosition(current, slice.nextOffset)
+        // With `causal`, a slice can have no records. It is skipped, unless it reaches the end of the partition, for which the
+        // application's loop may be waiting.
         if (records?.length !== 0 || slice.nextOffset === slice.highWatermark)
           return new ConsumerBatch(slice, this.#options.context.environment.cpu, records)
       } catch (thrown) {
@@ -153,6 +155,8 @@ export class RecordDelivery {
     if (this.#currentBatch === null) return
     const { topic, dequeued } = this.#currentBatch
     this.#currentBatch = null
+    // Wake the fetcher if memory was freed. With `causal`, it fetches a partition only once that has no buffered records, so wake it then
+    // too.
     const isDrained = this.#causalSplitter !== null && !dequeued.state.position.hasBufferedRecords
     if (topic.subscription.returnBatchToBuffer(dequeued) || isDrained) this.#fetcher.wake()
   }

@@ -47,6 +47,10 @@ export interface TopicFetchOptions {
   readonly tokenPositions: TokenPositions
   readonly onProgress: () => void
   readonly onFatal: (error: VltavaError) => void
+  /**
+   * For a group consumer. A truncated log fails a partition only once this confirms that the consumer is still a member, because a forced
+   * recovery on a standby truncates the logs and also removes the members.
+   */
   readonly confirmMembership?: ConfirmMembership | undefined
 }
 
@@ -152,6 +156,7 @@ export class TopicFetch {
         this.#topicView!,
       )
     if (!this.#options.options.causal) return due
+    // With `causal`, skip a partition that has buffered records, or whose next record waits for one that it depends on (`blockedOn`).
     return due.filter(({ position, blockedOn }) => blockedOn === null && !position.hasBufferedRecords)
   }
 

@@ -62,8 +62,8 @@ export class ReplayLock {
   }
 
   /**
-   * The member as which a replay commits offsets in the topic's progress group. null for the progress groups of single sources, in which a
-   * replay commits without being a member.
+   * The member as which a replay commits offsets in the topic's progress group. A replay also commits in a further group for each source,
+   * which is the topic and group that a letter failed in. It is no member of those groups, so the result is null for them.
    */
   memberIn(groupId: string): { readonly memberId: string; readonly memberEpoch: number } | null {
     return groupId === this.#groupId

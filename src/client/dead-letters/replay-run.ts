@@ -58,6 +58,8 @@ export class ReplayRun {
   #started = 0
   #heldBack: MaybeHeldBack = {}
   readonly #destinations = new Map<string, number>()
+  // `staysPending`: the single letter could not be recorded as done. `expired`: the records that were deleted while pending.
+  // `unrecognized`: the records without dead-letter headers.
   readonly #result = { count: 0, hasMore: false, staysPending: false, expired: 0, unrecognized: 0 }
   readonly #unrecognizedAt: DeadLetterPosition[] = []
 
@@ -96,7 +98,7 @@ export class ReplayRun {
       })
     if (failure === null) return result
     if (this.#started + expired + unrecognized === 0) throw failure
-    // The progress may have passed what the result would have reported, so the error reports it.
+    // The run has failed midway. Its commits have moved the progress, so no later call would report those letters. The error does.
     const reason = failure.code === 'ABORTED' ? 'The call was aborted by its signal.' : failure.message
     const report = describeReplay(result, this.#plan.action === 'skip' ? 'skip' : 'replay').join(' ')
     throw new VltavaError(failure.code, `${reason} Until then: ${report}`, {
@@ -123,13 +125,18 @@ export class ReplayRun {
         await this.#runPartition(scan, scanned, scanned.committedOffset, scanned.endOffset)
   }
 
-  /** Scans the pending records before the letter too: only they show whether the progress may pass it. */
+  /**
+   * Replays or skips the one letter at this position. It scans the records from the progress up to that letter too, because the progress
+   * may move past the letter only if no earlier letter is pending.
+   */
   async #runOneLetter(scan: LetterScan, { partition, offset }: DeadLetterPosition): Promise<void> {
     const scanned = scan.partitions[partition]!
     const { logStartOffset, committedOffset, endOffset } = scanned
+    // An open transaction keeps the scan from reading beyond `endOffset`.
     if (scanned.isHeldBack && offset >= endOffset)
       throw new VltavaError('OFFSET_OUT_OF_RANGE', describeHeldBack([{ partition, offset: endOffset }]))
-    // Scan on past the letters that were already done out of order. They may be all that is left, and the group's lag must then reach 0.
+    // A letter that was done out of order has a *mark*, which is stored with the committed offset. Scan on past the marked letters: they
+    // may be all that is left, and the group's lag must then reach 0.
     const to = Math.min(endOffset, Math.max(offset + 1, marksEndOffset(scanned.marks)))
     if (offset >= logStartOffset && offset < endOffset)
       await this.#runPartition(scan, scanned, Math.min(committedOffset, offset), to)
@@ -196,7 +203,7 @@ export class ReplayRun {
   ): Promise<void> {
     const progress = this.#progress.copy()
     const staysPending = advance(progress, steps, nextOffset)
-    // The topic's group commits even if it has not moved: that commit fails if another replay has taken over.
+    // Commit the offset of the topic's group even if it has not moved, because that commit fails if another replay has taken over.
     const offsets = [
       [topicProgressGroup(this.#topic.name), progress.topicOffset] as const,
       ...Array.from(progress.sourceOffsets, ([group, offset]) => [group, { offset }] as const),

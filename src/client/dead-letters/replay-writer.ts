@@ -1,9 +1,9 @@
-// The transactions of one replay of dead letters. Each commits the copies of some letters together with the offsets that mark them as done.
-// All replays of a topic share one transactional id. Taking that id ends the transaction of a replay that crashed, and keeps a replay that
-// only seemed dead from committing. So the progress that is read afterwards is final.
+// Writes the transactions of one replay. A replay sends copies of dead letters to a destination topic, so that they are handled again. Each
+// transaction commits the copies of some letters together with the offsets that mark those letters as done, which are the *progress*.
 //
-// A replay sends copies of dead letters to a destination topic, so that they are handled again. The `ReplayLock` admits one replay at a
-// time for each dead-letter topic.
+// The `ReplayLock` admits one replay at a time for each dead-letter topic. In addition, all replays of a topic share one transactional id.
+// Taking that id ends the open transaction of a replay that crashed, and keeps a replay that only seemed dead from committing. So no
+// earlier replay can change the progress once `open` has returned.
 import { deferred } from '../../base/async/deferred.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -74,6 +74,8 @@ export class ReplayWriter {
     try {
       return await this.#unlessStopped(() => committing)
     } catch (stop) {
+      // The call was aborted, the lock was lost, or the commit has failed. The transaction gets a moment to end, and counts if it has
+      // committed after all.
       await this.#pool.close(STOP_GRACE_MS)
       const error = await committing.catch(toVltavaError)
       if (error?.code === 'TRANSACTION_OUTCOME_UNKNOWN') throw error

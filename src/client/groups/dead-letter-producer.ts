@@ -20,6 +20,7 @@ export class DeadLetterProducer {
     this.#producer = new FittingProducer(context.client)
   }
 
+  /** Throws if ACLs hide the dead-letter topic. It also throws if the topic is missing, unless the consumer has `waitForTopics`. */
   async checkTopic(): Promise<void> {
     const { client, options, log } = this.#context
     const { topic } = this

@@ -18,7 +18,8 @@ export class HandlerCall implements WorkerHandlerContext {
 
   get signal(): AbortSignal {
     const { owned, pending } = this.#delivery
-    // The task has moved on to a later record, whose signal this finished call must not share.
+    // A task can be reused for the next record of its batch. If that has happened, this call has finished, and gets a signal of its own
+    // instead of that of the later record.
     if (pending.offset !== this.#offset) {
       const finished = { ...pending, offset: this.#offset, abortController: null }
       this.#delivery = { value: null, owned, pending: finished }
@@ -32,7 +33,10 @@ export function toApplicationContext(call: HandlerCall): HandlerContext {
   return new Proxy(call, OWN_SIGNAL)
 }
 
-/** Makes `signal` an own property just before a spread or the like could tell the difference. */
+/**
+ * `{ ...context }` and `Object.keys(context)` see only own properties, and must include `signal`. These traps define it as an own property
+ * when such an operation begins, so a handler that only reads `context.signal` does not pay for that.
+ */
 const OWN_SIGNAL: ProxyHandler<HandlerCall> = {
   // The getter needs the call as its receiver, because a proxy has no private fields.
   get: (call, name) => Reflect.get(call, name),

@@ -80,7 +80,10 @@ export class Membership {
     this.#heartbeats.heartbeatNow()
   }
 
-  /** Whether a heartbeat that was sent at that time or later has succeeded. If not, it sends one. */
+  /**
+   * Whether a heartbeat that was sent at `sinceMs` or later has succeeded, which proves that the consumer was still a member after that
+   * time. If not, it sends one, so that the caller can ask again later.
+   */
   confirm(sinceMs: number): boolean {
     if (this.#confirmedAtMs >= sinceMs) return true
     this.heartbeatNow()

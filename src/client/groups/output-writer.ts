@@ -35,7 +35,8 @@ export class OutputWriter {
           output.fallback === null
             ? ignoreOutcome
             : (error: VltavaError | null): void => {
-                // The producer splits a batch until only records at fault fail. Later errors are those of the abort.
+                // Blame this record only if its own error has failed the transaction. The producer splits a refused batch until only the
+                // records at fault fail, and the errors of the other records are merely a result of the abort.
                 if (error === null || error !== tx.writes.failure || !RECORD_ERRORS.has(error.code)) return
                 // Without a timestamp from the handler, the worker's clock is at fault.
                 if (error.code !== 'INVALID_TIMESTAMP' || record.timestampMs !== undefined)

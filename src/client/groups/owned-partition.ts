@@ -70,6 +70,7 @@ export class OwnedPartition implements AssignedPartition {
   handlerFailureOffset: Offset = -1
   /** A seek to `target` that is postponed until reading reaches `fromOffset`, because earlier records must not be skipped. */
   deferredSeek: { readonly fromOffset: Offset; readonly target: EpochPosition } | null = null
+  /** Set by `revoke`, once the wait for the records in flight has ended. The phase stays `revoking` until the last commit is over. */
   isRevoked = false
   /** With `exactlyOnce`: the output that waits for an earlier record to finish. */
   heldOutputBytes = 0

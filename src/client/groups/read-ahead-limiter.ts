@@ -133,6 +133,8 @@ export class ReadAheadLimiter {
   updateThrottle(owned: OwnedPartition): void {
     const { isConcurrent, batchLimits } = this.#options
     const delayed = this.#retryDelayedByPartition.get(owned)
+    // A retry stops the reading of its partition unless other records can be handled meanwhile, which needs concurrent handlers of single
+    // records. Even then it stops the reading if a task has paused the partition, or if the delayed tasks exceed their share of the memory.
     const isDelayed =
       delayed !== undefined &&
       (!isConcurrent ||
@@ -165,6 +167,9 @@ export class ReadAheadLimiter {
     return isThrottled ? pendingOffsetCount > maxAheadRecords / 2 : pendingOffsetCount >= maxAheadRecords
   }
 
+  /**
+   * Whether the delayed tasks of all partitions exceed a quarter of the buffer, and this partition has more than an equal share of that.
+   */
   #exceedsDelayedBytesLimit({ bytes }: RetryDelayedTasks): boolean {
     const sharedBytes = this.#limitBytes / 2
     return this.#retryDelayedBytes > sharedBytes && bytes > sharedBytes / this.#retryDelayedByPartition.size

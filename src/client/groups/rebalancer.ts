@@ -89,7 +89,10 @@ export class Rebalancer {
     this.#dropAllPartitions()
   }
 
-  /** Drops all partitions without a commit, and acquires those of the target again at their stable committed offsets. */
+  /**
+   * Drops all partitions without a commit, and acquires those of the target again at their committed offsets. It is used after a
+   * transaction with the consumer's offsets has failed, so that the records of that transaction are delivered again.
+   */
   reloadPartitions(): void {
     this.#dropAllPartitions()
     if (!this.#isClosing) this.#options.membership?.heartbeatNow()
@@ -175,6 +178,7 @@ export class Rebalancer {
     if (committed === null || isOutdated()) return
     const added = partitions.map((one) => {
       const offset = committed.get(partitionKeyOf(one)) ?? null
+      // `start` applies only without a committed offset. In a group, the lookup above has already applied the option `from`.
       const start = membership === null ? topicWatcher.startPosition(one) : 'beginning'
       return assignment.add(one, offset ?? start, offset)
     })

@@ -20,14 +20,14 @@ interface PrepareOptions {
   readonly onRetry: (state: RetryState) => void
 }
 
-/** How often the cluster has been recovered, as far as the client has learned. */
+/** The number of forced recoveries that the cluster has had, as far as the client has learned. */
 export function knownRecoveryCount({ connections, metadata }: ClientContext): number {
   return connections.recoveryCountOf(metadata.view.clusterId)
 }
 
 /**
- * Resolves once `prepare` has succeeded, or the signal has aborted. `prepare` runs again after each recovery of the cluster, which
- * may lack the topics that the worker had created.
+ * Resolves once `prepare` has succeeded, or the signal has aborted. `prepare` runs again after each forced recovery, because the recovered
+ * metadata may lack the topics that the worker had created.
  */
 export async function prepareWorker(
   client: ClientContext,

@@ -87,7 +87,7 @@ export function toAppendItem(
       cpu,
       timestampMs,
     )
-    // Forwarded headers hold the id of the record that they came from.
+    // The caller may pass on the headers of a consumed record. Drop that record's ids, which are not those of this item.
     const headers = given?.filter((header) => header.key !== ID_HEADER && header.key !== SEND_ID_HEADER) ?? []
     if (needsSendId(options)) headers.unshift({ key: SEND_ID_HEADER, value: generateId(environment) })
     if (index === 0) headers.unshift({ key: ID_HEADER, value: id })
@@ -121,8 +121,8 @@ export function toAppendItem(
 }
 
 /**
- * A delayed job, or one whose id is unique only until it is finished, gets a random *send id*. That tells its retry from another send of
- * its id.
+ * A delayed job, or one whose id is unique only until it is finished, also gets a random *send id*. Several sends can use the id of such a
+ * job in turn, and the send id lets the leader tell a retry of this send from another send.
  */
 export function needsSendId({ job }: ItemOptions): boolean {
   return job !== undefined && (job.isUntilFinished || job.delay !== null)
@@ -133,6 +133,7 @@ export function orderKeyOf(key: Uint8Array): string {
   return `k${toByteString(key)}`
 }
 
+/** Items without a key keep their order only if they name a partition, or have a condition on the end offset. */
 function keylessOrderKey(partition: PartitionIndex | undefined, { condition }: ItemOptions): string | null {
   return partition !== undefined || condition.type === 'end-offset' ? `p${partition ?? 0}` : null
 }

@@ -41,7 +41,10 @@ export interface SentCall<Call, Result> {
   fail(error: VltavaError, effect: 'none' | 'never' | 'unknown'): void
 }
 
-/** For a call that contradicts the cached metadata. Rejects if it contradicts the latest too; else the call is routed again. */
+/**
+ * What `route` returns for a call that the cached metadata does not allow, because that metadata may be outdated. The function fetches the
+ * latest metadata, and rejects if that does not allow the call either. Otherwise the call is routed again.
+ */
 export type MetadataCheck = () => Promise<unknown>
 
 export interface KeyApi<Call extends KeyCall, Result> {

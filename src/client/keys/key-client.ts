@@ -12,11 +12,17 @@ import { type FoundRecord, GetApi, type Lookup } from './get-api.ts'
 import type { CallLimits } from './key-call.ts'
 import { KeyDispatcher } from './key-dispatcher.ts'
 
-/** What the appends, gets and updates of all topics of one client share. Its methods throw CLOSED. */
+/**
+ * What the appends, gets and updates of all topics of one client share. Its methods throw CLOSED once the client is closed. In Cloudflare
+ * Workers, `requireOwnRequest` also throws if the client belongs to another request.
+ */
 export class KeyClient {
   /** For each topic and key that is being updated: resolves when its last update has ended. */
   readonly lastUpdates = new Map<string, Promise<unknown>>()
-  /** The writes that typed topics have accepted but not yet submitted. It includes plain sends, because `close` also ends their waits. */
+  /**
+   * The writes that typed topics have accepted but not yet submitted, as while an asynchronous codec encodes them. It includes plain sends,
+   * because `close` also ends their waits.
+   */
   readonly accepted = new AcceptedWrites()
   readonly #context: ClientContext
   readonly #waits = new Set<(error: VltavaError) => void>()
@@ -40,7 +46,10 @@ export class KeyClient {
     return this.#appends?.pending.hasCalls(topic) ?? false
   }
 
-  /** Resolves when the present appends with these order keys have ended; null if there are none. */
+  /**
+   * Resolves when the present appends with these order keys have ended; null if there are none. An order key stands for a record key, or
+   * for a partition in an append without one. Appends with the same order key are sent in order.
+   */
   whenAppendsEnd(topic: string, orderKeys: Iterable<string>): Promise<unknown> | null {
     return this.#appends?.pending.whenEnded(topic, orderKeys) ?? null
   }

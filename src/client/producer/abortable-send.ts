@@ -13,7 +13,10 @@ export interface AbortableSend {
   readonly signal: AbortSignal
   readonly abortListeners: SharedAbortListeners
   readonly bufferWaiters: BufferWaiters
-  /** Returns false if the buffer is full. */
+  /**
+   * Returns false if the buffer is full. If the record must first wait for its topic's metadata, this calls `onAwaitingMetadata` with a
+   * function that withdraws it from that wait.
+   */
   readonly append: (
     record: ProducerRecord,
     onSettled: OnSettled,
@@ -29,7 +32,10 @@ export function sendAbortably({
   append,
 }: AbortableSend): Promise<Receipt> {
   return new Promise((resolve, reject) => {
-    /** Returns whether the record will certainly not be sent. */
+    /**
+     * Takes the record back, and returns whether it will certainly not be sent. The function is replaced as the record moves on: from the
+     * wait for buffer space, perhaps to the wait for metadata, and then into a batch, where it is too late.
+     */
     let withdraw = (): boolean => true
     const stopListening = abortListeners.add(signal, () => {
       const possibleEffect = withdraw()
@@ -49,7 +55,8 @@ export function sendAbortably({
       resolve(receipt!)
     }
     const attempt = (input: ProducerRecord): boolean => {
-      // The abort of another send with the same signal has freed the space. This send's abort listener is about to run, so do not append.
+      // The abort of another send with the same signal has freed the space, and this send's abort listener is about to run. Returning true
+      // leaves the queue of waiters without appending.
       if (signal.aborted) return true
       const withdrawFromWaiters = withdraw
       withdraw = () => false

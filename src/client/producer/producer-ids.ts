@@ -97,7 +97,8 @@ export class ProducerIds {
     connection.request(initProducerId, {}, { timeoutMs: Math.min(requestTimeoutMs, deliveryTimeoutMs) }).then(
       ({ body: { producerId, expirationMs } }) => {
         this.#connectionsAwaitingId.delete(connection)
-        // Do not replace a valid producer id: only a newer epoch of the same id fences a failed batch.
+        // Several leaders may have been asked, so keep the first id while it is valid. A failed batch that is still on its way is refused
+        // only by a newer epoch of the same id, and not by another id.
         if (this.#unexpiredIdAndEpoch === null) {
           this.#nextIdAndEpoch = {
             producerId,

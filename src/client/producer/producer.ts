@@ -81,7 +81,9 @@ export class Producer {
     producer: {
       readonly options: ResolvedProducerOptions
       readonly onClosed: (producer: Producer) => void
+      // Set for the producer of a transaction, whose producer id and epoch come from the transaction coordinator.
       readonly transactional?: TransactionalEpochs
+      // Whether a record that exceeds its topic's size limit is compressed with any codec that makes it fit.
       readonly compressToFit?: boolean
     },
   ) {

@@ -50,6 +50,7 @@ export interface NotDelayed {
   readonly at?: undefined
 }
 
+// No method uses `MaybeDelayed` or `WithOptionalDelay` any more. They stay because they are released exports.
 /** Options that may have a delay. `at` and `timerId` pass only in a variable, so that a wrong literal still does not compile. */
 export type MaybeDelayed = Pick<DelayOptions, 'delay'>
 
@@ -58,16 +59,32 @@ export type MaybeDelayed = Pick<DelayOptions, 'delay'>
  * `string`, so the call checks it.
  */
 export type WithOptionalDelay<Options> =
+  // This member makes the compiler check the delay of a literal, so `{ delay: '10x' }` does not compile.
   | (Options & MaybeDelayed)
+  // This member says nothing about `delay`, so it accepts a variable such as `const options = { delay: '10m', signal }`. `ifVersion` only
+  // stands for a property that `Options` lacks. Without one, TypeScript would prefer an overload with this type to an earlier one that
+  // returns a receipt.
   | (Options & { readonly ifVersion?: undefined })
 
-/** An object literal can have a `timerId` only beside a `delay` or an `at`. */
+/**
+ * Allows `timerId` in an object literal only beside a `delay` or an `at`: `{ delay, timerId }` compiles, and `{ timerId }` does not.
+ * `Fields` has the properties of the call's options.
+ */
 export type TimerIdIfDelayed<Fields> = OnlyWith<Fields, 'delay' | 'at', DelayOptions>
 
-/** Also matches the `Delayed` of 0.5.0, whose properties look optional. The declarations of a user's library may spell that type out. */
+/**
+ * Options that certainly have a `delay` or an `at`. This also matches the `Delayed` of release 0.5.0, in which both properties look
+ * optional when each is examined alone. The declarations of a user's library may spell that type out.
+ */
 type WithDelayOrAt = { readonly delay: Duration } | { readonly at: Date | number }
 
-/** `Then` if the options have a delay, `Otherwise` if they have none, and both if their type leaves it open. */
+/**
+ * Chooses the result type of a send from the type of its options, `Given`. It is `Then` for `{ delay: Duration }` or `{ at: Date }`,
+ * `Otherwise` for options with neither, and the union of both for `{ delay?: Duration }`.
+ *
+ * Each member of a union is examined by itself. The object is a conditional in disguise: its index is `certain` if the options are sure to
+ * have a delay, and otherwise `open`, where `delay` and `at` are examined in turn.
+ */
 export type IfDelayed<Given, Then, Otherwise> = Given extends unknown
   ? {
       certain: Then

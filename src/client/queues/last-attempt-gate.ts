@@ -35,7 +35,9 @@ export class LastAttemptGate {
   /** When the turn's phase ends, or the next turn may begin. */
   #dueMs = Number.NEGATIVE_INFINITY
 
-  /** Which abandoned records a fetch outside a turn may acquire. */
+  /**
+   * Which abandoned records a fetch outside a turn may acquire: all but those on their last attempt, or none while a worker needs a turn.
+   */
   get filter(): AbandonedFilter {
     return this.#waiting.size === 0 ? 'no-last-attempts' : 'none'
   }
@@ -44,7 +46,10 @@ export class LastAttemptGate {
     return this.#turn !== null && this.#turn.phase !== 'overtime'
   }
 
-  /** Whether a record of an ordinary fetch may start. The fetch may be older than the turn. */
+  /**
+   * Whether a record of an ordinary fetch may start. The fetch may have been sent before the turn began, so `filter` is not enough. A
+   * record that may be abandoned waits until the turn has ended, and any other only while the turn pauses the others.
+   */
   admits(mayBeAbandoned: boolean): boolean {
     return mayBeAbandoned ? this.#turn === null : !this.pausesOthers
   }

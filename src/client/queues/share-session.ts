@@ -79,6 +79,7 @@ export class ShareSession {
       deliveryCountLimit,
       hasDeadLetterTopic,
       supportsDelays,
+      // Whether the leader honors a job's own backoff. The API `findJobs` is used here only to recognize a broker that is new enough.
       supportsBackoffOverrides: this.connection.supports(findJobs),
       acknowledge: this.#acknowledge,
       deliveries: [],

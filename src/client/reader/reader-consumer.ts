@@ -43,6 +43,7 @@ export class ReaderConsumer implements BatchSource {
       if (batch === undefined) {
         if (fetcher.failure !== null) throw fetcher.failure
         const progress = this.#notifier.next()
+        // With `true`, it sends fetches too. With `false`, as after each response, it sends only the lookups of offsets.
         fetcher.sendRequests(true)
         await progress
       } else if (!batch.state.isPaused) {

@@ -174,6 +174,7 @@ export class ReaderFetcher {
     const { from } = this.#options
     const chosen = chosenPartitions(this.#options, this.#keys, topic)
     const add = (partition: PartitionIndex, start: StartPosition): void => {
+      // With `isEndLookup`, this fetcher only serves to find the end offsets, and `from` merely chooses the partitions.
       const position = new PartitionPosition(this.#options.isEndLookup ? 'end' : start)
       this.partitions.set(partition, {
         partition,
@@ -247,6 +248,7 @@ export class ReaderFetcher {
     this.#pollBackoffs.set(leader.brokerId, backoff)
     const { body, payload } = await connections.longPolls
       .send(connection, {
+        // Long polls take turns within their lane, so the readers that got nothing last time do not delay one that has a backlog.
         lane: backoff.isIdle ? 'idle-reader' : 'backlog',
         maxWaitMs,
         isWanted: () => requests.some(isValid),
@@ -265,6 +267,7 @@ export class ReaderFetcher {
     if (body.partitions.length !== requests.length || payloadBytes !== payload.length)
       throw new VltavaError('PROTOCOL_VIOLATION')
     const elapsedMs = clock.monotonicMs() - sentAtMs
+    // Pause if the broker has responded early with nothing for this reader, which would otherwise poll in a tight loop.
     const pauseMs = Math.max(
       payloadBytes === 0 && elapsedMs < Math.max(1, maxWaitMs) ? EMPTY_RESPONSE_BACKOFF_MS : 0,
       backoff.afterResponse(body.partitions, payload, maxWaitMs, elapsedMs),

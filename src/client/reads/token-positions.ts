@@ -45,7 +45,10 @@ export class TokenPositions {
     return [...this.#positionsByPartition.values()].flat()
   }
 
-  /** Replaces the `verified` log positions, which a replica has confirmed, with that replica's high watermark, `committed`. */
+  /**
+   * Replaces the `verified` log positions, which a replica has confirmed, with that replica's high watermark, `committed`. That one
+   * position covers them all, so the token stays short.
+   */
   replaceVerifiedPositions(verified: readonly TokenPosition[], committed: TokenPosition): void {
     this.forget(verified)
     this.add(committed)
@@ -67,6 +70,7 @@ export class TokenPositions {
     const without = (oldest: number): string => formatToken(partitions.slice(oldest).flat())
     const whole = without(0)
     if (whole.length <= CONSISTENCY_TOKEN_MAX_CHARACTERS) return whole
+    // A binary search for the smallest number of the oldest partitions that must be left out.
     let tooFew = 0
     let enough = partitions.length
     while (enough - tooFew > 1) {

@@ -52,6 +52,7 @@ export class OneShotReader {
     const abort = new CallAbort(context.abortListeners, options.signal, 'read')
     abort.throwIfAborted()
     requireOwnRequest(context)
+    // `own` becomes the result's token. It has only this call's `after` and what this read has seen, without the rest of the session.
     const own = new TokenPositions().addToken(options.after)
     const tokenPositions = session?.addToken(options.after) ?? own
     context.metadata.retain(options.topic)
@@ -88,6 +89,7 @@ function decodePage(
   const frame = new RefCountedResponseBuffer(batches.length)
   const records: ConsumerRecord[] = []
   let nextOffset = firstOffset
+  // Without a batch, the epoch before `nextOffset` is known only at the high watermark, for which the response has it.
   let lastEpoch = nextOffset === highWatermark && nextOffset > 0 ? committed.leaderEpoch : -1
   let bytes = 0
   for (const batch of readFetchedBatches(batches, { fetchOffset: firstOffset, leaderEpoch, frame, cpu })) {

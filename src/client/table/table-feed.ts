@@ -45,6 +45,7 @@ interface Pass {
   readonly progress: TableProgress
   readonly rows: TableRows
   readonly partitionsCount: number
+  /** Where each partition's log starts, as last seen. Retention has deleted the records below, so their rows are removed too. */
   readonly logStartOffsets: Map<PartitionIndex, Offset>
   isPublished: boolean
 }

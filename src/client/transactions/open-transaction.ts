@@ -37,8 +37,8 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   readonly #context: ClientContext
   #owner: TransactionalProducer
   /**
-   * May swap `#owner` at the first record, for an id whose coordinator leads that record's partition. null once the application has seen
-   * the id.
+   * At the first record, this may replace `#owner` by one whose coordinator is the broker that leads the record's partition. It is null
+   * once the application has read `transactionalId`, which must not change after that.
    */
   #chooseOwner: ChooseOwner | null
   readonly #options: ResolvedTransactionOptions
@@ -126,7 +126,10 @@ export class OpenTransaction implements Transaction, TransactionWriter {
     this.#listeners.push(listener)
   }
 
-  /** @param onIdFree called when the transactional id can serve another transaction; after `interrupt`, later than the rejection */
+  /**
+   * @param onIdFree called when the transactional id can serve another transaction. After `interrupt`, `run` rejects at once, and this call
+   * follows only when the commit or the abort has ended.
+   */
   async run<T>(callback: (tx: OpenTransaction) => T | PromiseLike<T>, onIdFree: () => void): Promise<T> {
     let isCommitted = false
     try {
@@ -159,7 +162,9 @@ export class OpenTransaction implements Transaction, TransactionWriter {
     try {
       result = await callback(this)
     } catch (thrown) {
-      // A write's own error, such as an indefinite DELIVERY_TIMEOUT, does not describe the outcome of the transaction.
+      // Usually `run` rethrows what the callback threw. But after a failed write, the callback has probably just passed on that write's
+      // error. Such an error, like an indefinite DELIVERY_TIMEOUT, does not describe the outcome of the transaction, so the abort's is
+      // thrown.
       if (this.writes.failure === null || !(thrown instanceof VltavaError)) ownError = { thrown }
       this.writes.fail(
         new VltavaError('TRANSACTION_ABORTED', 'The transaction was aborted, because its callback threw.', {

@@ -22,12 +22,19 @@ export class TimeoutStretcher {
   /** A timeout that the brokers have refused, because it exceeds their `transaction.max.timeout.ms`. */
   #refusedMs = Number.POSITIVE_INFINITY
 
-  /** @param onlyWrites whether the transactions run no application code, so that a timeout is a sign of a slow cluster */
+  /**
+   * @param onlyWrites whether the transactions run no application code. A transaction that times out is then a sign of a slow cluster, and
+   * `#timedOut` lengthens the timeout of the next ones.
+   */
   constructor(context: ClientContext, onlyWrites: boolean) {
     this.#context = context
     this.#timedOut = onlyWrites ? new AdaptiveTimeout(context.environment.clock) : null
   }
 
+  /**
+   * Runs one transaction. Its timeout is `minMs`, doubled until it covers what the client's recent commits (`commitTimes`) suggest, but
+   * kept below a timeout that the brokers have refused.
+   */
   async run<T>(minMs: number, transact: (timeoutMs: number) => Promise<T>): Promise<T> {
     const { environment, commitTimes } = this.#context
     const neededMs = Math.max(

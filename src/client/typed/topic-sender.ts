@@ -233,7 +233,8 @@ export class TopicSender {
     const { line, context } = this.#options
     if (limits.signal === null && line.isClearFor('transaction') && !isPromiseLike(encoding))
       return await submit(encoding)
-    // A transaction takes no signal. An abort fails it as a whole, so it is definite at any time.
+    // The transaction's own writes take no signal, so the abort is handled here. It fails the whole transaction, so no record can be
+    // committed, and the error is `definite` even if the record was sent.
     return await new CallAbort(context.abortListeners, limits.signal, limits.method).step(() =>
       line.write({ engine: 'transaction', encoding, limits, count }, submit),
     )

@@ -27,7 +27,7 @@ export interface TopicCatalog {
    * not mistake it for progress in a deleted topic.
    */
   readonly restoring: ReadonlyMap<TopicId, TopicName>
-  /** How often the cluster has been recovered. Default 0. */
+  /** The number of forced recoveries that the cluster has had. Default 0. */
   readonly recoveryCount?: number
 }
 

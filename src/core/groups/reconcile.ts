@@ -42,6 +42,7 @@ export function reconcile(
   const assigned = filterPartitionEpochs(current.assigned, isInTarget)
   const revoking = filterPartitionEpochs(toRevoke, (key) => owned.has(key))
   if (revoking.size > 0) return { ...current, assigned, revoking }
+  // A partition that the member has just given up may be in its target again. It is not among the unowned ones, so add it here.
   const returning = [...current.revoking.keys()].filter(isInTarget)
   for (const key of [...returning, ...unownedTargetPartitions]) assigned.set(key, groupEpoch)
   return { epoch: groupEpoch, previousEpoch: reported.memberEpoch, assigned, revoking: new Map() }

@@ -40,11 +40,11 @@ export interface ShareCaller {
 export interface TopicSubscription {
   readonly topic: TopicName
   readonly from: QueueStart | null
-  /** Whether the member had subscribed before, and the cluster's last recovery may have lost that subscription. */
+  /** Whether the member had subscribed before the cluster's last forced recovery, which may have lost that subscription. */
   readonly isUndone?: boolean | undefined
   /** null keeps the options that the group has for the topic. */
   readonly options: QueueOptions | null
-  /** Whether the defaults of the caller's protocol replace those that the topic has. */
+  /** Native and Kafka clients have different defaults for a queue's options. If true, the topic takes those of the caller's protocol. */
   readonly setsDefaults: boolean
 }
 
@@ -109,7 +109,9 @@ export class ShareTopics {
           topicId: info?.topicId ?? null,
           partitionCount: info?.partitions.length ?? 0,
           start: from ?? configuredQueueStart(caller.protocol, caller.config, wallMs),
-          // The forced recoveries before this subscription. One that a recovery has undone counts as made before that recovery.
+          // The number of forced recoveries before this subscription. If the cluster's count is higher when a partition first starts, a
+          // start such as "the end" means the end at the recovery, so that the jobs sent since are not skipped. A subscription that the
+          // last recovery has lost (`isUndone`) needs that too, so it counts as made before that recovery.
           recoveryCount: (catalog.recoveryCount ?? 0) - Number(isUndone === true) || undefined,
         },
       }

@@ -24,7 +24,10 @@ const G0_WRITE_CYCLE_SEARCH: CycleSearch = {
   edgeKindMask: EDGE_KIND_BITS.ww,
   requiredEdgeKindBit: EDGE_KIND_BITS.ww,
 }
-/** G1c is searched first without write-write edges, then with them: cycles that need them are tolerated by default. */
+/**
+ * G1c is searched first without write-write edges, then with them. A cycle that needs them is tolerated by default (`exemption`), because
+ * concurrent transactions interleave their writes, so the order of offsets is not an order of the transactions.
+ */
 const G1C_READ_CYCLE_SEARCHES: readonly CycleSearch[] = [
   { name: 'G1c', edgeKindMask: EDGE_KIND_BITS.wr, requiredEdgeKindBit: EDGE_KIND_BITS.wr },
   {

@@ -90,6 +90,8 @@ export function checkUnreadValues(
     const unseen: { readonly value: HistoryValue; readonly event: number }[] = []
     for (const [value, writer] of log.writerByValue) {
       if (!writer.isCommitted) continue
+      // A value that was read is missing only if the final phase re-read its partition without finding it. One that was never read is
+      // missing if it was acknowledged, and is not already reported as a lost write.
       if (log.successfullyReadValues.has(value)) {
         if (finalReads === undefined || finalReads.has(value)) continue
       } else {

@@ -45,8 +45,9 @@ export function selectRuns<R extends Run>(
 }
 
 /**
- * The neighbors to merge next, if any. A run joins the newer ones once they have as many entries, so both the number of runs and
- * the rewrites of an entry are logarithmic.
+ * The neighbors to merge next, if any. A run is merged with all newer ones once those together have as many entries, so both the number of
+ * runs and the rewrites of an entry are logarithmic. Runs of 8, 2, 1 and 1 entries become 8 and 4. A run with more than `entriesMax`
+ * entries stays, as do all older ones. Of too many inputs, it takes the consecutive ones with the fewest entries.
  */
 export function planMerge<R extends Run>(runs: readonly R[], entriesMax: number): readonly R[] {
   let first = runs.length
@@ -68,7 +69,11 @@ export function isMostlyDeleted({ header }: Run, logStartOffset: Offset): boolea
   return logStartOffset - header.startOffset > header.endOffset - logStartOffset
 }
 
-/** The runs to build again from the log, once compaction has passed over enough new records to pay for reading it. */
+/**
+ * The runs to build again from the log, which drops the entries of records that compaction has removed. Compaction has cleaned the log
+ * below `cleanedBelow`, and a run's header has the value from when its oldest entries were made. The runs that begin in the cleaned part
+ * are rebuilt once the offsets cleaned since exceed a quarter of their entries. For fewer, reading the log would not pay.
+ */
 export function planReindex<R extends Run>(runs: readonly R[], cleanedBelow: Offset): readonly R[] {
   const compacted = runs.filter(({ header }) => header.startOffset < cleanedBelow)
   if (compacted.length === 0) return []

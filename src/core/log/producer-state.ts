@@ -156,9 +156,11 @@ export class ProducerState implements EvictableProducerState {
     { entry, isPipelined, version }: SequenceContext,
   ): BatchMetadata | null {
     const { producerId, producerEpoch, baseSequence } = sequence
+    // The log knows no sequence of this producer in this epoch: it has no entry, or one without a sequence, as a marker leaves it.
     if (entry === undefined || (entry.nextSequence === NO_SEQUENCE && producerEpoch === entry.epoch)) {
       this.#rejectIfEvicted(bytes, producerId)
       if (isPipelined) throw outOfOrderError(sequence, 'the batch before it was not appended')
+      // With transaction version 2 (KIP-890), each transaction has its own producer epoch, so its sequence starts at 0.
       if (version === 2 && baseSequence !== 0 && isTransactional(bytes, 0))
         throw outOfOrderError(sequence, 'a transaction begins at 0')
       return null
@@ -229,7 +231,10 @@ export class ProducerState implements EvictableProducerState {
     this.#memoryBudget?.onStateResized(this)
   }
 
-  /** Call when transactions were reopened or entries forgotten: a producer with an open transaction always has an entry. */
+  /**
+   * Restores the rule that a producer with an open transaction has an entry. Call it after entries were forgotten, or after a transaction
+   * has become open again, as when its marker was truncated.
+   */
   addEntriesOfOpenTransactions(nowMs: number): void {
     if (this.#transactions === null) return
     const table = this.#producersAsOfLastWrite
@@ -318,7 +323,8 @@ export class ProducerState implements EvictableProducerState {
   #rejectIfEvicted(batch: Uint8Array, producerId: number): void {
     // An evicted producer had no open transaction, so it has no transactional batch left to retry.
     if (isTransactional(batch, 0)) return
-    // Compaction may have lowered the stored batch's max timestamp, so also compare the retry's first timestamp.
+    // The summary of the evicted producers tells a possible retry from a new batch by its timestamp. Compaction may have lowered the stored
+    // batch's max timestamp, so the retry's first timestamp counts too.
     const timestampMs = Math.min(baseTimestampOf(batch, 0), producerTimestampOf(batch, 0))
     if (this.#evictedProducers.mayBeRetry(producerId, timestampMs)) throw evictedProducerError(producerId)
   }

@@ -7,8 +7,8 @@ import type { Cause } from './metadata-records.ts'
 
 /** Updates `acceptedLoss` of a partition that has just changed. */
 export function trackAcceptedLoss(partition: PartitionImage, cause: Cause['kind']): PartitionImage {
-  // A `longest-log` election does not count. Nobody has accepted a loss there, and an old snapshot of a busy broker's disk has a torn tail
-  // just as a crashed disk has.
+  // A `longest-log` election does not count. The controller makes it by itself when crash recovery has truncated the logs of all eligible
+  // replicas, so nobody has accepted a loss. Its winner may also be an old copy of a disk, which looks just like a disk after a crash.
   if (cause === 'unclean-election') return withAcceptedLoss(partition)
   const { acceptedLoss, replicas, isr } = partition
   if (acceptedLoss === undefined) return partition
@@ -16,7 +16,10 @@ export function trackAcceptedLoss(partition: PartitionImage, cause: Cause['kind'
   return { ...partition, acceptedLoss: { leaderEpoch: acceptedLoss.leaderEpoch, rejoined } }
 }
 
-/** Records that the log of the current leader epoch overrules those of earlier epochs. Epoch 0 has no earlier log to overrule. */
+/**
+ * Records the decision: from the current leader epoch on, this leader's log counts, and other replicas may discard committed records of
+ * earlier epochs to match it. Epoch 0 has no earlier epochs, so nothing is recorded there.
+ */
 export function withAcceptedLoss(partition: PartitionImage): PartitionImage {
   const { leaderEpoch, isr } = partition
   const acceptedLoss: AcceptedLoss = { leaderEpoch, rejoined: isr }
@@ -24,8 +27,9 @@ export function withAcceptedLoss(partition: PartitionImage): PartitionImage {
 }
 
 /**
- * The replica may discard committed records of leader epochs below the result; -1 if it may discard none. A replica that has been
- * in the ISR since the decision has carried it out, so what it has now is protected again.
+ * The replica may discard committed records of leader epochs below the result; -1 if it may discard none. For example, after an unclean
+ * election in epoch 7, a returning replica may discard records of epochs up to 6 that the new leader lacks. Once it has been in the ISR
+ * again, its log has matched the leader's, so it has nothing left to discard, and all its committed records are protected again.
  */
 export function discardableBelowEpoch({ acceptedLoss }: PartitionImage, brokerId: NodeId): LeaderEpoch {
   return acceptedLoss === undefined || acceptedLoss.rejoined.includes(brokerId)

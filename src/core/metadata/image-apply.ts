@@ -320,7 +320,8 @@ function applyPartitionCreated(draft: ImageDraft, record: MetadataRecordOf<'part
   assert(replicas.length > 0, `partition ${topicId}/${partition} has no replicas`)
   assert(!hasDuplicates(replicas), `partition ${topicId}/${partition} names a replica twice`)
   // A topic from before a forced recovery may have had this partition in the lost history. The partition then starts at the recovery's
-  // leader epoch, so that it repeats none of the lost epochs.
+  // leader epoch, so that it repeats none of the lost epochs. Such a topic is recognized by its partition 0, which the recovery has raised
+  // to that epoch.
   const recoveredEpoch = draft.recovery?.leaderEpoch ?? 0
   const leaderEpoch =
     (draft.partition({ topicId, partition: 0 })?.leaderEpoch ?? 0) >= recoveredEpoch ? recoveredEpoch : 0

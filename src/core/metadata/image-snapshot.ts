@@ -186,8 +186,9 @@ class ImageBuilder {
   }
 
   /**
-   * `acceptedLoss` says that a leader's log overrules those of earlier epochs. Older releases did not store it, so it is assumed for their
-   * snapshots.
+   * A partition's `acceptedLoss` records its last unclean election or forced recovery, after which followers may discard committed records
+   * that the leader lacks. A snapshot without `tracksAcceptedLoss` is from an older release, which did not store that. Such an election may
+   * have happened, so one is assumed in the partition's current leader epoch.
    */
   #addPartition(record: Extract<SnapshotRecord, { readonly type: 'partition' }>): void {
     const { type: _, remoteLog, acceptedLoss, suspectElectionEpoch, ...partition } = record

@@ -1,4 +1,6 @@
-// What the metadata remembers about the votes of controllers, beyond the list of voters (ADR 65).
+// What the metadata remembers about the votes of controllers, beyond the list of voters (ADR 65). The active controller gives a vote by
+// itself to a *learner*, a controller that follows the log without one. That is *auto-join*. It must not undo an operator's removal of a
+// vote, so `voteChanges` has the latest change of each node's vote. A vote belongs to a node together with its data directory.
 import type { DirectoryId, NodeId } from '../../model/ids.ts'
 import { NODES_MAX } from '../../model/limits.ts'
 import type { ClusterImage, VoteChange } from './cluster-image.ts'

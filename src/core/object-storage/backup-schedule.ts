@@ -50,8 +50,10 @@ export function isBackupOverdue(
 }
 
 /**
- * The backups to delete: scheduled ones beyond the retention count, and failed ones after which another backup has ended. A partial or
- * damaged backup never pushes out an intact one, and partial backups never push out the last one that was whole.
+ * The backups to delete: scheduled ones beyond the retention count, and failed ones after which another backup has ended.
+ * A backup is *whole* if it lacked nothing when it was made, and *intact* if it is whole and has no known damage. Of the complete scheduled
+ * backups, this keeps the newest `retentionCount`, the newest `retentionCount` intact ones, and the last whole one. So partial or damaged
+ * backups never push out the intact ones.
  */
 export function expiredBackups(backups: readonly BackupState[], schedule: BackupSchedule): BackupState[] {
   const ended = backups.filter(({ status }) => status === 'complete' || status === 'failed')

@@ -56,6 +56,8 @@ export class BatchSelector {
       const end = at + this.#checkedSize(bytes, at)
       const nextOffset = nextOffsetOf(bytes, at)
       const crossesEnd = nextOffset > this.#endOffset
+      // Compaction leaves empty batches in place of removed records. One that crosses a border of the object is clipped to fit. A batch
+      // with records cannot be clipped, so the object ends before one that crosses its end.
       if (isEmptyBatch(bytes, at) && (crossesEnd || baseOffsetOf(bytes, at) < this.#nextOffset)) {
         runs.push(bytes.subarray(runStart, at), this.#clip(bytes.subarray(at, end)))
         runStart = end

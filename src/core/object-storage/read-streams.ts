@@ -15,6 +15,7 @@ import {
 const READ_AHEAD_GROWTH = 8
 
 export interface ReadStream {
+  /** The partition's key prefix in the object store. */
   readonly directory: string
   /** The start, end and size of the latest read. */
   offset: Offset
@@ -36,7 +37,10 @@ export class ReadStreams {
     this.#budgetBytes = budgetBytes
   }
 
-  /** The most that a read should fetch for itself. */
+  /**
+   * The most that a read should fetch before any read-ahead: one chunk, which is the unit of the cache, or less if the streams are too many
+   * for that. Call it after `onRead`.
+   */
   get demandBytes(): number {
     return Math.min(REMOTE_CHUNK_BYTES, this.#budgetBytes / this.#streams.length)
   }

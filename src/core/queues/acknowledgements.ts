@@ -43,7 +43,7 @@ export function checkAcknowledgements(
     nextOffset = lastOffset + 1
   }
   for (const { firstOffset, lastOffset, lockId } of acknowledgements) {
-    // As in Kafka, its clients may acknowledge records below the start offset again.
+    // A Kafka client, which sends no `lockId`, may acknowledge finished records below the start offset again, as it may in Kafka.
     let offset = lockId === undefined ? Math.max(firstOffset, startOffset) : firstOffset
     for (let i = ranges.indexAt(offset); offset <= lastOffset; i++) {
       const range = ranges.all[i]

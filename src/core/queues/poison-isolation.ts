@@ -16,7 +16,8 @@ export function weightOf({ wasAbandoned, deliveryCount }: RecordRange, deliveryC
   if (!wasAbandoned) return 0
   const attemptsLeft = deliveryCountLimit - deliveryCount
   if (attemptsLeft <= 1) return MEMBER_WEIGHT_MAX
-  // One lost worker is usually a restart, and no reason to slow down.
+  // One lost worker is usually a restart, and no reason to slow down. After more deliveries, a member may hold 256 records with three
+  // attempts left, and 16 with two.
   if (deliveryCount < 2 || attemptsLeft > 3) return 1
   return MEMBER_WEIGHT_MAX / (attemptsLeft === 2 ? 16 : 256)
 }

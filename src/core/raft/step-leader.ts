@@ -29,6 +29,7 @@ export function stepLeader(
   } else {
     progress.ackedHeartbeatSequence = Math.max(progress.ackedHeartbeatSequence, message.round)
     confirmReads(raft)
+    // The follower is alive, so repeat what may have been lost. The response to an empty append shows where its log ends.
     progress.resumeProbe(raft.nowMs - raft.config.electionTimeoutMs)
     if (progress.matchIndex < raft.log.last.index) sendEmptyAppend(raft, message.from)
   }

@@ -28,6 +28,7 @@ export function becomeFollower(raft: RaftState, next: { term: number; leader: nu
 export function startPreVote(raft: RaftState): void {
   assert(raft.mayCampaign, 'raft: only a voter whose log is on its disk campaigns')
   const before = raft.roleState
+  // Keep the votes of this node's last election, which has timed out, so that `recordLateVote` can still complete it.
   const electionVotes =
     before.role === 'candidate' ? before.votes : before.role === 'pre-candidate' ? before.electionVotes : null
   raft.roleState = { role: 'pre-candidate', votes: new Map(), electionVotes }
@@ -73,6 +74,7 @@ export function recordVote(raft: RaftState, vote: { voter: number; granted: bool
     return
   }
   if (outcome === 'lost') becomeFollower(raft, { term: raft.term, leader: null })
+  // Just after the loss of a leader, a voter may refuse merely because it has not noticed that yet. The next try then comes sooner.
   else if (!vote.granted) raft.scheduleFastElectionRetry()
 }
 

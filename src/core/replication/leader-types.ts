@@ -18,8 +18,9 @@ export interface PartitionLeaderOptions extends IsrManagerOptions, InitialLogSta
   /** flush.messages: if 1, only fsynced records count toward the high watermark; if higher, written records count too. */
   readonly flushMessages: number
   /**
-   * The leader epoch of an unclean election or a recovery whose loss of records the follower has yet to carry out; -1 if there is none,
-   * which is the default.
+   * An unclean election or a forced recovery may give up committed records, which a follower may still have. This returns the leader epoch
+   * that began with the last such event, so the follower may discard records of earlier epochs. It returns -1, the default, if there was no
+   * such event, or if the follower has been in the ISR since, which shows that its log matches the new history.
    */
   readonly discardableBelowEpochOf?: (replicaId: NodeId) => LeaderEpoch
 }
@@ -30,8 +31,9 @@ export interface LeaderUpdate {
   /** If true, complete delayed produce requests, wake parked fetches and notify the followers. */
   readonly highWatermarkAdvanced: boolean
   /**
-   * An ISR change to send to the controller; pass the response to `onIsrResponse`. The controller must never process the original
-   * after a resend: if one were rejected and the other committed, the ISR would gain a member that the leader does not wait for.
+   * An ISR change to send to the controller; pass the response to `onIsrResponse`. Once a request has been resent, the controller must
+   * never process the original. If it rejected the resend, the leader would stop waiting for the proposed replica. A late commit of the
+   * original would then add that replica to the ISR, although it may lack committed records.
    */
   readonly isrProposal: IsrProposal | null
 }

@@ -348,10 +348,14 @@ export class PartitionLeader {
   }
 
   /**
-   * Whether a follower's empty log starts too late. An empty log shows no divergence. But it may have been emptied in a history that
-   * an unclean election or a recovery has given up, and the leader may have used the offsets below its start for other records. The
-   * follower must then start again at the leader's start. A standby must do so in any case. Only joining the ISR shows that a follower has
-   * carried out the loss, and a standby never joins it.
+   * Whether a follower with an empty log asks to start at an offset that would make it skip records. It must then start again at the
+   * leader's start. An empty log has no leader epoch (`lastFetchedEpoch` is -1), so the usual check for divergence lets it pass.
+   * For example, a follower's log is empty and ends at offset 100. An unclean election chooses a leader whose log ends at 60, and that
+   * leader writes new records from 60 to 120. A fetch at 100 looks valid, but the follower would never get the new records 60 to 99.
+   * So the fetch is refused if the leader's record before `fetchOffset` was written after such an election or a forced recovery, whose
+   * epoch is `lossEpoch`. A follower that has been in the ISR since then is exempt, because its log has matched the new history. A standby
+   * never joins the ISR, so it is refused whether or not records were lost. A fetch that skips only records which are deleted, or are in
+   * the object store, is not refused here.
    */
   #skipsReusedOffsets(
     { replicaId, fetchOffset, lastFetchedEpoch }: FollowerFetch,
@@ -364,12 +368,16 @@ export class PartitionLeader {
   }
 
   /**
-   * Whether the fetch is refused because the follower's log starts later than the leader's (see `mustCopyAgain`). The follower may empty
-   * its log at any time after a refusal, while another of its fetches is in flight. So the refusal holds until a fetch shows an empty
-   * log, even if the leader's start catches up. Meanwhile the follower counts as damaged, so that it cannot join the ISR.
+   * Whether the fetch is refused because the follower's log starts later than the leader's. Such a follower lacks the leader's oldest
+   * records, and they would be lost if it joined the ISR and was elected. So it must empty its log, and copy it again. `mustCopyAgain`
+   * exempts a follower that a clean election could choose, whose log may be needed, and a log that has a part in the object store.
+   * The follower may empty its log at any time after a refusal, while another of its fetches is in flight. So the refusal holds until a
+   * fetch shows an empty log, even if the leader's start catches up. Meanwhile the follower counts as damaged, so that it cannot join the
+   * ISR.
    */
   #refusesLateStart(follower: FollowerProgress, fetch: FollowerFetch, unneeded: UnneededRecords): boolean {
     const { logStartOffset = 0, fetchOffset } = fetch
+    // A log is empty if it ends where it starts.
     if (fetchOffset <= logStartOffset) follower.isToldToCopyAgain = false
     // This condition repeats a part of `mustCopyAgain`, so that the usual fetch allocates nothing.
     if (logStartOffset > this.#logStartOffset) {

@@ -22,19 +22,22 @@ export class PushPacing {
     return this.#cycles.isDistant(DISTANCE_MIN_MS)
   }
 
+  /** The pause between two pushes. */
   get gapMs(): number {
     return this.#cycles.gapMs(PUSHES_PER_ROUND_TRIP_MAX)
   }
 
+  /** For how long the broker goes on pushing without a further request. */
   get windowMs(): number {
     return Math.ceil(WINDOW_CYCLES * this.#cycles.usualMs)
   }
 
-  /** @param fetchesInFlight as in the request; null if it does not say */
+  /** @param fetchesInFlight the fetcher's earlier requests that had no response yet when it sent this one; null if it does not say */
   onRequest(fetchesInFlight: number | null, nowMs: number): void {
     const earlierCount = this.#requestCount++
     if (fetchesInFlight === null) return
-    // A request that was sent before a response arrived does not measure that response's cycle, but the previous one's.
+    // `received` is the number of responses that the fetcher had when it sent this request, so the request ends the cycle of the last of
+    // them. `age` counts the responses that were sent since. Each response is measured once, and only the last two have their times kept.
     const received = earlierCount - fetchesInFlight
     const age = this.#responseCount - received
     if (received <= this.#measuredResponse || age < 0 || age > 1) return

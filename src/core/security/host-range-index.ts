@@ -5,6 +5,7 @@ const NO_RANGES: readonly string[] = []
 
 /** Finds the CIDR ranges among the hosts of ACLs that contain a client's address, in a time independent of their number. */
 export class HostRangeIndex {
+  // The ranges by their network prefix, as a string of bits. A lookup tries each prefix of the address's bits.
   readonly #rangesByBits = new Map<string, Set<string>>()
   readonly #rangesByAddress = new Map<string, readonly string[]>()
 

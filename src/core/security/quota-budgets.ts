@@ -5,8 +5,9 @@ import type { ResolvedQuota } from './quota-shares.ts'
 const EVICTION_SCAN_INTERVAL_MS = 1_000
 
 /**
- * A node's token buckets for quotas. Clients choose their own ids, so the count is bounded: only full buckets are evicted, and
- * beyond the limit new clients share one bucket per configured quota.
+ * A node's token buckets for quotas. Clients choose their own ids, so the number of buckets must be bounded. A bucket is evicted only when
+ * it is full of tokens, because its client then has no usage to remember. Beyond the limit, new clients share one bucket per configured
+ * quota (`fallbackKey`).
  */
 export class QuotaBudgets {
   readonly #budgets = new Map<string, ThrottleBudget>()

@@ -15,9 +15,11 @@ export function quorumTimeBounds(voters: readonly VoterWallClockReply[]): TimeBo
   const upper: number[] = []
   for (const { response } of voters) {
     if (response === null || response.wallMs === null) continue
+    // The controller read its clock at some moment between the request and the response, which gives the two bounds of its offset.
     lower.push(response.wallMs - response.respondedAtMs)
     upper.push(response.wallMs - response.requestedAtMs)
   }
+  // Of three voters, for example, two show at least the second highest lower bound, and two at most the second lowest upper bound.
   const lastOfMajority = voters.length >> 1
   const lowerOffsetMs = lower.sort((a, b) => b - a)[lastOfMajority]
   const upperOffsetMs = upper.sort((a, b) => a - b)[lastOfMajority]

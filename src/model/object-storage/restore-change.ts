@@ -107,6 +107,8 @@ const stepSchema = union({
 
 export type RestoreStep = Infer<typeof stepSchema>
 
+// The free space of the brokers. With it, the controller decides which topics of a step are downloaded to the brokers' disks, if the
+// restore downloads only what fits. The other topics stay in the object store.
 const diskBudgetSchema = struct({
   /** The brokers that know their free space. */
   brokers: list(

@@ -36,6 +36,8 @@ export const storeCheckSchema = struct({
 
 export type StoreCheckState = Infer<typeof storeCheckSchema>
 
+// A broker reports the offsets of missing or corrupt objects as *damaged*. The partition's leader then examines them, and uploads them
+// again if it can. The offsets that it cannot replace are *lost*. Deleting the records before `resumeOffset` ends such a loss.
 export const damageReportSchema = union({
   /** Objects of a tiered partition are missing or corrupt. */
   'log-damaged': struct({

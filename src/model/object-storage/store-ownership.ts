@@ -14,6 +14,7 @@ const SITES_MAX = 10_000
 export const claimGenerationSchema = integer(0, Number.MAX_SAFE_INTEGER)
 export const claimTokenSchema = text(40)
 
+// An operator orders a takeover, to give the store to this cluster although another one has claimed it.
 /** A `takeover` outbids every claim. Other clusters see it as firm, but its own cluster waits as after a tentative one. */
 export const claimKindSchema = oneOf(['firm', 'tentative', 'takeover'])
 
@@ -33,6 +34,8 @@ export const brokerSiteSchema = struct({
 
 export type BrokerSite = Infer<typeof brokerSiteSchema>
 
+// `keepId` is set after a takeover or a forced recovery. The store may then have objects that the metadata does not name, but that are the
+// only copy of what the former cluster uploaded. The collector, which deletes unreferenced objects, spares those.
 export const storeOwnershipSchema = struct({
   /** The generation of the last claim that met no rival; 0 before the first. */
   generation: claimGenerationSchema,

@@ -100,7 +100,10 @@ function mayBeDerivedFrom(name: string, prefix: string, topic: string): boolean 
   return name.startsWith(`${prefix}.${topic}.`.slice(0, TOPIC_NAME_MAX_CHARACTERS - CHECKSUM_CHARACTERS))
 }
 
-/** The existing sources that a dead-letter topic is named after. `dlq.a.b.c` can have two: `a` with `b.c`, and `a.b` with `c`. */
+/**
+ * The pairs of source topic and group that a dead-letter topic may be named after. `dlq.a.b.c` can have two: `a` with `b.c`, and `a.b` with
+ * `c`. A pair counts only if its source topic or its retry topic exists.
+ */
 export function sourcesInName(
   deadLetterTopic: string,
   topics: Pick<ReadonlySet<string>, 'has'>,
@@ -203,8 +206,10 @@ export function parseDeadLetter({ headers }: Pick<StoredRecord, 'headers'>): Dea
 }
 
 /**
- * The records that this one is a copy of: none, a letter's source, and for a letter of a letter also the origin.
- * @param trustsOldLetters whether a record without a destination, as releases up to 0.5.0 wrote it, counts in a topic of any name
+ * The records that this one is a copy of: none, a letter's source, and for a letter of a letter also the origin. The headers alone do not
+ * prove a copy, because an application may pass them on to a record of its own. They count in a topic whose name begins with `dlq.` or
+ * `retry.`, and in the topic that their destination header names.
+ * @param trustsOldLetters whether headers without a destination, as releases up to 0.5.0 wrote them, count in any topic but their source
  */
 export function parseCopySources(
   record: Pick<StoredRecord, 'topic' | 'headers'>,

@@ -10,7 +10,10 @@ const REPORT_TIMEOUT_MS = 30_000
 const SLOW_REPORT_TIMEOUT_MS = 120_000
 /** A write that takes longer than this is slow. A grant and its renewal take two writes, and both must fit into the report timeout. */
 export const SLOW_WRITE_MS = REPORT_TIMEOUT_MS / 3
-/** The default burst is the rate's share of this time. Permits must be granted, used and reported within it, or the rate is not reached. */
+/**
+ * By default, the burst is what the rate allows in this time, such as 25 jobs at 100 per second. Permits must be granted, used and reported
+ * within this time, or the rate is not reached.
+ */
 const BURST_MS = 250
 
 /** What a leader reports. Until it has the response, it holds at most `lockCount + unusedCount` locks. */
@@ -18,7 +21,10 @@ export interface PermitReport {
   readonly lockCount: number
   /** The permits that the leader keeps. */
   readonly unusedCount: number
-  /** At least the permits used since the last report that arrived. Those that are neither used nor kept are given back. */
+  /**
+   * The permits used since the last report that reached the coordinator, or more if that is uncertain. Permits that are neither used nor
+   * kept are given back.
+   */
   readonly usedCount: number
   /** The further permits that the leader wants, for waiting records that a worker has a free slot for. */
   readonly wantedCount: number

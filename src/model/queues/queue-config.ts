@@ -66,6 +66,7 @@ export function resolveQueuePolicy(
     copiesRecord: config.copiesRecord,
     isolation: options.isolation ?? config.isolation ?? defaults.isolation,
     allowsRenewal: config.allowsRenewal,
+    // A jitter of 0, like `ordersByKey: false` below, means that the feature is off, and the policy then leaves it out.
     backoffJitterPercent: (options.backoffJitterPercent ?? config.backoffJitterPercent) || undefined,
     ordersByKey: (config.ordersByKey ?? options.ordersByKey) || undefined,
     concurrencyLimit,
@@ -92,6 +93,7 @@ export function needsJobControls(options: QueueOptions): boolean {
 }
 
 export function deadLetterTopicOf(options: QueueOptions, config: QueueConfig): TopicName | null {
+  // An empty name means no dead letters. In the options, it also overrides a topic that the config names.
   return (options.deadLetterTopic ?? config.deadLetterTopic) || null
 }
 

@@ -80,6 +80,7 @@ export class BackupVerifier {
     const { manifest, store, contents } = backup
     const isFirst = cursor.partitionCount === 0 && cursor.offset === 0
     const since = isFirst ? this.#context.image().metadataOffset : cursor.intactSince
+    // The first step reports the partitions of `__transaction_state` that the backup lacks. Their transactions may be in it only in part.
     const problems = omittedCoordinators(isFirst ? manifest.omissions : undefined).map((each) => ({
       topic: each.topic,
       partition: each.partition,
@@ -151,7 +152,8 @@ export class BackupVerifier {
 
   /**
    * Records the damage that was found in the metadata, or clears the backup's recorded damage.
-   * @param wholeSince the metadata offset at which the verification began; set only if it has ended without finding damage
+   * @param wholeSince the metadata offset at which the verification began; set only if it has ended without finding damage. Such a
+   * verification says nothing about damage that was recorded after that offset.
    */
   async #record(backupId: string, damaged: readonly Damage[], wholeSince: number | undefined): Promise<void> {
     const { damage: reporter, image } = this.#context
@@ -213,6 +215,7 @@ export class BackupVerifier {
       if (!(error instanceof VltavaError) || (error.code !== 'BACKUP_NOT_FOUND' && !isDamage(error)))
         throw error
       const { damage: reporter } = this.#context
+      // Without the manifest, the partitions are unknown. `hasMore` says that any of them may be affected.
       const findings = { partitions: [], hasMore: true, problem: damageText(error) }
       await reporter.requireOwnStore()
       await this.#tryToRecord(() =>

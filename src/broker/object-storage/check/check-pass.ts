@@ -183,7 +183,11 @@ export class CheckPass {
     await this.#report({ type: 'backup-checked', backupId, findings, wholeSince: null })
   }
 
-  /** Replaces a backup's recorded damage by what this pass found, provided that it has read every object that may have been damaged. */
+  /**
+   * Replaces a backup's recorded damage by what this pass found, provided that it has read every object that may have been damaged. That is
+   * not so if an object could not be checked. Nor is it if the record was too short to name all damaged partitions, and this pass read only
+   * a part of the records. `wholeSince` makes the report replace the damage that was known when the pass began, instead of adding to it.
+   */
   async #concludeBackup({ backupId, damage }: BackupState): Promise<void> {
     if (damage === undefined || this.#totals.problem !== null) return
     if (this.#rounds > 1 && damage.hasMore && damage.partitions.length === AFFECTED_PARTITIONS_MAX) return

@@ -1,4 +1,5 @@
-// What a restore must say about a partial or damaged backup.
+// Words the warnings for the restore of an incomplete backup. A *partial* backup left out some offsets or partitions when it was made. A
+// *damaged* one has lost objects since. A partial backup is restored only if the operator has named it.
 import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
 import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -13,7 +14,10 @@ import { RESTORE_MESSAGE_MAX_CHARACTERS } from '../../../model/object-storage/re
 import { type PlanOptions, selectedTopics } from './restore-plan.ts'
 
 interface GapOptions extends PlanOptions {
-  /** Whether the operator chose this backup. An earlier one may be whole, and a cluster can be restored only once. */
+  /**
+   * Whether the operator named this backup, instead of taking the latest by default. The default is refused if it is partial, because an
+   * earlier backup may be whole, and a cluster can be restored only once.
+   */
   readonly isNamed: boolean
   /** The partitions that the backup lacks, according to its manifest. */
   readonly omissions: AffectedPartitions | undefined
@@ -31,6 +35,7 @@ export function gapWarnings(
     const topic = names.get(topicId)
     return offsets === undefined || topic === undefined ? [] : [{ topicId, topic, partition, ...offsets }]
   })
+  // A missing partition of `__transaction_state` concerns every topic, because a transaction may be in the backup only in part.
   omitted.unshift(...omittedCoordinators(omissions))
   const warnings: string[] = []
   if (omitted.length > 0) {
@@ -42,6 +47,7 @@ export function gapWarnings(
       )
     warnings.push(lack)
   }
+  // Damage is recorded in the metadata of the backup's own cluster. `hasMore` means that unlisted partitions may be affected too.
   const damage = clusterId === image.clusterId ? image.backups.get(backupId)?.damage : undefined
   if (damage?.hasMore || damage?.partitions.some(({ topicId }) => names.has(topicId)))
     warnings.push(`Backup ${backupId} is damaged, so the restore may stall. ${describeBackupDamage(damage)}`)

@@ -153,6 +153,7 @@ export class HistoryDownloader {
     const { stores, reader, environment, image } = this.#context
     const { log, topicId, partition } = replica
     const { remoteRange: range, localLogStartOffset: endOffset } = log
+    // Skip a replica that has all records already, or that does not know the leader epochs of the objects yet.
     if (range === null || endOffset <= range.startOffset || lacksRemoteEpochs(log)) return
     if (log.hasGap)
       throw new VltavaError(
@@ -162,6 +163,7 @@ export class HistoryDownloader {
     const objects = partitionObjectsOf(stores, image(), topicId, partition)
     const maxBytes = Math.min(SEGMENT_TARGET_BYTES, log.settings.segmentBytes)
     const fromOffset = await this.#segmentStart(objects, range, { endOffset, maxBytes })
+    // Transaction markers become empty batches, because a log that has never appended a marker would not hide one from consumers.
     const runs = restoredBatches(
       { reader, objects, range, cpu: environment.cpu, withoutMarkers: true },
       fromOffset,
@@ -203,7 +205,11 @@ export class HistoryDownloader {
       await commitInPlaceChange(this.#context, { type: 'finish', partitions: finished })
   }
 
-  /** Whether every replica and standby has all restored records. An empty follower also starts early enough, so its end counts too. */
+  /**
+   * Whether this broker leads the partition, and every replica and standby has all restored records. An early log start alone does not
+   * prove that, because an empty log can have one too. So each must also have fsynced up to the end of the restored records. A partition
+   * that still has a `source` reads from its backup, and is not finished.
+   */
   #isOnAllReplicas(
     topicId: TopicId,
     { partition, leaderEpoch, replicas, remoteLog }: InPlacePartition,

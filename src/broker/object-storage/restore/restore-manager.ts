@@ -183,6 +183,7 @@ function describe(image: ClusterImage, restore: RestoreState, all: BrokerReports
   const remainingBytes =
     unfinished.reduce((sum, { remoteLog }) => sum + remoteLog.range.sizeBytes, 0) -
     reports.reduce((sum, { finishedBytes }) => sum + finishedBytes, 0)
+  // A partition cannot finish without a leader. One that is downloaded to its replicas also needs enough of them in sync.
   const blocked = unfinished.find(
     ({ topic, partition, source }) =>
       partition.leader === null || (source.download && partition.isr.length < minIsrOf(topic, partition)),

@@ -19,6 +19,7 @@ export function restoreRunning(restoreId: string): NodeFinding {
   }
 }
 
+/** `mayNameAnything` restricts who may read a finding, because its text quotes an error that may name any topic or group. */
 export function restoreStalled(problem: string): NodeFinding {
   return {
     code: 'restore-stalled',

@@ -60,8 +60,9 @@ import { authorizeProgress } from './topic-progress.ts'
 
 const SOURCE_CHECK_TIMEOUT_MS = 30_000
 /**
- * The original cluster went on giving out producer ids after the backup, to producers that may come back (OBJ-24). This many blocks
- * are left to them, and up to as many again at random, for the producers of an earlier restore of the same backup.
+ * Producer ids are given out in numbered blocks. The original cluster went on giving them out after the backup, to producers that may come
+ * back (OBJ-24). So the restored cluster skips this many blocks. It skips up to as many again at random, to avoid the ids of an earlier
+ * restore of the same backup.
  */
 const PRODUCER_ID_BLOCK_GAP = 2 ** 23
 /** These errors of the controller prove that the restore was not committed, because it never refuses a restore that exists. */
@@ -148,6 +149,7 @@ export async function beginRestore(
   return restoreId
 }
 
+/** The last block that the restored cluster treats as used. The backup's own last block is at most its base plus its metadata offset. */
 function lastProducerIdBlock({ image }: BackupContents, random: Random): number {
   const gap = PRODUCER_ID_BLOCK_GAP + random.below(PRODUCER_ID_BLOCK_GAP)
   return Math.min(PRODUCER_ID_BASE_MAX, image.producerIdBase + image.metadataOffset + gap)
@@ -235,7 +237,11 @@ function checkedConfigs(configs: readonly ConfigEntry[]): readonly ConfigEntry[]
   )
 }
 
-/** The id of a running restore that does what the request asks for. An option that the request leaves open matches any value. */
+/**
+ * The id of a running restore that does what the request asks for. An option that the request leaves open matches any value. A restore
+ * whose topic was deleted since does not count. In a restore, `groups` is set if it restores the progress of groups, and `history` is
+ * absent if it downloads everything.
+ */
 function findEqualRestore(image: ClusterImage, request: StartRequest): string | undefined {
   return [...image.restores.values()]
     .filter(isRestoreRunning)
@@ -261,6 +267,7 @@ async function findBackup(
 ): Promise<BackupManifest> {
   if (backupId !== null) return await catalog.find({ backupId })
   if (topic !== null) return await catalog.find(url === null ? { clusterId } : {})
+  // A cluster with backups of its own may share the store with the original. If just one other cluster has backups there, that is meant.
   if (backups.size === 0) return await catalog.find()
   const listing = await catalog.list()
   const others = new Set(

@@ -97,6 +97,7 @@ async function findUnknown(
   return { ...totals, unknown: [...rows.values()].sort(byPartition) }
 }
 
+/** Finds the partitions whose objects the store lacks. It skips those with a `source`, which a restore still reads from a backup. */
 async function findMissing(comparison: Comparison): Promise<Report<'missing' | 'missingPartitionCount'>> {
   const { clusterId, topics } = comparison.image
   const stored = [...topics.values()].flatMap(({ topicId, name, partitions }) =>

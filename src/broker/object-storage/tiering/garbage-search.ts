@@ -103,7 +103,11 @@ async function* keptBackups(
       yield await catalog.readManifest({ clusterId, backupId })
 }
 
-/** Whether a restore may have brought the partition back under its old id, and so the object under its old name. */
+/**
+ * Whether a restore may have brought the partition back under its old id since the search, so that the object is needed again. That is
+ * possible if the search found the topic deleted, if the partition now reads from a backup (`source`), or if the version of its remote log
+ * has gone down.
+ */
 export function mayBeRestored({ partition, owner }: Garbage, image: ClusterImage): boolean {
   const current = partitionOf(image, partition)
   if (current === null) return false

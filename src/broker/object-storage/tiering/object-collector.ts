@@ -102,7 +102,10 @@ export class ObjectCollector {
     )
   }
 
-  /** The *chore broker* is the one broker that collects. It deletes nothing while the cluster's ownership of the store is tentative. */
+  /**
+   * The *chore broker* is the one broker that collects. It deletes nothing while `waitingSince` is set. The cluster is then not sure that
+   * it owns the store, as after a forced recovery, so the objects may belong to another copy of the cluster.
+   */
   get #mayCollect(): boolean {
     const { probe, image, nodeId } = this.#options
     if (ownershipOf(image()).waitingSince !== null) return false
@@ -116,6 +119,8 @@ export class ObjectCollector {
     const { clusterId, topics, backups } = image()
     const isIdle = this.#collected?.topics === topics && this.#collected.backups === backups
     const { keepId } = ownershipOf(image())
+    // The time between passes is the cleanup interval times `factor`. The first pass, and one with a new list of objects to spare, is due
+    // at once. Otherwise unchanged metadata makes passes rare, and each further pass in a row with a refused deletion doubles the time.
     const refusalFactor = Math.min(IDLE_INTERVAL_FACTOR, 2 ** Math.max(0, this.#refusedPasses - 1))
     const factor = keepId !== this.#lastPass?.keepId ? 0 : isIdle ? IDLE_INTERVAL_FACTOR : refusalFactor
     const dueAtMs = this.#lastPassAtMs + settings.remote.cleanupIntervalMs * factor

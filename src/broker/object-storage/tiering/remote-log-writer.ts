@@ -219,8 +219,9 @@ export class RemoteLogWriter {
   }
 
   /**
-   * The state of the idempotent producers at the start of the range, from the object before it. null if that is not available; each
-   * producer then reenters the state with its next batch.
+   * The state of the idempotent producers at the start of the range, from the object before it. null if that object is absent or damaged,
+   * or if compaction may have removed the marker of a transaction that is open in that state. Each producer then reenters the state with
+   * its next batch.
    */
   async #producerStateBefore({ startOffset }: OffsetRange): Promise<Uint8Array | null> {
     const { reader } = this.#services

@@ -179,7 +179,10 @@ export class TieredLeader {
       this.#backlog.update({ startOffset, endOffset, sizeBytes }, this.#nowMs)
   }
 
-  /** An estimate from the offset index, unless its error could make a small object look full. */
+  /**
+   * The size of the records between the offsets. It is estimated from the offset index, and can be too high by one index interval. If that
+   * error could decide whether a full object is ready for upload, the start is looked up exactly.
+   */
   async #bytesBetween(startOffset: Offset, endOffset: Offset): Promise<number> {
     const { retentionStats, settings } = this.role.log
     const afterBytes = await retentionStats.bytesFrom(endOffset)

@@ -97,6 +97,8 @@ export function crowdedForLackOfSpace({ brokers, partitions, topology }: Layout)
 function bestMove(search: Search, partition: PartitionState, rule: Rule): Move | null {
   const { targets, topology, hasSpreadChoice, ignoresRacks, meanWeight, meanReplicas } = search
   const { synchronous, weight } = partition
+  // `cost` is what the move must gain to be worth its copying. `halfStep` below is the excess that a broker needs for its part of the gain
+  // to be positive, or the deficit for a broker that receives the replica.
   const cost = weight * (COPY_COST * weight + rule.sizeTolerance * meanWeight)
   // Each of the two brokers adds its own part to the gain, which is half the decrease of the measure.
   const excess = (broker: BrokerState): number =>
@@ -107,6 +109,7 @@ function bestMove(search: Search, partition: PartitionState, rule: Rule): Move |
     if (!mayGiveUp(from)) continue
     const sourceGain = excess(from) - halfStep
     const others = synchronous.filter((replica) => replica !== from).map(({ id }) => id)
+    // `crowding` measures how much a replica on a broker would share racks and hosts with the partition's others. Lower is better.
     const sharedNow = crowding(topology, from.id, others)
     for (const to of targets) {
       const targetGain = -excess(to) - halfStep

@@ -1,4 +1,5 @@
-// The problems of the controller quorum. No I/O.
+// The health check's findings about the controller quorum: no active controller, silent voters, missing votes, and too many voters in one
+// rack. No I/O.
 
 import type { NodeId } from '../../../model/ids.ts'
 import type { Finding } from '../../../model/problems.ts'
@@ -27,8 +28,10 @@ export function* quorumProblems({ quorum, brokers, standbys = [] }: ObservedClus
   }
   if (typeof quorum === 'string') return
   const reported = new Set(brokers.filter((one) => brokerState(one) !== 'up').map(({ brokerId }) => brokerId))
-  // The lost directory of a node that runs on a new one is reported as its missing vote.
+  // `reported` has the nodes that other findings cover, so that they are not also called silent. A node that runs on a new disk is listed
+  // twice: as a silent voter with its old directory, and as a controller without a vote. Only the latter is reported.
   for (const { nodeId } of quorum.nonVoters ?? []) reported.add(nodeId)
+  // A standby is a learner on purpose, so it does not count as a node that could vote.
   const learners = quorum.learners?.filter((id) => !standbys.some(({ status }) => status.nodeId === id)) ?? []
   yield* voteProblems(
     { ...quorum, learners },
@@ -49,6 +52,7 @@ function* rackProblems(voters: readonly NodeId[], brokers: readonly ObservedBrok
   const racks = new Set(brokers.flatMap(({ rack }) => rack ?? []))
   // Fewer than three voters do not even survive the loss of a node, which is `quorum-fragile`.
   if (racks.size < 2 || voters.length < 3) return
+  // With only two racks, one of them always has at least half of the voters.
   const isAvoidable = racks.size > 2
   for (const rack of racks) {
     const inRack = voters.filter((id) => brokers.some((one) => one.brokerId === id && one.rack === rack))

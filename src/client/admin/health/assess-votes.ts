@@ -69,7 +69,8 @@ function missingVoter({ nodeId, state }: NonVoter, voters: readonly NodeId[]): F
         ...finding,
         advice: `Start it, unless the cluster was recovered since it last ran. In that case, first run "vltava standby add ${nodeId}", or empty its disk. ${remove}`,
       }
-    // The quorum has lost nothing in the next two cases, and a rolling restart may be what the node waits for.
+    // The next two cases are only warnings: the quorum has lost no vote, and the node may be waiting for a rolling restart, which a failing
+    // health check could stop. The exception is a node whose id is among the voters too, because it has lost the disk with which it voted.
     case 'not-started':
       return { ...finding, severity: 'warning', advice: `Start it. ${remove}` }
     case 'awaits-upgrade':
@@ -81,11 +82,13 @@ function missingVoter({ nodeId, state }: NonVoter, voters: readonly NodeId[]): F
             advice: 'Finish the upgrade, or add it now.',
             command: `quorum add-voter ${nodeId}`,
           }
+    // The node has a new directory and the id of a voter, but is not at that voter's address.
     case 'other-address':
       return {
         ...finding,
         advice: `If it got that id by mistake, stop it and give it another one. If it replaces the voter, ${replace}.`,
       }
+    // Both are intended. Here `standby` means only that one more voter would not make the quorum safer.
     case 'standby':
     case 'removed':
       return null

@@ -92,7 +92,9 @@ export async function observeCluster(call: Call, timeoutMs: number): Promise<Obs
   const silentBrokers = probes.flatMap(({ broker, contact }) =>
     contact.kind === 'silent' ? broker.brokerId : [],
   )
+  // Whether every unfenced broker serves, so that the groups of all coordinators can be seen.
   const isComplete = probes.every(({ broker, contact }) => broker.fenced || contact.kind === 'serving')
+  // Newer brokers report queues that cannot write their dead letters among their own problems. For older ones, the client must look.
   const hasOlderBroker = serving.some(
     ({ contact }) => 'problems' in contact && contact.problems === 'unsupported',
   )

@@ -17,6 +17,7 @@ export async function observeTopics(
   check: { readonly broker: BrokerView; readonly isRestricted: boolean },
 ): Promise<ObservedTopics | null> {
   const { broker, isRestricted } = check
+  // The survey counts each topic's unhealthy partitions. An older broker lacks it, and ACLs may hide topics from it (`isRestricted`).
   const survey = await queryBroker(call, broker, surveyTopics, { knownOffset: null })
   if (survey instanceof VltavaError && survey.code !== 'UNSUPPORTED_VERSION') return null
   const surveyed = survey instanceof VltavaError ? null : survey.topics

@@ -82,6 +82,7 @@ export class BackupAdmin {
       for (;;) {
         const { backupId, isStarted } = await call.renewed().exchange(ANY_BROKER, backupRequest(call, full))
         const ended = await waitWhileRunning(call, backupId, onProgress)
+        // Without `isStarted`, the id was that of another backup, which has now ended. So try again to start this one.
         if (isStarted) return requireComplete(backupId, ended)
       }
     })
@@ -198,6 +199,7 @@ export class BackupAdmin {
     const { force, ...rest } = resolveOptions(DELETE_BACKUP_OPTIONS, options, 'backups.delete')
     await startCall(this.#context, rest, 'backups.delete').run(async (call) => {
       await call.send(deleteBackup, { backupId, force }, ANY_BROKER).catch((thrown: unknown) => {
+        // If an earlier attempt got no response, "not found" may mean that it has deleted the backup.
         if (!(call.hasUnconfirmedChange && toVltavaError(thrown).code === 'BACKUP_NOT_FOUND')) throw thrown
       })
       await call

@@ -40,7 +40,10 @@ const POLL_MAX_MS = 1_000
  * to be reported.
  */
 const STORE_RETRY_MS = 5_000
-/** These errors mean that the restore was not started. Any other error may concern only one poll, while the broker goes on starting it. */
+/**
+ * These errors mean that the restore was not started. After the first poll, any other error may concern only that one request, while the
+ * broker goes on starting the restore. Such an error is reported as not `definite`, which means that the outcome is unknown.
+ */
 const START_REFUSALS: readonly ErrorName[] = [
   'RESTORE_REFUSED',
   'TOPIC_ALREADY_EXISTS',
@@ -95,6 +98,7 @@ export class RestoreAdmin {
       backupId,
       topic: topic === null ? null : { originalName: topic, name: as ?? topic },
       configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
+      // The option has three values: true downloads all topics, false reads them in place where possible, and null lets the brokers decide.
       download: download === true,
       pin,
       ...(download === false && { inPlace: true }),
@@ -125,11 +129,13 @@ export class RestoreAdmin {
         throw new VltavaError('RESOURCE_NOT_FOUND', `There is no restore ${restoreId}.`)
       onProgress?.(restore)
       const { status, problem, finishedBytes } = restore
+      // Clients can use all topics from `copying` on, although some of their records are still read from the backup.
       if (status === 'complete' || (status === 'copying' && until === 'usable')) {
         await awaitPropagation(call, metadataOffset)
         return restore
       }
       if (status === 'incomplete') throw incompleteRestoreError(restore)
+      // A restore is stalled only if it has had a problem, and has made no progress, for the whole of `stallTimeoutMs`.
       if (problem === null || finishedBytes > mostDone) healthyAtMs = clock.monotonicMs()
       else if (clock.monotonicMs() - healthyAtMs >= stallTimeoutMs)
         throw new VltavaError(
@@ -234,7 +240,11 @@ export function incompleteRestoreError({
   )
 }
 
-/** Repeats the request to start a restore until the broker returns the restore's id. A null result means that it is still starting. */
+/**
+ * Repeats the request to start a restore until the broker returns the restore's id. A null result means that it is still starting.
+ * `call.exchange` runs the callback again after a retriable error, such as an unavailable store. `storeWait` is a deadline that begins with
+ * the first failure of the store. Once it has passed, that failure becomes RESTORE_REFUSED, which is not retried.
+ */
 function requestRestore(call: Call, request: RequestOf<typeof startRestore>): Promise<string> {
   let storeWait: Call | undefined
   // The polls stay with one broker, which has the checks in progress, and waits before it responds without a result.
@@ -288,6 +298,7 @@ function describeRestore({
 }: RestoreReport): RestoreDescription {
   return {
     restoreId: restore.restoreId,
+    // The metadata has no status `downloading`. It is the part of `copying` in which some partitions wait for their download to be usable.
     status: restore.status === 'copying' && downloadingPartitionCount > 0 ? 'downloading' : restore.status,
     from: restore.url,
     backupId: restore.backupId,
@@ -300,6 +311,7 @@ function describeRestore({
     finishedPartitionCount: restore.finishedPartitionCount,
     sizeBytes: restore.sizeBytes,
     finishedBytes,
+    // The groups' progress is not restored before the first step, a batch of metadata, has been committed.
     groups: restore.stepCount > 0 ? (restore.groups ?? null) : null,
     warnings: restore.warnings,
     problem,

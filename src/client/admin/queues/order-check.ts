@@ -32,6 +32,7 @@ export async function requireOrderedQueuesDrained(call: Call, growth: TopicGrowt
     forEachConcurrently(await fetchQueues(part), ORDER_CHECK_CONCURRENCY, async ({ queue }) => {
       try {
         const backlogs = orderedBacklogs((await fetchQueue(part, queue)).response, growth)
+        // Assume the worst until the check has ended, so that a timeout leaves the queue at risk.
         risks.set(queue, ` Its jobs could not be checked for keys within ${timeoutMs} ms.`)
         for (const { partition, status } of backlogs) {
           const backlog = { queue, topic, partition, startOffset: status?.startOffset ?? 0 }

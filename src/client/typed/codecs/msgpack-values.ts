@@ -16,7 +16,11 @@ import {
 /** msgpackr reads longer strings with a TextDecoder, which drops a leading byte-order mark. */
 const BOM_KEPT_MAX_BYTES = 64
 
-/** Returns the value itself, or a copy if a part needs converting. A type that cannot be stored becomes null. */
+/**
+ * Returns the value itself, or a copy if a part needs converting. A type that cannot be stored becomes null.
+ * @param check collects the losses, each with its path in the value. Its `isConverted` is set if a consumer may get some part in another
+ * form, such as a Set as an array.
+ */
 export function toPackable(value: unknown, check: ValueCheck): unknown {
   if (typeof value === 'string') checkString(value, check)
   else if (typeof value === 'object' && value !== null) {

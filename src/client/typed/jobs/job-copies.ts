@@ -44,6 +44,8 @@ export async function findLetter(
     const { partition, committedOffset, logStartOffset, endOffset } = scanned
     const whole = { topic, partition, from: Math.max(committedOffset, logStartOffset), to: endOffset }
     const copies = await fetchCopies(call, search.queue, job, whole)
+    // Read only the offsets that the leader has found, or the whole range if it is too old to search. The scan tells whether a letter is
+    // still pending.
     for (const range of copies?.map(({ offset }) => ({ from: offset, to: offset + 1 })) ?? [whole])
       for await (const { letters } of scan.pages(scanned, range)) {
         const letter = letters.find(

@@ -33,7 +33,10 @@ import {
 export class UpdateValue {
   readonly #topic: TopicKeys
   readonly #options: UpdateOptions
-  /** Does not warn of unknown fields, which `update` keeps on purpose and also adds to probe the schema. */
+  /**
+   * A codec that does not warn of fields which the schema does not know. `update` keeps such fields on purpose, and also adds some to find
+   * out how the schema treats them.
+   */
   readonly #codec: RecordCodec
   /** null if the function sees exactly what is stored, or its result replaces that. */
   #base: MergeBase | null = null
@@ -53,7 +56,10 @@ export class UpdateValue {
     }
   }
 
-  /** Call it before the function, which may modify the value. */
+  /**
+   * Remembers the stored value as the base, if it differs from what the function gets. Call it before the function, which may modify the
+   * value. With `replace: true`, the result is stored as it is, so no base is kept. `definition` is null for a codec that is not built in.
+   */
   remember(current: TypedRecord<unknown, unknown>): MaybeAsync<void> {
     const { replace } = this.#options
     const definition = definitionOf(this.#topic.format.value)
@@ -75,6 +81,7 @@ export class UpdateValue {
 
   async #encodeAndRead(result: unknown): Promise<ProducerRecord> {
     const { reading, doubts } = await this.#choose(result)
+    // A schema can generate a default, such as a random id, anew at each read. Such defaults are stored, so that they stay the same.
     const { input, record, unstable } = await withGeneratedDefaults(this.#codec, reading)
     const rounded = this.#exactJson === null ? undefined : stringifyExactJson(input, this.#exactJson).rounded
     if (rounded !== undefined)
@@ -96,8 +103,9 @@ export class UpdateValue {
       this.#base === null ? this.#codecOf(this.#topic.format) : this.#codec,
       result,
     )
-    // An invalid result can still be saved if the invalid part is an untouched output, whose input the merge puts back. That cannot be
-    // known of an object with private fields or a cycle.
+    // The schema can refuse its own output, as when it turns a string into a Date. If the function has not touched that part, the merge
+    // puts the stored input back, and the result becomes valid. That needs a base, and a result that can be compared with it, which an
+    // object with private fields or a cycle cannot.
     if (plain instanceof VltavaError && (this.#base === null || !isFullyVisible(result))) throw plain
     if (this.#base === null) return { reading: plain as Reading, doubts: {} }
     const choice = await new MergeChoice(this.#codec, this.#base, result, plain).choose()

@@ -12,8 +12,9 @@ export interface RecordVersions {
 }
 
 /**
- * The topic id comes from the stream's consumer: the client's metadata may already describe a new topic of that name (KEY-07).
- * @param consumer returns the current one, because a stream with `keys` replaces its first
+ * A version includes the topic's id. It is taken from the stream's consumer, because the client's metadata may already describe a new topic
+ * of the same name (KEY-07).
+ * @param consumer returns the stream's current consumer. A stream with the option `keys` replaces its first one.
  */
 export function withVersions<Value, Key>(
   stream: RecordStream<Value, Key>,

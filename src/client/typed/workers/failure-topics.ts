@@ -67,6 +67,7 @@ export async function createFailureTopics(
   const creation = startCall(context, { signal }, call)
   const create = async (name: string): Promise<void> => {
     try {
+      // The retention of a queue's retry topic waits for the queue, so that it deletes no replayed job that is unfinished.
       await (isQueue && name === failureTopics.retry
         ? createQueueRetryTopic(creation, name)
         : createIfMissing(creation, name, CONFIGS))

@@ -39,7 +39,7 @@ export class JobBackoffCheck {
     if (policy === undefined) return
     const limitMs = Math.max(policy.backoffMs, policy.backoffMaxMs)
     const doubledMs = (backoffMs ?? policy.backoffMs) * 2 ** Math.min(attempt - 1, 30)
-    // A job without a maximum of its own has asked for its first wait, and has left the growth to the queue.
+    // Without a maximum of its own, a job has asked only for its first wait, so it is no surprise if the queue limits the doubled ones.
     const wantedMs = Math.min(doubledMs, backoffMaxMs ?? backoffMs!)
     if (wantedMs <= limitMs) return
     const detail = `A job asks for a backoff of ${duration(wantedMs)}, but queue ${this.#queue} shortens it to ${duration(limitMs)}. Raise retry.maxBackoff of its workers, or of its pinned policy.`

@@ -20,6 +20,8 @@ export function toSubscriptions(
   const subscriptions = sources.flatMap(({ topic, failureTopics }, priority): QueueSubscription[] => {
     if (failureTopics === null) return [{ topic, from, priority }]
     const { deadLetter, retry } = failureTopics
+    // A subscription names its dead-letter topic only if that differs from the group's. The retry topic, which brings replayed dead letters
+    // back, has the priority of its source, and starts at its beginning so that no replay is skipped.
     const deadLetterTopic = deadLetter === sources[0]!.failureTopics?.deadLetter ? undefined : deadLetter
     return [
       { topic, from, priority, deadLetterTopic },

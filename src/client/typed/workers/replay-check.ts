@@ -51,7 +51,8 @@ export function findErasedBeforeAttempt(
   records: readonly ConsumerRecord[],
   attempt: WorkerHandlerContext,
 ): MaybeAsync<ReadonlySet<ConsumerRecord>> {
-  // A call with `isFinal` only reports an error to `onError`, and never reaches the application's handler.
+  // A call has `isFinal` if the handler has finished already, and a record that it sent in a transaction was refused afterwards. That call
+  // only reports the error to `onError`, and never reaches the application's handler, so it needs no check.
   if (attempt.isFinal || !mayBeErased(scope, records)) return new Set()
   return findErased(scope.context, records, attempt.signal)
 }

@@ -76,6 +76,8 @@ export function decideRemoveVoter(
 ): Decision<VotersChanged> {
   const { voters, voteChanges } = context.image
   const voter = voters.find((one) => one.nodeId === nodeId)
+  // Whether the operator names a lost directory that auto-join has removed from the voters already. If the node votes with a new directory
+  // by now, the command succeeds without a change.
   const isReplacedDirectory =
     directoryId !== null && voteChanges.get(nodeId)?.formerDirectoryId === directoryId
   const records = voteChangeRecords(context, { nodeId, change: 'removed', formerDirectoryId: null })

@@ -11,6 +11,7 @@ export function decideFenceBroker(
 ): Decision<null> {
   const { image } = context
   const broker = image.brokers.get(brokerId)
+  // Another broker epoch means that the broker has registered again since its session expired.
   if (broker === undefined || broker.brokerEpoch !== brokerEpoch || broker.fenced) {
     return { records: [], response: null }
   }
@@ -27,6 +28,7 @@ export function decideFenceBroker(
     },
   ]
   const leaderCause = causeOf(context, 'leader-fenced', detail)
+  // The image does not show the fencing yet, so the elections are told that this broker can neither serve nor lead.
   const brokers = brokerEligibilityWithOverride(image, { brokerId, serves: false, mayLead: false })
   for (const target of partitionsOf(image)) {
     if (!target.partition.isr.includes(brokerId)) continue

@@ -1,3 +1,5 @@
+// The first decision of a new cluster's controller: it records the cluster's id and its initial voters. It changes nothing if the cluster
+// is already formed.
 import type { ClusterId } from '../../../model/ids.ts'
 import type { VoterImage } from '../cluster-image.ts'
 import { autoFinalizeRecords } from './decide-finalize.ts'
@@ -8,6 +10,10 @@ export interface InitialClusterConfig {
   readonly voters: readonly Pick<VoterImage, 'nodeId' | 'directoryId'>[]
 }
 
+/**
+ * @param autoFinalize the setting `auto.finalize`. Unless it is `never`, the cluster starts at this release's metadata version, provided
+ * that no node runs an older release.
+ */
 export function decideFormCluster(
   context: DecisionContext,
   formation: InitialClusterConfig,

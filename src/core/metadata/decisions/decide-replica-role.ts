@@ -64,7 +64,11 @@ function findPartition({ image }: DecisionContext, request: ChangeReplicaRole): 
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartitionMessage(topic, request.partition))
 }
 
-/** A promoted observer joins the ISR once it has caught up. If the effective min.insync.replicas rises, the ELR is cleared. */
+/**
+ * A promoted observer joins the ISR once it has caught up. The promotion can raise the effective min.insync.replicas, which is capped at
+ * the number of synchronous replicas. Until the leader learns of that, it may commit with the old minimum (`mayCommit`). The eligible
+ * leader replicas (ELR) may then lack committed records, so the ELR is cleared.
+ */
 function promoteObserver(
   context: DecisionContext,
   target: TopicAndPartitionImage,

@@ -44,7 +44,7 @@ export interface ElectionSelection {
   readonly topic: string | null
   /** null: all partitions of the topic, as in every election. Without a topic, all that have no leader. */
   readonly partitions: readonly PartitionIndex[] | null
-  /** Selects only what follows this partition. */
+  /** The last partition of the previous page. Only the partitions after it, by topic name and index, are selected. */
   readonly after: { readonly topic: string; readonly partition: PartitionIndex } | null
 }
 
@@ -88,6 +88,7 @@ export function planUncleanElection(
   const logs = partition.leader === null ? replicaLogs(image, target, survey) : []
   const standbys = partition.leader === null ? standbyLogs(image, target, survey) : []
   const choice =
+    // An ELR member with an intact log runs, so a clean election is still possible. The controller compares the logs before it makes one.
     wanted === null && awaitsComparison(image, partition)
       ? refusal(
           target,
@@ -180,7 +181,13 @@ function betterCopy(
   return mostRecentLog(better, partition)
 }
 
-/** A copy with committed records that this log lacks, even if this log has later writes, as a rolled-back disk may have. */
+/**
+ * Finds a copy that has committed records which this log lacks. That can happen even if this log is the more recent one: a disk that was
+ * rolled back to an old copy may have taken new writes since. A copy does not count if an earlier unclean election or forced recovery has
+ * given up its records.
+ *
+ * The comparison asks whether the part that the two logs share ends below the copy's high watermark.
+ */
 function committedRival(
   copies: readonly ReplicaLog[],
   log: LogReport,
@@ -295,7 +302,8 @@ function changeForTheWorse(shown: ElectionPlan, now: ElectionPlan): string | nul
       return `broker ${brokerId} has returned`
     }
   }
-  // A plan without standbys may be from a client that does not know the field, whose user has named the replica.
+  // Skip the standbys if the accepted plan lists none. It may come from an older client that drops that field, and whose user has named the
+  // replica to elect. Every standby's loss would then look new.
   for (const { brokerId, lostRecords } of shown.standbys === undefined ? [] : (now.standbys ?? [])) {
     const before = shown.standbys!.find((other) => other.brokerId === brokerId)
     if ((lostRecords ?? 0) > (before?.lostRecords ?? 0))

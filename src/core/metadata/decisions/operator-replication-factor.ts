@@ -20,8 +20,9 @@ export function dropsOnlyCordonedReplicas(
 }
 
 /**
- * Whether a reassignment to fewer replicas may only be the second half of a move, as from [1] over [1, 2] to [2]. That is no choice of a
- * factor, so the health check must go on reporting that the topic has too few replicas.
+ * Whether a reassignment to fewer replicas may only be the second half of a move, as from [1] to [1, 2] and then to [2]. That is no choice
+ * of a factor, so the health check must go on reporting that the topic has too few replicas. It is assumed if nobody has chosen a factor,
+ * the controller does not add replicas to the topic by itself, and the partition was below the default factor already.
  */
 function mayEndMoveInTwoSteps(topic: TopicImage, old: PartitionImage): boolean {
   const isChosen = (topic.replication?.requested ?? null) !== null
@@ -48,6 +49,7 @@ export function recordsOfOperatorsChoice(context: DecisionContext, after: TopicI
     const factor = settledReplicationFactor(partition)
     fewest = Math.min(fewest, factor)
     if (factor === settledReplicationFactor(old)) continue
+    // The operator has cancelled or replaced a reassignment. One that only added replicas is taken for a step of the change in progress.
     if (old.reassignment !== null) {
       if (isOnlyGrowing(old)) target = null
       continue
@@ -58,6 +60,8 @@ export function recordsOfOperatorsChoice(context: DecisionContext, after: TopicI
     if (factor !== target) target = null
     if (isLower && !mayEndMoveInTwoSteps(before, old)) lowest = Math.min(lowest, factor)
   }
+  // If no change is in progress, a reduction lowers the requested factor, or sets one. Without a reduction, a requested factor rises once
+  // every partition has more replicas than that.
   if (Number.isFinite(lowest)) requested = target === null ? Math.min(lowest, requested ?? lowest) : requested
   else if (requested !== null && target === null) requested = Math.max(requested, fewest)
   if (requested === previous.requested && target === previous.target) return []

@@ -61,8 +61,8 @@ export function decideRemoteLogCommits(
 }
 
 /**
- * Adds the commit's writer to the list of recent ones, unless it made the last commit too. The list identifies the objects of a lost
- * manifest.
+ * Adds the commit's writer to the list of recent ones, unless it made the last commit too. The names of a writer's objects contain its id.
+ * So if a manifest is lost, the list tells which objects in the store belong to the log.
  */
 function newWriter({ remoteLog }: PartitionImage, commit: RemoteLogCommit): Pick<RemoteLog, 'writers'> {
   const writers = remoteLog?.writers ?? []
@@ -104,6 +104,7 @@ function checkChange(
   { remoteLog }: PartitionImage,
   commit: RemoteLogCommit,
 ): PartitionError | null {
+  // `source` is the backup from which a restore takes this partition's records. Nothing is committed while the replicas download them.
   if (remoteLog?.source?.download === true)
     return { code: 'POLICY_VIOLATION', detail: `Topic ${topic.name} is still being restored.` }
   if (commit.appendedFrom !== null && !isUploadEnabled(topic.configs))
@@ -127,5 +128,6 @@ function continues(before: RemoteRange | undefined, { range, appendedFrom }: Rem
   if (range.manifest === null) return range.startOffset === range.endOffset
   if (range.startOffset >= range.endOffset) return false
   if (appendedFrom === null) return range.endOffset === endOffset
+  // If the remote log was empty, there is no end to continue from. The new objects must then begin at or before the start of the range.
   return manifest === null ? appendedFrom <= range.startOffset : appendedFrom === endOffset
 }

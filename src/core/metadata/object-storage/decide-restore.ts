@@ -269,6 +269,8 @@ function finishPartitions(
     )
     .map((finished) => {
       const { range } = finished.remoteLog
+      // After a download the replicas have the records, so no objects remain. After a copy the range stays, now in the cluster's own
+      // objects.
       return withoutSource(finished, finished.source.download ? emptyRange(range.startOffset) : range)
     })
   if (records.length === 0) return []

@@ -28,7 +28,7 @@ export interface ClaimProposal {
   readonly kind: ClaimKind
   /** The highest generation in the store. */
   readonly above: number
-  /** The generation since which deletions wait, as the broker saw it in the metadata; null if they were allowed. */
+  /** The metadata's `waitingSince` as the broker saw it: the generation at which deletions were suspended, or null if they were allowed. */
   readonly waitingSince: number | null
 }
 
@@ -61,7 +61,8 @@ export function decideClaim(
 function withProposal(before: StoreOwnership, proposal: ClaimProposal): StoreOwnership | null {
   const { token, above } = proposal
   if (before.pending.some((claim) => claim.token === token)) return null
-  // A firm claim ends the wait of the deletions. It must not end a wait that began without the broker's knowledge.
+  // A firm claim allows deletions again. If they were suspended after the broker had read the metadata, as by a takeover, the broker has
+  // judged an outdated state. Its claim then counts only as tentative.
   const hasNewWait = before.waitingSince !== null && before.waitingSince !== proposal.waitingSince
   const kind = proposal.kind === 'firm' && hasNewWait ? 'tentative' : proposal.kind
   const generation = Math.max(highestGeneration(before), above) + 1
@@ -77,6 +78,7 @@ function withConfirmation(image: ClusterImage, confirmation: ClaimConfirmation):
   const claim = before.pending.find((each) => each.token === token && each.generation === generation)
   // The claim is no longer pending if a later claim of another broker was confirmed first, which serves as well.
   if (claim === undefined) return generation <= before.generation ? { ...before, sites, keepId } : null
+  // A firm claim allows deletions. A tentative one suspends them unless they are suspended already, and a takeover suspends them anew.
   const waitingSince = { firm: null, tentative: before.waitingSince ?? generation, takeover: generation }
   return {
     generation,

@@ -145,6 +145,7 @@ function placeOneByOne(
     const replicas: NodeId[] = []
     while (replicas.length < replicasCount) {
       const activeMissing = activeSynchronousMin - replicas.filter((id) => active.has(id)).length
+      // The replica must be on an active broker if all remaining synchronous replicas are needed to reach `activeSynchronousMin`.
       const mustBeActive = activeMissing > 0 && activeMissing >= replicationFactor - replicas.length
       const allowed = rotation.filter((id) => !replicas.includes(id) && (!mustBeActive || active.has(id)))
       const belowLimit = allowed.filter((id) => left.get(id)! > 0)

@@ -1,4 +1,6 @@
-// Client connection limits; part of the table in node-settings.ts.
+// Client connection limits; part of the table in node-settings.ts. In a row, `isLive` means that the setting can change without a restart,
+// and `clusterWide` that all nodes must have the same value. `usedAs` names the component and the field that get the value, which is null
+// in place of `noLimit`.
 
 /** Kafka's default for the connection limits, meaning unlimited. */
 const NO_LIMIT = 2 ** 31 - 1

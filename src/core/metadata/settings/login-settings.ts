@@ -1,4 +1,5 @@
-// Authentication settings; part of the table in node-settings.ts.
+// Authentication settings; part of the table in node-settings.ts. In a row, `fallback` is the default, `form` selects how the text is
+// normalized, and `synonyms` are other spellings of a value. `clusterWide` says whether all nodes must have the same value.
 
 const TEXT_SETTING_BASE = { type: 'text', fallback: null, clusterWide: false } as const
 
@@ -7,6 +8,7 @@ export const LOGIN_SETTINGS = {
     ...TEXT_SETTING_BASE,
     fallback: 'off',
     form: 'name',
+    // YAML tools such as Helm turn `off` into `false`.
     synonyms: { false: 'off' },
     pattern: { regex: /^(off|optional|required)$/, meaning: 'off, optional or required' },
     doc: 'Whether native and Kafka clients must authenticate. With optional, unauthenticated clients are User:ANONYMOUS. A verified client certificate always counts as authentication.',

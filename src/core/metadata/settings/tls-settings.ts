@@ -1,5 +1,6 @@
-// TLS settings; part of the table in node-settings.ts. PEM files use librdkafka's names, since Kafka brokers only have key
-// stores.
+// TLS settings; part of the table in node-settings.ts. PEM files use librdkafka's names, since Kafka brokers only have key stores. In a
+// row, `fallback` is the default, `form` selects how the text is normalized, and `synonyms` are other spellings of a value. `clusterWide`
+// says whether all nodes must have the same value.
 
 const filePathSetting = (doc: string) => ({ type: 'text', fallback: null, doc, clusterWide: false }) as const
 
