@@ -26,8 +26,8 @@ export interface BackedUpTopic extends TopicIdentity {
 }
 
 /**
- * Removes members that joined before a restore, because they may have read further than the restored log reaches. Their commits are then
- * refused, and they rejoin at the committed offsets. Like any change of members, this also restarts the retention of those offsets.
+ * Removes members that may have read records which the log lacks, after a restore or a loss of records. Their commits are then refused,
+ * and they rejoin at the committed offsets. Like any change of members, this also restarts the retention of those offsets.
  */
 export function evictMembers(
   group: Group,

@@ -156,7 +156,7 @@ export class ProducerState implements EvictableProducerState {
     { entry, isPipelined, version }: SequenceContext,
   ): BatchMetadata | null {
     const { producerId, producerEpoch, baseSequence } = sequence
-    // The log knows no sequence of this producer in this epoch: it has no entry, or one without a sequence, as a marker leaves it.
+    // The log knows no sequence of this producer in this epoch. An entry has none if, for example, the log has seen only a marker.
     if (entry === undefined || (entry.nextSequence === NO_SEQUENCE && producerEpoch === entry.epoch)) {
       this.#rejectIfEvicted(bytes, producerId)
       if (isPipelined) throw outOfOrderError(sequence, 'the batch before it was not appended')

@@ -37,7 +37,8 @@ export interface VoterImage {
 
 /**
  * The latest change of a controller's vote. An operator has `removed` or `added` it. Or the active controller has done so by itself:
- * `replaced` takes the vote from a lost data directory (`formerDirectoryId`), and `joined` gives a vote to a new one.
+ * `replaced` takes the vote from a lost data directory (`formerDirectoryId`), and `joined` gives a vote to a new one. A forced recovery
+ * also records the former voters as `added`, and a move records the standbys that it promotes as `removed`.
  */
 export interface VoteChange {
   readonly nodeId: NodeId

@@ -8,7 +8,7 @@ import { type Decision, type DecisionContext, decisionOf, type MetadataChangeRes
 
 /**
  * Throws unless every node supports the metadata version, and it may be written. After an upgrade, the new versions may be written only
- * once an operator has finalized it (`vltava cluster finalize`), so that a downgrade stays possible until then.
+ * once `vltava cluster finalize` or the setting `auto.finalize` has finalized it, so that a downgrade stays possible until then.
  * @param feature the subject of the error message
  * @param alternative what the user can do instead
  * @throws VltavaError UNSUPPORTED_VERSION

@@ -181,8 +181,8 @@ function moveVotes(context: DecisionContext, { targets, formers, facts: { quorum
 }
 
 /**
- * Step 4. The move is done once the former nodes that run have their consistent points. Step 1 has cordoned them, which tells them from
- * other standbys. So the move does not wait for a new standby that is making its first copy.
+ * Step 4. The move is done once the former nodes that run have their consistent points. Step 1 has cordoned them, and the move waits only
+ * for cordoned standbys. So it does not wait for a new standby that is making its first copy.
  */
 function makeStandbys(context: DecisionContext, { formers, facts }: Move): Step {
   if (formers.length > 0) return { stage: 'votes', records: addStandbyRecords(context, formers) }

@@ -159,9 +159,9 @@ function checkTarget(image: ClusterImage, nodeId: NodeId, facts: MoveFacts): voi
 }
 
 /**
- * Refuses a partition that has no leader, is being downloaded by a restore, or has its replicas changed by someone else. A move first
- * promotes the targets that are standbys, and then starts reassignments that only add replicas. So a reassignment is someone else's if it
- * removes a replica, or if a target is still a standby.
+ * Refuses a partition that has no leader, is being downloaded by a restore, or has its replicas changed by someone else. A move's
+ * reassignments only add replicas, and start in the same batch that promotes the targets that are standbys. So a reassignment is someone
+ * else's if it removes a replica, or if a target is still a standby.
  */
 function checkPartitions(image: ClusterImage, { targets }: Move): void {
   const promotes = targets.some((id) => isStandbyNode(image, id))

@@ -22,7 +22,7 @@ export function dropsOnlyCordonedReplicas(
 /**
  * Whether a reassignment to fewer replicas may only be the second half of a move, as from [1] to [1, 2] and then to [2]. That is no choice
  * of a factor, so the health check must go on reporting that the topic has too few replicas. It is assumed if nobody has chosen a factor,
- * the controller does not add replicas to the topic by itself, and the partition was below the default factor already.
+ * the controller does not add replicas to the topic by itself, and the partition was below REPLICATION_FACTOR_DEFAULT already.
  */
 function mayEndMoveInTwoSteps(topic: TopicImage, old: PartitionImage): boolean {
   const isChosen = (topic.replication?.requested ?? null) !== null
