@@ -23,7 +23,7 @@ export function addTransactionHandlers(
   router.handle(initTransactions, async ({ body }) => ({ body: await coordinator.initProducer(body) }))
   router.handle(endTransaction, async ({ body }) => {
     const next = await coordinator.end({ ...body, version: 2 })
-    // Respond only once the markers are written, so that a read after the response sees the outcome. The producer's next transaction would
+    // Wait briefly for the markers, so that a read after the response normally sees the outcome. The producer's next transaction would
     // have to wait for them anyway.
     await coordinator.waitForMarkers(body.transactionalId)
     return { body: next }

@@ -84,7 +84,7 @@ export class ReplicaRepairer {
     for (const brokerId of this.#repairSources(partition))
       sources.set(brokerId, (offset) => this.#readFromReplica(brokerId, { ...request, offset }))
     // Do not use the store for records that a restore has downloaded. The download removed their aborted batches and producer ids, and the
-    // objects would bring those back. Such a partition has `inPlace` set, and its downloaded records count as compacted.
+    // objects would bring those back. Until its download ends, a partition has `inPlace` set. Downloaded records count as compacted.
     const isDownloaded =
       partition.remote?.remoteLog.inPlace !== undefined && offset < partition.log.compaction.compactedBelow
     if (

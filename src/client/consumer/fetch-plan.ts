@@ -130,7 +130,7 @@ export function causalFetchLimits(
 ): { readonly brokersCount: number; readonly maxPartitionBytes: number } {
   const { causal, maxBufferedBytes, maxPartitionBytes } = options
   if (!causal) return { brokersCount, maxPartitionBytes }
-  // The fetches of all partitions together get a quarter of the buffer. Doubling `brokersCount` halves each broker's share in
+  // The limits of all partitions add up to about a quarter of the buffer. Doubling `brokersCount` halves each broker's share in
   // `nextFetchByteLimit`.
   const partBytes = Math.ceil(maxBufferedBytes / 4 / partitionsCount)
   return {

@@ -225,7 +225,7 @@ export class Fetcher {
 
     const fitted = (maxPartitionBytes: number): FetchLimits =>
       session.limitToBandwidth({ maxBytes: limitBytes, maxPartitionBytes }, options.minBytes)
-    // An idle group member polls for longer and reserves less of the buffer, so that many idle members cost the broker little.
+    // An idle group member may poll for longer and reserve less of the buffer, so that many idle members cost the broker little.
     const isIdle = hasDynamicAssignment && session.isIdle && additions.size === 0
     const { maxBytes, maxWaitMs } = fetchLimitsIfIdle(options, {
       limitBytes: fitted(limitBytes).maxBytes,

@@ -156,8 +156,8 @@ export class PartitionState {
   /** Partitions are requested in this order, so that those with records cannot starve the others. */
   fetchOrder = 0
   /**
-   * Set while a fetch session includes this partition. `changed` is that session's set of the partitions that its next fetch must look at
-   * again, and `markChanged` adds `key` to it.
+   * `changed` belongs to the last fetch session that added this partition, even if the partition has left it since. It is the set of the
+   * partitions that the session's next fetch must look at again, and `markChanged` adds `key` to it.
    */
   sessionWatch: { readonly changed: Set<PartitionKey>; readonly key: PartitionKey } | null = null
   #planQueue: { add(state: PartitionState): void } | null

@@ -212,8 +212,8 @@ export class LetterScan {
 /**
  * Begins a scan. It fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end.
  * A replay commits its progress in transactions, and this function does not wait for the offsets of a transaction that is still open. A new
- * replay misses no progress by that. All replays of a topic share one transactional id, and each takes that id before it scans, which
- * completes the previous replay's last transaction in every partition.
+ * replay misses no progress by that. All replays of a topic share one transactional id, and each but a dry run takes that id before it
+ * scans, which completes the previous replay's last transaction in every partition.
  * @param waitMs how long to wait for open transactions that hide letters in the dead-letter topic
  */
 export async function startScan(call: DeadLetterCall, topic: TopicView, waitMs = 0): Promise<LetterScan> {

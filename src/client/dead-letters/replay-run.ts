@@ -98,7 +98,7 @@ export class ReplayRun {
       })
     if (failure === null) return result
     if (this.#started + expired + unrecognized === 0) throw failure
-    // The run has failed midway. Its commits have moved the progress, so no later call would report those letters. The error does.
+    // The run has failed midway. Its commits may have moved the progress past letters that no later call would report, so the error does.
     const reason = failure.code === 'ABORTED' ? 'The call was aborted by its signal.' : failure.message
     const report = describeReplay(result, this.#plan.action === 'skip' ? 'skip' : 'replay').join(' ')
     throw new VltavaError(failure.code, `${reason} Until then: ${report}`, {

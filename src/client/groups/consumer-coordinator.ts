@@ -188,8 +188,8 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Like `awaitPositions`, but also commits the initial offsets of topics whose partitions have no owner yet. So a start such as `from:
-   * 'end'` is fixed when this resolves. With `from: 'beginning'` there is nothing to fix.
+   * Like `awaitPositions`, but also commits the initial offsets of topics whose partitions have no owner yet. So a start such as
+   * `from: 'end'` is fixed when this resolves. With `from: 'beginning'`, that step is skipped.
    */
   async ready(): Promise<void> {
     const { client, options } = this.#context

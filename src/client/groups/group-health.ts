@@ -86,7 +86,7 @@ export function groupHealth(
   }
 }
 
-/** The error of a record that is being retried because its codec is unavailable, as when a schema registry is down. */
+/** The error of a record that waits out an outage of its codec, such as a schema registry, or of the check for erased records. */
 function codecError({ inFlightDeliveries }: Assignment): VltavaError | null {
   for (const { codecOutage } of inFlightDeliveries) if (codecOutage !== undefined) return codecOutage.error
   return null

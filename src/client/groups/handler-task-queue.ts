@@ -332,7 +332,7 @@ export class HandlerTaskQueue {
   }
 }
 
-/** `codecOutage` is set if the last call failed because a codec was unavailable. Such a call is repeated without counting an attempt. */
+/** `codecOutage` is set after an outage of a codec, or of the check for erased records. That call is repeated, but costs no attempt. */
 export function isRetry({ attempt, codecOutage }: HandlerTask): boolean {
   return attempt > 1 || codecOutage !== undefined
 }

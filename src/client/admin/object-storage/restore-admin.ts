@@ -311,7 +311,7 @@ function describeRestore({
     finishedPartitionCount: restore.finishedPartitionCount,
     sizeBytes: restore.sizeBytes,
     finishedBytes,
-    // The groups' progress is not restored before the first step, a batch of metadata, has been committed.
+    // `groups` is an empty placeholder until the first step, a batch of metadata, records the result of restoring their progress.
     groups: restore.stepCount > 0 ? (restore.groups ?? null) : null,
     warnings: restore.warnings,
     problem,
