@@ -16,7 +16,8 @@ const REQUEST_TIMEOUT_MS = 5_000
 
 /**
  * Compares the checksums of the two batches. They cover the producer and the timestamps too, so two histories do not match by chance.
- * @returns `incomparable` if a batch is corrupt or deleted, or compaction may have changed the log; `failed` after any other error
+ * @returns `incomparable` if this log's batch is corrupt, if either disk lacks the batch, or if compaction may have changed the log;
+ * `failed` after any other error
  */
 export async function compareLastBatch(
   peers: Pick<Peers, 'toBroker'>,

@@ -4,11 +4,11 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
 
 /**
- * Returns the offset at which a queue begins in a partition for which it has no stored state: the log start, the log end, or the first
- * record at or after a timestamp.
+ * Returns the offset at which a queue begins in a partition for which it has no stored state: the log start, the latest offset for its
+ * isolation level, or the first record at or after a timestamp.
  * `startsByRecovery` is set if the queue subscribed to the topic before the cluster's last forced recovery. That recovery may have lost the
- * queue's state, and starting at today's log end would skip the jobs that were sent since. So `atRecovery` asks for the offset at which the
- * log ended right after the recovery, and the queue starts no later than there.
+ * queue's state, and starting at the latest offset would skip the jobs that were sent since. So `atRecovery` asks for the offset at which
+ * the log ended right after the recovery, and the queue starts no later than there.
  */
 export async function findStartOffset(
   listOffsets: Pick<ListOffsetsHandler, 'findOffset'>,
@@ -28,7 +28,7 @@ export async function findStartOffset(
     isolation,
   )
   const found = start.type === 'timestamp' ? await listOffsets.findOffset(target, start, isolation) : null
-  // The log end is the start if no timestamp was asked for, or no record is that late. With `startsByRecovery`, it also caps the offset of
-  // a timestamp.
+  // The queue starts at `end` if no timestamp was asked for, or no record is that late. With `startsByRecovery`, `end` also caps the offset
+  // of a timestamp.
   return found === null || (startsByRecovery && end!.offset < found.offset) ? end!.offset : found.offset
 }

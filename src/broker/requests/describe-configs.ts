@@ -104,7 +104,7 @@ export function topicConfigEntries(
       allowed: allowedValues(row),
       doc: row.inert === undefined ? row.doc : `Has no effect. ${row.doc}`,
       source: isDefault ? defaultSource : 'topic',
-      // Every topic config can be changed, except that a key index cannot be turned off.
+      // A key index cannot be turned off.
       dynamic: setting !== KEY_INDEX || value !== 'true',
       hasEffect: row.inert === undefined,
     }

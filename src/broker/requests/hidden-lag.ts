@@ -23,8 +23,8 @@ export interface HiddenLag {
 
 export class HiddenLagCache {
   /**
-   * Each result comes with what can outdate it: the log's count of erasures, and its bounds at the time of the scan. `bounds` is null if
-   * the scan found a visible record and stopped at its size limit, so that later appends cannot change the result.
+   * Each result comes with what can outdate it: the number of segment rewrites for erasures, and the log's bounds at the time of the scan.
+   * `bounds` is null if the scan found a visible record and reached its size limit, so that later appends cannot change the result.
    */
   readonly #scans = new TwoGenerationCache<
     HiddenLag & { readonly bounds: ReplicaBounds | null; readonly erasures: number }

@@ -64,8 +64,8 @@ export class CutService {
 function toPartitionPoint(target: CutPartition, imageBefore: ClusterImage): PartitionPoint {
   const { topicId, partition, leaderEpoch, cut } = target
   const remoteLog = partitionOf(imageBefore, target)?.remoteLog
-  // A cut leaves out the range of damaged objects in the store (`omitted`), because a backup cannot use them. A standby shares the
-  // cluster's objects, damaged or not, so for it the log still starts before that range.
+  // A cut starts after damaged objects in the store, because a backup cannot use them. `omitted` is the range that it leaves out. A standby
+  // shares the cluster's objects, damaged or not, so its log still starts where that range does.
   const logStartOffset = cut.omitted?.startOffset ?? cut.logStartOffset
   return {
     topicId,

@@ -98,7 +98,7 @@ async function describe(
     controllerId: null,
   }
   // Wait only briefly, but give the request a long timeout. A short one could expire just after a slow search for the controller, and a
-  // request that times out drops the connection to the controller, which the heartbeats use too.
+  // request that times out makes the channel forget its route to the controller, which the heartbeats use too.
   const timeout = { timeoutMs: CONTROLLER_TIMEOUT_MS }
   const forwarded = controllerChannel.request(describeStandbys, timeout, timeout).then((response) => {
     description = response

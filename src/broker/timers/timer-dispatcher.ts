@@ -358,7 +358,6 @@ export class TimerDispatcher {
     })
     const entries = ranked.sort((a, b) => a.rank - b.rank).map(({ entry }) => entry)
     const { schedules } = this.#log.index
-    // The round ends before the first schedule that exceeds its limit of schedules.
     let schedulesCount = 0
     const end = entries.findIndex(
       (entry) =>

@@ -91,7 +91,7 @@ export async function restoreTopicProgress(
   const refused = new Map<string, string>()
   let damage: string | null = null
   for (const partition of offsetsPartitions(source)) {
-    // `omitted` are offsets that were damaged when the backup was made, and so were left out of it.
+    // `omitted` is the range of offsets at the start of the log that damage has kept out of the backup.
     if (partition.omitted !== undefined) damage = `It lacks records of partition ${partition.partition}.`
     const groups = await readProgress(context, source, partition).catch((error: unknown) => {
       damage = messageIfOneOf(UNREADABLE, error)

@@ -120,7 +120,7 @@ export class ObjectCollector {
     const isIdle = this.#collected?.topics === topics && this.#collected.backups === backups
     const { keepId } = ownershipOf(image())
     // The time between passes is the cleanup interval times `factor`. The first pass, and one with a new list of objects to spare, is due
-    // at once. Otherwise unchanged metadata makes passes rare, and each further pass in a row with a refused deletion doubles the time.
+    // at once. Otherwise unchanged metadata makes passes rare, and repeated passes with a refused deletion double the time, up to a limit.
     const refusalFactor = Math.min(IDLE_INTERVAL_FACTOR, 2 ** Math.max(0, this.#refusedPasses - 1))
     const factor = keepId !== this.#lastPass?.keepId ? 0 : isIdle ? IDLE_INTERVAL_FACTOR : refusalFactor
     const dueAtMs = this.#lastPassAtMs + settings.remote.cleanupIntervalMs * factor

@@ -180,8 +180,9 @@ export class TieredLeader {
   }
 
   /**
-   * The size of the records between the offsets. It is estimated from the offset index, and can be too high by one index interval. If that
-   * error could decide whether a full object is ready for upload, the start is looked up exactly.
+   * The size of the records between the offsets. It is estimated from the offset index, and can be off by one index interval plus one
+   * batch. If the estimate exceeds a full object by less than one index interval, the start is looked up exactly, so that the error does
+   * not make a small object look full.
    */
   async #bytesBetween(startOffset: Offset, endOffset: Offset): Promise<number> {
     const { retentionStats, settings } = this.role.log
