@@ -1,7 +1,7 @@
 // Why a partition has no leader, and the remedy that fits. Health checks, `explain`, the console and client errors all say this.
 //
-// A replica is *eligible* if it is in the ISR or the ELR. An eligible replica is *complete*, which means that it has all acknowledged
-// records, unless crash recovery has truncated its log.
+// A replica is *eligible* if it is in the ISR or the ELR. An eligible replica counts as *complete*, which means that it should have all
+// acknowledged records, unless crash recovery has truncated its log.
 import { operand, withOptions } from '../base/printable.ts'
 import type { NodeId, PartitionIndex } from './ids.ts'
 

@@ -34,7 +34,7 @@ export function mayBelongTo({ name: manifestName, remoteLog, kept }: LostManifes
       remoteLog.writers?.findLast(({ fromVersion }) => fromVersion <= version)?.writerId ?? null
     if (writerId !== null) return writerIdOf(name) === writerId
   }
-  // The name does not show who wrote the object, so the list decides. An object on it was unknown to this cluster's metadata, and so is
-  // from another history. But if the manifest is on the list too, it was lost already, and its own objects were unknown as well.
+  // The metadata does not say who committed this version, so the list decides. An object on it was unknown to this cluster's metadata, and
+  // counts as from another history. But if the manifest is on the list too, it was lost already, and its own objects were unknown as well.
   return kept === null || !kept.has(name) || kept.has(manifestName)
 }

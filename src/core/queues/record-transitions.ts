@@ -11,8 +11,8 @@ const BACKOFF_STEP_MIN_MS = 10
 const DELAY_STEP_MAX_MS = 1_000
 
 /**
- * The backoff doubles with each delivery. A job's `own` first wait replaces the queue's, and its own maximum can lower the result. No job
- * waits longer than the queue's maximum, or than the queue's first wait if that is higher.
+ * The backoff doubles with each delivery. A job's `own` first wait replaces the queue's, and its own maximum can lower the result. The
+ * result never exceeds the queue's maximum, or the queue's first wait if that is higher.
  */
 export function backoffMsAfter(
   deliveryCount: number,
@@ -88,7 +88,7 @@ function inBackoff(
 
 /**
  * The delivery ended without an acknowledgement. There is no backoff, because the failure was most likely the worker's and not the
- * record's. `wasAbandoned` marks the record until its next delivery is acknowledged, because it may still be what killed the worker.
+ * record's. The record may still be what killed the worker, so `wasAbandoned` marks it until it is released, postponed, failed or finished.
  */
 export function abandoned(
   range: RecordRange,

@@ -4,9 +4,9 @@ import type { NodeId } from '../../model/ids.ts'
 import type { PartitionLeader } from './partition-leader.ts'
 
 /**
- * The replicas that a clean election could choose next. This set grows only when a leader adds a replica to the ISR. So if all of them
- * still follow this leader's epoch, no other broker has led a later one. A majority would not do, because any single ISR member can be
- * elected.
+ * The replicas that a clean election could choose next. Such an election chooses from the ISR or the ELR, and only an acting leader adds a
+ * replica to their union. So if all of them still follow this leader's epoch, no other broker has led a later one. A majority would not do,
+ * because any single ISR member can be elected.
  */
 export function possibleSuccessors(leader: PartitionLeader): readonly NodeId[] {
   // Below min.insync.replicas there is an ELR, which the leader does not track.

@@ -35,8 +35,8 @@ export interface TransactionMetadata extends TransactionView {
   /** The owner's id and epoch before the last bump, which it may not know of yet. null if another producer took the id. */
   readonly previous: PreviousProducer | null
   /**
-   * Set in a prepare state if the producer id has used up its epochs. The markers still carry the old id, and the owner's next transaction
-   * uses this new one, from epoch 0. Otherwise null.
+   * Set in a prepare state if the producer id has used up its epochs, or is from before a forced recovery. The markers still carry the old
+   * id, and the owner's next transaction uses this new one, from epoch 0. Otherwise null.
    */
   readonly nextProducerId: number | null
   /** The transaction version (KIP-890) of the last commit or abort. It is 2 if that decision raised the producer epoch. */

@@ -141,7 +141,10 @@ export function isIntact(backup: BackupState): boolean {
   return isWhole(backup) && backup.damage === undefined
 }
 
-/** A random text that a client repeats in each attempt of a request. It ends the id of a new backup, so a retry finds the same backup. */
+/**
+ * A random text for a unique name, such as that of a backup, a restore or a cut. A backup's id ends with the token of its request, which a
+ * client repeats in each attempt, so a retry finds the same backup.
+ */
 export function newBackupToken(random: Random): string {
   const half = (): string =>
     random

@@ -34,8 +34,9 @@ export const brokerSiteSchema = struct({
 
 export type BrokerSite = Infer<typeof brokerSiteSchema>
 
-// `keepId` is set after a takeover or a forced recovery. The store may then have objects that the metadata does not name, but that are the
-// only copy of what the former cluster uploaded. The collector, which deletes unreferenced objects, spares those.
+// After a takeover or a forced recovery, for example, the store may have objects that the metadata does not name, but that are the only
+// copy of what the former cluster uploaded. While `keepId` is set, the collector, which deletes unreferenced objects, spares those. A
+// takeover that is ordered to delete them clears `keepId`.
 export const storeOwnershipSchema = struct({
   /** The generation of the last claim that met no rival; 0 before the first. */
   generation: claimGenerationSchema,

@@ -1,8 +1,8 @@
 // What older releases do with a topic config: their controllers refuse one that they lack, and their brokers ignore it.
 //
-// Three fields of a config's definition matter here. `since` names the gate that introduced the config, and is absent if 0.2.0 has it.
-// `inert` marks a config of Kafka that is stored, but changes nothing. `isDependent` marks one that has an effect only together with
-// another config of the same gate. A *canonical* value is one in the normalized spelling that the metadata stores.
+// Three fields of a config's definition matter here. `since` names the gate that introduced an implemented config, and is absent if 0.2.0
+// has it. `inert` marks a config of Kafka that is stored, but changes nothing; 0.2.0 lacks those. `isDependent` marks one that has an
+// effect only together with another config of the same gate. A *canonical* value is in the normalized spelling that the metadata stores.
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
 import type { FeatureGate } from '../../../model/metadata-format-changes.ts'
 import { SEGMENT_MIN_BYTES, topicSettingOf } from './topic-configs.ts'
