@@ -81,7 +81,7 @@ export function hostPartitions(broker: ConnectedBroker, late: LateBinding): Host
     followerLiveness,
     keyIndexes,
     isrProposer: new IsrProposer({ environment, controllerChannel, sleeper, brokerEpoch, counters }),
-    // A conflict is a leader that lacks committed records of another replica, and the heartbeat reports it to the controller.
+    // In a conflict, a leader lacks records of another replica that may be committed. The heartbeat reports it to the controller.
     // `mayBeRolledBack` means that this broker cannot rule out that its disk is an old copy, as after an unclean stop.
     conflicts: new LogConflicts({
       nodeId,

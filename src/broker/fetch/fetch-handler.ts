@@ -117,7 +117,7 @@ export class FetchHandler<
         const position = strategy.createReadPosition(partition, request, connection)
         session.update(partition, position, strategy.servingRole(position), strategy.waitListsFor(position))
       }
-      // A request lists only the partitions whose position has moved. By leaving out a partition that has changed at the broker, the
+      // A request need not list a partition whose position is unchanged. By leaving out a partition that has changed at the broker, the
       // fetcher confirms that its position there is still the same.
       for (const { request: position } of session.takeChangedNotInRequest())
         strategy.confirm?.(position, request)

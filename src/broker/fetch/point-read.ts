@@ -1,7 +1,7 @@
 // Handles the `read` API, a *point read*: a single read of one partition, without a consumer. The request's `after` has the log positions
 // of the client's consistency token, such as those of its own writes. The read waits until this replica has committed them.
 // The response has one verdict for each position, and has records only if all verdicts are `met`. It has none either if a truncation has
-// removed the record before the start position; `divergence` then says where the logs last agreed. A read with `limit` 0 only waits.
+// removed the record before the start position; `divergence` then says where the logs last agreed. A read with `limit` 0 has no records.
 
 import { totalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'

@@ -239,7 +239,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * Whether a group of this name, even a deleted one, has left progress in a retry topic, which brings replayed dead letters back to it.
+   * Whether an earlier group of this name left progress in a retry topic, through which replayed dead letters reach a group. The result is
+   * false until the group exists again, because `find` does not see deleted groups.
    */
   hasRetryProgress(groupId: string): boolean {
     return this.#shards.forKey(groupId).find(groupId)?.retryProgress.isEmpty === false

@@ -131,8 +131,8 @@ export class KeyWatch implements PartitionWatcher {
   }
 
   #servingReplica(): Replica | undefined {
-    // A partition has stepped aside if its lease has expired, so that it serves no client. A follower's `unavailableError` is null while it
-    // may serve consumers.
+    // A partition has stepped aside once a periodic check has confirmed that its lease has expired. A follower's `unavailableError` is null
+    // while it may serve consumers.
     if (this.#isClosed || this.#options.partition.hasSteppedAside) return undefined
     const { leader, follower } = this.#options.partition
     const replica = follower?.replica

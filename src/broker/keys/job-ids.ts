@@ -102,7 +102,7 @@ export class JobIds {
       (strict.length === 0 && nowMs < shared.plainIdsSkipUntilMs)
     )
       return
-    // `empty` remembers the partitions of the timer topic that had no delayed job for this topic, so that they are not asked again.
+    // `empty` remembers the partitions of the timer topic that had no delayed job for this topic, and they are skipped until `untilMs`.
     if (shared.empty === null || nowMs >= shared.empty.untilMs)
       shared.empty = { partitions: new Set(), untilMs: nowMs + EMPTY_TIMERS_TRUST_MS }
     // A request has a `freeBelow` only when a due timer publishes its job. That item would find its own timer, so it is not looked up.

@@ -94,9 +94,9 @@ export class PartitionAppend {
   }
 
   /**
-   * Refuses the items with a failed condition unless the leadership is confirmed. If this request has stored any item, the commit of that
-   * item is the confirmation, and no extra round trip is needed. That also keeps a key's items in order: an item is not refused here, and
-   * then retried, after a later item of its key was committed.
+   * Refuses the items with a failed condition unless the leadership is confirmed. If this request has appended an item to this partition,
+   * the commit of that item is the confirmation, and no extra round trip is needed. That also keeps a key's items in order: an item is not
+   * refused here, and then retried, after a later item of its key was committed.
    */
   async #confirmFailedConditions(settled: Promise<unknown>): Promise<void> {
     try {

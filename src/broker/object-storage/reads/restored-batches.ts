@@ -29,7 +29,7 @@ export interface RestoredBatchesOptions {
   readonly cpu: ChecksumsAndCodecs
   /**
    * Replaces transaction markers by empty batches, instead of by neutral markers, which end no transaction. Set it for batches that enter
-   * the log without an append. A log notes that it has markers only when it appends one, so it would not hide these from consumers.
+   * the log without an append. The log does not note the markers of such batches, so it might not hide them from consumers.
    */
   readonly withoutMarkers?: boolean
 }

@@ -1,5 +1,5 @@
 // Words the warnings for the restore of an incomplete backup. A *partial* backup left out some offsets or partitions when it was made. A
-// *damaged* one has lost objects since. A partial backup is restored only if the operator has named it.
+// *damaged* one has lost objects since. If a backup left out something that is to be restored, the operator must name that backup.
 import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
 import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -15,8 +15,8 @@ import { type PlanOptions, selectedTopics } from './restore-plan.ts'
 
 interface GapOptions extends PlanOptions {
   /**
-   * Whether the operator named this backup, instead of taking the latest by default. The default is refused if it is partial, because an
-   * earlier backup may be whole, and a cluster can be restored only once.
+   * Whether the operator named this backup, instead of taking the latest by default. The default is refused if it left out something that
+   * is to be restored, because an earlier backup may be whole, and a cluster can be restored only once.
    */
   readonly isNamed: boolean
   /** The partitions that the backup lacks, according to its manifest. */

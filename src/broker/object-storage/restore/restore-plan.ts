@@ -33,7 +33,8 @@ const CLUSTER_EPOCH_GAP = 1_000
 
 /**
  * `topic` is null for the restore of a whole cluster. Otherwise it names the one topic to restore, with its new name and id. `configs`
- * replace those of the backup's topics. `hasStore` says whether this cluster has an object store, without which no topic is tiered.
+ * override the configs of the same names in the restored topics, except in the coordinators' topics. `hasStore` says whether this cluster
+ * has an object store, without which no topic is tiered.
  */
 export type PlanOptions = Pick<RestoreState, 'clusterId' | 'backupId' | 'topic' | 'configs' | 'hasStore'>
 
