@@ -90,8 +90,8 @@ export class Rebalancer {
   }
 
   /**
-   * Drops all partitions without a commit, and acquires those of the target again at their committed offsets. It is used after a
-   * transaction with the consumer's offsets has failed, so that the records of that transaction are delivered again.
+   * Drops all partitions without a commit, and acquires those of the target again at their committed offsets. It is used when a
+   * transaction with the consumer's offsets has failed or its outcome is unknown, so that the uncommitted records are delivered again.
    */
   reloadPartitions(): void {
     this.#dropAllPartitions()

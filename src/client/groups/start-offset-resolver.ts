@@ -227,8 +227,8 @@ export class StartOffsetResolver {
       const result = results[partition]!
       const offset = resolveStartOffset(start, result)
       if (recovered !== null) {
-        // Start at the earliest of three offsets: where `from` points now, where the group started before the recovery, and where `from`
-        // pointed right after the recovery. The remembered offset alone could skip new records, which have reused the offsets of lost ones.
+        // Start at the earliest of three offsets: where `from` points now, where the group started before the recovery, and where the log
+        // ended after it (less the count of `last`). The remembered offset alone could skip new records that reuse offsets of lost ones.
         const remembered = this.memory.offsetOf(topicId, partition) ?? offset
         const resumed = Math.min(offset, remembered, recovered[partition]!.offset!)
         return { topic, topicId, partition, offset: resumed, skippedOffsetsCount: 0 }

@@ -21,7 +21,7 @@ export function workerSkipListener(
       .filter((one) => one.phase === 'reading' && one.hasUncommittedProgress && one.commitError === null)
   }
   return {
-    // The cluster calls this while it waits. It commits now instead of at the next interval, or the group would look stalled after a skip,
+    // A test cluster calls this while a test waits. Without an early commit, the group would look stalled after a skip of time,
     // and retention could pass its offsets. A partition with `hasUncommittedOffset` has a commit under way already.
     flush() {
       if (uncommitted().some((one) => !one.hasUncommittedOffset)) parts().coordinator.autoCommitNow()

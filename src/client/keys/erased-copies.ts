@@ -134,8 +134,8 @@ async function queryLeader(
 }
 
 /**
- * A route whose first attempt goes to the cached leader, so that only retries fetch metadata. A worker makes this check for every replayed
- * record, and a metadata request each time would double its round trips.
+ * A route whose first attempt goes to the cached leader, so that only retries fetch metadata. A worker may make this check for every
+ * replayed record, and a metadata request each time would add a round trip.
  */
 function toKnownLeader(topic: TopicView, partition: PartitionIndex): ReturnType<typeof toLeader> {
   let isFirst = true

@@ -13,8 +13,8 @@ import type { CallLimits } from './key-call.ts'
 import { KeyDispatcher } from './key-dispatcher.ts'
 
 /**
- * What the appends, gets and updates of all topics of one client share. Its methods throw CLOSED once the client is closed. In Cloudflare
- * Workers, `requireOwnRequest` also throws if the client belongs to another request.
+ * What the appends, gets and updates of all topics of one client share. `append`, `get` and `wait` fail with CLOSED once the client is
+ * closed. In Cloudflare Workers, they also fail if the client belongs to another request.
  */
 export class KeyClient {
   /** For each topic and key that is being updated: resolves when its last update has ended. */

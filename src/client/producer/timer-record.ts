@@ -50,7 +50,7 @@ export interface NotDelayed {
   readonly at?: undefined
 }
 
-// No method uses `MaybeDelayed` or `WithOptionalDelay` any more. They stay because they are released exports.
+// No method uses `MaybeDelayed` or `WithOptionalDelay`. They stay because they are released exports.
 /** Options that may have a delay. `at` and `timerId` pass only in a variable, so that a wrong literal still does not compile. */
 export type MaybeDelayed = Pick<DelayOptions, 'delay'>
 

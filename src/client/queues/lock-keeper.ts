@@ -140,8 +140,8 @@ export class LockKeeper {
    * unread until the event loop gets its turn.
    */
   #mayBeRenewed({ expiresAtMs, renewAtMs, durationMs }: RecordLock, nowMs: number): boolean {
-    // Each renewal sets `renewAtMs` one interval ahead, so this is when the last one was sent. The lock may be alive if that renewal would
-    // still cover now, and the responses have not been read since the lock seemed to expire.
+    // Each renewal sets `renewAtMs` one interval ahead, so this estimates when the last one was sent. The lock may be alive if that renewal
+    // would still cover now, and the responses have not been read since the lock seemed to expire.
     const lastSentAtMs = renewAtMs - durationMs / RENEWALS_PER_LOCK
     return this.#polledAtMs < expiresAtMs && nowMs < lastSentAtMs + durationMs
   }

@@ -1,5 +1,5 @@
 // Explains why a queue's worker has lost the lock of a record, and reports that to `onFailure` and to the log. A worker must renew each
-// lock before it expires, or the record goes to another worker.
+// lock before it expires, or the record is delivered again, unless that was its last attempt.
 import { VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { Delivery, RecordLock } from './delivery.ts'

@@ -24,7 +24,7 @@ export class PriorityTurns {
 
   /**
    * Chooses the priority of the next fetch. The slots that are owed go first, to the less urgent priorities in turn. Otherwise the most
-   * urgent priority gets all free slots. If that one is `busy`, the result is null, and the slots wait for it.
+   * urgent priority gets all free slots. If that one is `busy` and not `ready`, the result is null, and the slots wait for it.
    * `settle` keeps the account. Owed slots that their fetch did not fill are owed again. Urgent records add to the debt if others were
    * waiting. But records pay the debt off if they were fetched while a more urgent priority was `held`.
    * @param ready the priorities that have records and can be fetched now

@@ -32,8 +32,8 @@ export class TimeoutStretcher {
   }
 
   /**
-   * Runs one transaction. Its timeout is `minMs`, doubled until it covers what the client's recent commits (`commitTimes`) suggest, but
-   * kept below a timeout that the brokers have refused.
+   * Runs one transaction. Its timeout is `minMs`, doubled until it covers what the client's recent commits (`commitTimes`) and
+   * `#timedOut` suggest. The doubling stops below a timeout that the brokers have refused.
    */
   async run<T>(minMs: number, transact: (timeoutMs: number) => Promise<T>): Promise<T> {
     const { environment, commitTimes } = this.#context

@@ -12,9 +12,9 @@ import type { Delayed as LooselyDelayed, TimerAddress } from '../producer/timer-
 type NoInfer<T> = [1] extends [globalThis.NoInfer<0>] ? T : globalThis.NoInfer<T>
 
 /**
- * The options of a delayed send, which must certainly have `delay` or `at`: `{ delay: '1h' }` compiles, and a value of the type `{ delay?:
- * number }` must not. With exactOptionalPropertyTypes, TypeScript accepts that value for `LooselyDelayed`, so the second union refuses it.
- * NoInfer keeps TypeScript from merging the two unions.
+ * The options of a delayed send, which must certainly have `delay` or `at`: `{ delay: '1h' }` compiles, and a value of the type
+ * `{ delay?: number }` must not. With exactOptionalPropertyTypes, TypeScript accepts that value for `LooselyDelayed`, so the second union
+ * refuses it. NoInfer keeps TypeScript from merging the two unions.
  */
 type Delayed = NoInfer<LooselyDelayed> &
   NoInfer<{ readonly delay: Duration } | { readonly at: Date | number }>

@@ -1,5 +1,6 @@
 // Implements `job.cancel()`. It finds where the job is now, and cancels it there:
-// - A delayed job is still a timer. Only such a job has a `sendId`, which tells this send from others with the same job id.
+// - A delayed job is a timer until it is published. Only for a timer does `findJob` return a `sendId`, which tells this send from others
+//   with the same job id.
 // - Any other job is a record of its queue. If it became a dead letter and was replayed, it also has copies in the queue's retry topic.
 //   These are its *replays*, and each unfinished one is cancelled too.
 //

@@ -100,7 +100,7 @@ export async function waitForResult(request: JobRequest): Promise<unknown> {
     const found = await Promise.race([followKey(wait, read), resultAtEnd(wait, job, read)])
     if (found.idKind === 'until-finished') warnIfHidden(wait, await untilIdIsFree(wait, job))
     // A worker of an older release does not mark its results. The caller's receipt then shows whether the job has an id, because only the
-    // receipt of a send with an id has the field `duplicate`.
+    // receipt of an append or of a send with an id has the field `duplicate`.
     else if (found.idKind !== undefined || 'duplicate' in named)
       await attemptWithin(
         wait.call,

@@ -122,7 +122,7 @@ export class KeyUpdate {
   /**
    * Runs rounds until one is stored, or the attempts or the time are used up. If the function throws or returns UNCHANGED (`item` is null),
    * that outcome stands only if the key still has the version that the function saw. Otherwise the function runs again. `isConfirmed` means
-   * that `current` comes from a linearizable get, and needs no such check.
+   * that `current` comes from a linearizable get, and needs no such check. The errors in `INTERRUPTIONS` skip the check too.
    */
   async #runRounds(key: Uint8Array): Promise<UpdateResult> {
     const { keys, context } = this.#topic.client

@@ -81,7 +81,7 @@ export class UpdateValue {
 
   async #encodeAndRead(result: unknown): Promise<ProducerRecord> {
     const { reading, doubts } = await this.#choose(result)
-    // A schema can generate a default, such as a random id, anew at each read. Such defaults are stored, so that they stay the same.
+    // A schema can generate a default, such as a random id, anew at each read. Such defaults are stored where possible, to stay the same.
     const { input, record, unstable } = await withGeneratedDefaults(this.#codec, reading)
     const rounded = this.#exactJson === null ? undefined : stringifyExactJson(input, this.#exactJson).rounded
     if (rounded !== undefined)

@@ -274,7 +274,7 @@ function hasUnknownFields({ stored, fields, isOpaque }: Part): boolean {
   return !isOpaque && fields !== undefined && Object.keys(stored as object).some((key) => !fields.has(key))
 }
 
-/** Whether a changed value of a transformed part may be in the form of the schema's output, and so may not be valid as its input. */
+/** Whether a changed value of a transformed part may be in the form of the schema's output, which the schema would transform again. */
 function mayBeOutput({ stored, output }: Part, value: unknown): boolean {
   if (value === null || stored instanceof JsonNumber || isSameValue(stored, value)) return false
   if (typeof value !== 'object') return typeof value === typeof output
