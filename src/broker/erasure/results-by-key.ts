@@ -3,7 +3,8 @@
 // those records, so the status of the erasure reports them as *copies*.
 //
 // The broker does not know which topics hold results. So it looks the key up in the topics with a key index, and recognizes results by
-// their headers.
+// their headers: JOB_HEADER is `result` or `progress`, and JOB_ID_HEADER names the job. ID_HEADER is the id under which a result was
+// appended.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { checkErasedCopies } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -30,7 +31,7 @@ export interface ResultsByKey {
    * that the broker will not remove the copy, and `unreachable` that the search failed.
    */
   readonly copies: Copy[]
-  /** The partitions in which the key was erased too. Their removed segments may still be on the disk. */
+  /** The partitions in which the key was erased too. The caller checks that their removed segments have left the disk. */
   readonly holders: (TopicPartition & { readonly topic: string })[]
 }
 
@@ -85,6 +86,7 @@ async function findLastCopy(
   let last: Offset | null = null
   for (const offset of page.offsets) {
     const record = await readRecord(index.log, offset, cpu)
+    // A tombstone that no worker wrote has no data, so it is no copy.
     if (record === undefined || (record.value === null && headerOf(record, JOB_HEADER, cpu) === null))
       continue
     // End the search at a record that is neither a result nor progress, because the topic then uses this key for something else. End it too

@@ -33,7 +33,7 @@ import { type FirstRuns, planFirstRuns, type ScheduleUpsertOptions } from './sch
 import { toTargetTopic } from './target-topics.ts'
 import type { TimerLog } from './timer-log.ts'
 
-// Each wait counts from the arrival of the batch, so the waits of a queue do not add up.
+// Each wait counts from the arrival of the batch, so the waits of batches that stand in line do not add up.
 const LOAD_WAIT_MAX_MS = 2_000
 const CLOCK_WAIT_MAX_MS = 500
 const TARGET_WAIT_MAX_MS = 250
@@ -84,7 +84,7 @@ export class TimerWriter {
     if (appended !== null && 'written' in appended) return appended
     const arrivedAtMs = environment.clock.monotonicMs()
     const result = (this.#queue ?? Promise.resolve()).then(() => this.#appendLater(append, arrivedAtMs))
-    // The event loop runs between two batches, which may take long to decompress.
+    // Yield to the event loop before the next batch, because each batch may take long to decompress.
     const queue: Promise<unknown> = result
       .catch(() => {})
       .then(() => new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve)))

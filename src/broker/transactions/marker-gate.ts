@@ -12,7 +12,7 @@ interface Hold {
   /** Resolves to true once the earlier decisions have all their markers; to false if the hold ends first. */
   readonly drained: Deferred<boolean>
   readonly released: Deferred<void>
-  /** The decisions that have entered during the hold. This broker writes their markers only after it, and they are then in flight. */
+  /** The decisions that have entered during the hold. This broker writes their markers only when the hold has ended. */
   readonly waiting: object[]
   readonly omitted: ReadonlySet<PartitionKey>
 }

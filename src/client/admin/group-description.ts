@@ -69,7 +69,7 @@ export interface GroupPartition extends TopicPartition {
   /** The offset after the last committed record. */
   readonly highWatermark: Offset | null
   /**
-   * The lag in offsets, less the markers and aborted records of the next 256 KiB. A compacted topic has fewer records than that.
+   * The lag in offsets, less the markers and aborted records of the next 256 KiB. In a compacted topic, fewer records may be left to read.
    * null if the committed offset is beyond the end of the log.
    */
   readonly lag: number | null

@@ -38,6 +38,10 @@ function lookUpTopic(context: ReaderContext, name: string): Promise<TopicView> {
   return unlessClosed(context, promise).finally(() => metadata.close())
 }
 
+/**
+ * Asks the leaders where each partition begins and ends, so that the table can tell when it has caught up. A fetcher that starts at the end
+ * looks those offsets up first, and `sendRequests(false)` keeps it from fetching any records.
+ */
 function lookUpBounds(
   context: ReaderContext,
   topic: string,

@@ -30,7 +30,10 @@ interface RemotePart {
   readonly range: RemoteRange
   /** Oldest first. */
   readonly dataObjects: AsyncIterable<ManifestEntry> | Iterable<ManifestEntry>
-  /** The objects below `known.endOffset` already existed at `known.sinceMs`. That gives them a minimum age by the monotonic clock. */
+  /**
+   * Since when this process has known the objects. If the timestamps of an object's records cannot be trusted, that time still gives the
+   * object a minimum age, so that it expires late instead of never.
+   */
   readonly known: KnownObjects
 }
 
@@ -73,9 +76,10 @@ export async function planLocalRetention(partition: Partition, limits: TimedLimi
   return plan?.logStartOffset ?? null
 }
 
-/** The end of the first segments that together have this size. */
+/** The end of the first segments that together have this size. Local retention deletes in steps of such a size. */
 export async function endOfFirstSegments(log: PartitionLog, sizeBytes: number): Promise<Offset> {
   let leftBytes = sizeBytes
+  // Only sizes matter here, so `needsNext` declines to read the timestamps of further segments.
   for (const segment of await log.retentionStats.list({ sizes: true, needsNext: () => false })) {
     leftBytes -= segment.sizeBytes
     if (leftBytes <= 0) return segment.endOffset

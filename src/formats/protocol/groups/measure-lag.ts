@@ -62,7 +62,7 @@ export const measureLag = defineApi({
           lagMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
           /** Set if a read_committed consumer at the offset gets no record until this transaction ends. */
           openTransaction: optional(openTransactionSchema),
-          /** Set if records of later epochs begin before the offset, because the log lost others. Lag is measured from here. */
+          /** Set if the log has lost records before the offset, and newer ones have taken their place. Lag is measured from here. */
           divergenceOffset: optional(offsetSchema),
         }),
       ),
