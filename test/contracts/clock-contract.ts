@@ -10,6 +10,9 @@ export interface ClockHarness {
   readonly until: (promise: Promise<void>) => Promise<void>
 }
 
+/** For a clock on real time. */
+export const untilSettled = (promise: Promise<void>): Promise<void> => promise
+
 export function clockContract(name: string, create: () => ClockHarness): void {
   /** Waits on the clock itself: what was due before has run when it returns. */
   const pass = async ({ clock, until }: ClockHarness, ms: number): Promise<void> => {
@@ -24,7 +27,7 @@ export function clockContract(name: string, create: () => ClockHarness): void {
       let before = harness.clock.monotonicMs()
       for (let i = 0; i < 3000; i++) {
         const now = harness.clock.monotonicMs()
-        expect(now).toBeGreaterThanOrEqual(before)
+        if (!(now >= before)) expect.fail(`${now} came after ${before}`)
         before = now
         if (i % 1000 === 0) await pass(harness, 1)
       }

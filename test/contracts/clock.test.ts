@@ -1,22 +1,9 @@
-import { onTestFinished } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
-import { ClockExcludingEventLoopStalls } from '../../src/cli/stories/clock-excluding-event-loop-stalls.ts'
 import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
-import { createWebClock } from '../../src/io/platform/web/web-clock.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
-import { type ClockHarness, clockContract } from './clock-contract.ts'
-
-const untilSettled = (promise: Promise<void>): Promise<void> => promise
+import { type ClockHarness, clockContract, untilSettled } from './clock-contract.ts'
 
 clockContract('node', () => ({ clock: createNodeClock(), until: untilSettled }))
-
-clockContract('attended', () => {
-  const clock = new ClockExcludingEventLoopStalls(createNodeClock())
-  onTestFinished(() => clock.stop())
-  return { clock, until: untilSettled }
-})
-
-clockContract('web', () => ({ clock: createWebClock(), until: untilSettled }))
 
 clockContract('manual', (): ClockHarness => {
   const clock = new ManualClock({ monotonicMs: 0.75 })

@@ -213,7 +213,12 @@ export function fileSystemContract(
       })
 
       it('a large write -> is there whole', async () => {
-        const large = new Uint8Array(3 * 1024 * 1024).map((_, i) => i % 251)
+        const large = new Uint8Array(
+          Buffer.alloc(
+            3 * 1024 * 1024,
+            Uint8Array.from({ length: 251 }, (_, i) => i),
+          ),
+        )
         const parts = Array.from({ length: 1500 }, (_, i) => large.subarray(i * 2048, (i + 1) * 2048))
         let written = 0
         while (written < 1500 * 2048) {

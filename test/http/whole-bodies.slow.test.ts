@@ -1,10 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { range } from '../client/keys/stage.ts'
+import { itRefusesAbandonedBody, itRefusesParsedBodies, S, streamOf } from './partial-bodies.ts'
 import { CLOSE, playHttp } from './stage.ts'
 
-const S = 't/streams/s'
+itRefusesParsedBodies([
+  ['no bytes, but a length', '', { 'content-length': '5' }],
+  ['no bytes of a chunked body', '', { 'transfer-encoding': 'chunked' }],
+])
 
-const streamOf = (text: string) => new Response(text).body!
+itRefusesAbandonedBody('')
 
 it.each([
   ['ends', 10, { sentCount: 10, isCancelled: false }],

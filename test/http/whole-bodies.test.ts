@@ -1,52 +1,5 @@
-import { expect, it } from 'vitest'
-import { CLOSE, ORIGIN, playHttp, TEXT } from './stage.ts'
+import { itRefusesAbandonedBody, itRefusesParsedBodies } from './partial-bodies.ts'
 
-const S = 't/streams/s'
+itRefusesParsedBodies([['a part', 'ab', { 'content-length': '5' }]])
 
-const streamOf = (text: string) => new Response(text).body!
-
-it.each([
-  ['no bytes, but a length', '', { 'content-length': '5' }],
-  ['a part', 'ab', { 'content-length': '5' }],
-  ['no bytes of a chunked body', '', { 'transfer-encoding': 'chunked' }],
-])('a body parser has left %s -> every write is refused with the remedy', (_, rest, headers) =>
-  playHttp({}, async ({ gateway, client }) => {
-    await client.admin.createTopic({ name: 'values', partitions: 1, keyIndex: true })
-    const one = gateway({ topics: ['values'] })
-    await one.put('values/keys/a', 'first')
-    await one.put(S)
-    const results = [
-      await one.put('values/keys/a', streamOf(rest), headers),
-      await one.put('values/keys/a', undefined, headers),
-      await one.post('values/records?key=a', streamOf(rest), headers),
-      await one.put('t/streams/new', streamOf(rest), headers),
-      await one.post(S, streamOf(rest), { ...headers, ...CLOSE }),
-    ]
-    for (const { status, json } of results)
-      expect([status, json]).toMatchObject([
-        500,
-        { definite: true, message: expect.stringContaining('before any body parser') },
-      ])
-    expect((await one.get('values/keys/a')).text).toBe('first')
-    expect((await one.get('t/streams/new')).status).toBe(404)
-    expect((await one.get(S)).headers['stream-closed']).toBeUndefined()
-  }),
-)
-
-it.each(['', 'first half'])(
-  'a sender without Content-Length has left, and its body ends after %j -> nothing is stored',
-  (part) =>
-    playHttp({}, async ({ gateway }) => {
-      const one = gateway()
-      await one.put(S, 'a')
-      const init = {
-        method: 'POST',
-        headers: { ...TEXT, ...CLOSE },
-        body: streamOf(part),
-        signal: AbortSignal.abort(),
-      }
-      const response = await one.handler(new Request(`${ORIGIN}/v1/topics/${S}`, { ...init, duplex: 'half' }))
-      const { text, headers } = await one.get(S)
-      expect([response.status, text, headers['stream-closed']]).toEqual([400, 'a', undefined])
-    }),
-)
+itRefusesAbandonedBody('first half')

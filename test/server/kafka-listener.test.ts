@@ -7,7 +7,7 @@ import { WsListenerFactory } from '../../src/io/net/node/ws-listener.ts'
 import { parseKafkaAddress } from '../../src/model/kafka-address.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { batchOf, record } from '../formats/record/batches.ts'
-import { FOR_EVER_MS, fetch, produce, startCalmCluster } from '../kafka/data/calls.ts'
+import { FOR_EVER_MS, produce } from '../kafka/data/calls.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import { Nodes } from '../kafka/nodes.ts'
 
@@ -93,18 +93,5 @@ describe('the Kafka port of a node', () => {
       'process.roles': 'broker',
       'controller.quorum.voters': `1@127.0.0.1:${server.port}`,
     })
-  })
-
-  it('of a test cluster -> breaks with a kill, and comes back at the same address', async () => {
-    await using cluster = await startCalmCluster({ settings: { 'broker.disconnect.grace.ms': 50 } })
-    const [address] = cluster.kafka
-    await cluster.client().admin.createTopic({ name: 't', partitions: 1 })
-    const kafka = await KafkaSocket.open(address!)
-    await produce(kafka, 't', batchOf([record('kept')]))
-    await cluster.kill(1)
-    await kafka.closed
-    await cluster.restart(1)
-    await cluster.whenReady()
-    expect(await fetch(await KafkaSocket.open(address!), 't')).toMatchObject({ highWatermark: 1 })
   })
 })

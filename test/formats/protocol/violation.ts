@@ -6,9 +6,8 @@ export function violationOf(action: () => unknown): string {
   try {
     action()
   } catch (error) {
-    expect(error).toBeInstanceOf(VltavaError)
-    expect((error as VltavaError).code).toBe('PROTOCOL_VIOLATION')
-    return (error as VltavaError).message
+    if (error instanceof VltavaError && error.code === 'PROTOCOL_VIOLATION') return error.message
+    throw error
   }
   expect.fail('expected a PROTOCOL_VIOLATION')
 }

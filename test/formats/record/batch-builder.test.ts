@@ -194,7 +194,7 @@ describe('BatchBuilder', () => {
     })
     const build = (expectedBytes: number): Uint8Array => {
       const builder = new BatchBuilder({ cpu, maxBytes: 2 ** 20, expectedBytes })
-      for (const one of records) expect(builder.tryAppend(one)).toBe(true)
+      expect(records.every((one) => builder.tryAppend(one))).toBe(true)
       return builder.build()
     }
     const batch = build(2 ** 20)

@@ -3,89 +3,13 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { RecordInput } from '../../../src/formats/record/batch-builder.ts'
 import { readBatchHeader, readRecords } from '../../../src/formats/record/batch-reader.ts'
 import { recordBytes, withRecords } from '../../../src/formats/record/batch-rewrite.ts'
 import { deepValidateRecords, validateBatch } from '../../../src/formats/record/batch-validation.ts'
 import { recordLists } from './arbitraries.ts'
 import { batchOf, cpu, record, TIME_MS, utf8 } from './batches.ts'
-import {
-  decodeWithKafkajs,
-  encodeWithKafkajs,
-  KAFKAJS_GZIP,
-  type KafkajsBatch,
-  type KafkajsDecoded,
-  kafkajsLong,
-} from './kafkajs.ts'
-
-const PRODUCER = { cpu, maxBytes: 2 ** 26, origin: 'producer' } as const
-
-const bufferOf = (bytes: Uint8Array | null): Buffer | null => (bytes === null ? null : Buffer.from(bytes))
-const hexOf = (bytes: Uint8Array | null | undefined): string | null =>
-  bytes === null || bytes === undefined ? null : Buffer.from(bytes).toString('hex')
-
-/** The records as kafkajs shows them: numbers as text, headers as an object with lists for repeated names. */
-function shownByKafkajs(records: readonly RecordInput[], baseOffset: number): unknown {
-  return records.map(({ key, value, headers = [], timestampMs }, i) => {
-    const byName = new Map<string, (string | null)[]>()
-    for (const header of headers) {
-      byName.set(header.key, [...(byName.get(header.key) ?? []), hexOf(header.value)])
-    }
-    return {
-      offset: String(baseOffset + i),
-      timestamp: String(timestampMs),
-      key: hexOf(key),
-      value: hexOf(value),
-      headers: Object.fromEntries(byName),
-    }
-  })
-}
-
-/** Records with their bytes as hexadecimal text: comparing megabytes as arrays takes many seconds. */
-function shown(records: readonly RecordInput[]): unknown {
-  return records.map(({ key, value, headers = [], timestampMs }) => ({
-    timestampMs,
-    key: hexOf(key),
-    value: hexOf(value),
-    headers: headers.map((header) => [header.key, hexOf(header.value)]),
-  }))
-}
-
-function shownFromKafkajs({ records }: KafkajsDecoded): unknown {
-  return records.map(({ offset, timestamp, key, value, headers }) => ({
-    offset,
-    timestamp,
-    key: hexOf(key),
-    value: hexOf(value),
-    headers: Object.fromEntries(
-      Object.entries(headers).map(([name, values]) => [
-        name,
-        Array.isArray(values) ? (values as (Buffer | null)[]).map(hexOf) : [hexOf(values as Buffer | null)],
-      ]),
-    ),
-  }))
-}
-
-/** The same batch as a call of kafkajs. */
-function kafkajsBatchOf(records: readonly RecordInput[], rest: Partial<KafkajsBatch> = {}): KafkajsBatch {
-  const baseTimestampMs = records[0]!.timestampMs
-  return {
-    partitionLeaderEpoch: -1,
-    producerEpoch: -1,
-    firstSequence: -1,
-    firstTimestamp: baseTimestampMs,
-    maxTimestamp: Math.max(...records.map((one) => one.timestampMs)),
-    lastOffsetDelta: records.length - 1,
-    records: records.map(({ key, value, headers = [], timestampMs }, offsetDelta) => ({
-      key: bufferOf(key),
-      value: bufferOf(value),
-      headers: Object.fromEntries(headers.map((header) => [header.key, bufferOf(header.value)])),
-      timestampDelta: timestampMs - baseTimestampMs,
-      offsetDelta,
-    })),
-    ...rest,
-  }
-}
+import { decodeWithKafkajs, encodeWithKafkajs, KAFKAJS_GZIP, kafkajsLong } from './kafkajs.ts'
+import { kafkajsBatchOf, PRODUCER, shownByKafkajs, shownFromKafkajs } from './kafkajs-shapes.ts'
 
 /** kafkajs keeps headers in an object and cannot write null values or the name __proto__. */
 const recordsKafkajsCanWrite = recordLists.map((records) =>
@@ -133,15 +57,6 @@ describe('our batches, read by kafkajs', () => {
       producerEpoch: 12,
       firstSequence: 2 ** 31 - 1,
     })
-  })
-
-  it('5,000 records and a value of 3 MB -> the same records', async () => {
-    const records = Array.from({ length: 5000 }, (_, i) =>
-      record(`value ${i}`, { timestampMs: TIME_MS + i * 1000 }),
-    )
-    records.push(record('x'.repeat(3_000_000)))
-    const decoded = await decodeWithKafkajs(batchOf(records))
-    expect(shownFromKafkajs(decoded)).toEqual(shownByKafkajs(records, 0))
   })
 
   it('compressed with gzip -> the same records', async () => {
@@ -232,16 +147,6 @@ describe('batches of kafkajs, read by us', () => {
     })
     expect(readRecords(batch, { cpu })).toEqual([])
     expect(() => validateBatch(batch, 0, PRODUCER)).toThrow('says it has 0 records')
-  })
-
-  it('3,000 records and a value of 3 MB -> the same records', async () => {
-    const records: RecordInput[] = Array.from({ length: 3000 }, (_, i) =>
-      record(`value ${i}`, { key: i % 2 === 0 ? null : utf8(`key ${i}`), timestampMs: TIME_MS - i }),
-    )
-    records.push(record('x'.repeat(3_000_000)))
-    const batch = await encodeWithKafkajs(kafkajsBatchOf(records))
-    expect(validateBatch(batch, 0, PRODUCER)).toBe(batch.length)
-    expect(shown(readRecords(batch, { cpu }))).toEqual(shown(records))
   })
 
   it('compressed with gzip -> valid, and the same records once decompressed', async () => {

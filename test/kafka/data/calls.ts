@@ -14,6 +14,9 @@ type Position = NonNullable<NonNullable<Fetch['topics']>[number]['partitions']>[
 /** Longer than a test may take, so a request that waits wrongly fails its test. */
 export const FOR_EVER_MS = 300_000
 
+/** For `vi.waitUntil` and `expect.poll`, which by default look only every 50 ms. */
+export const POLLING = { timeout: FOR_EVER_MS, interval: 2 }
+
 /** A stall of the machine fences no broker of this cluster. */
 export function startCalmCluster({ settings, ...options }: StartClusterOptions = {}): Promise<TestCluster> {
   const calm = { 'broker.session.timeout.ms': FOR_EVER_MS, 'broker.disconnect.grace.ms': 60_000 }

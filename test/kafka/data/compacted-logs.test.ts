@@ -12,7 +12,7 @@ import { batchOf, cpu, record } from '../../formats/record/batches.ts'
 import { COMPACTING, compact, keyedBatch, shown } from '../../io/storage/upkeep/compaction-fixtures.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
 import { Nodes } from '../nodes.ts'
-import { FOR_EVER_MS, fetch, offsetsIn } from './calls.ts'
+import { FOR_EVER_MS, fetch, offsetsIn, POLLING } from './calls.ts'
 import { partitionsOf, SessionClient } from './session-client.ts'
 
 const nodes = new Nodes()
@@ -48,12 +48,12 @@ async function topicWith(batches: Uint8Array[], segmentBytes = 2 ** 20) {
   const { registry } = server.broker!
   const leader = await vi.waitUntil(
     () => registry.find(partitionKey(registry.appliedImage.topicIds.get(topic)!, 0))?.leader,
-    FOR_EVER_MS,
+    POLLING,
   )
   const { log } = leader
   log.updateSettings({ ...log.settings, ...COMPACTING, segmentBytes })
   for (const batch of batches) await log.appendAsLeader(batch, leader.leaderEpoch).written
-  await vi.waitUntil(() => leader.highWatermark === log.logEndOffset, FOR_EVER_MS)
+  await vi.waitUntil(() => leader.highWatermark === log.logEndOffset, POLLING)
   return { topic, leader, log }
 }
 
@@ -86,7 +86,7 @@ describe('a Kafka fetch that begins in empty batches', () => {
     const { topic, leader, log } = await topicWith(batchesOf('r..'))
     const read = vi.spyOn(log, 'read')
     const fetching = fetch(kafka, topic, { fetchOffset: 1 }, { maxWaitMs: FOR_EVER_MS })
-    await vi.waitUntil(() => read.mock.settledResults[0]?.type === 'fulfilled', FOR_EVER_MS)
+    await vi.waitUntil(() => read.mock.settledResults[0]?.type === 'fulfilled', POLLING)
     await log.appendAsLeader(keyed('k'), leader.leaderEpoch).written
     expect(offsetsIn(await fetching)).toEqual([3])
   })
@@ -105,7 +105,7 @@ describe('a Kafka fetch that begins in empty batches', () => {
     const read = () => fetch(kafka, topic, { partitionMaxBytes: 1 }, { isolationLevel: 1 })
     expect(offsetAfter([(await read()).records])).toBe(3)
     leader.appendMarker({ ...producer, commit: false, coordinatorEpoch: 0 }, 1)
-    await vi.waitUntil(() => leader.bounds.lastStableOffset === 5, FOR_EVER_MS)
+    await vi.waitUntil(() => leader.bounds.lastStableOffset === 5, POLLING)
     const fetched = await read()
     expect([offsetsIn(fetched), fetched.abortedTransactions]).toEqual([
       [3],
@@ -146,19 +146,19 @@ it('kafkajs with its default fetch size: compaction has removed the end of a seg
   await compact(log, { nowMs: () => FIRST_TIMESTAMP_MS })
   expect(await shown(log)).toEqual(['0 a=x', '4 b=x', '5 c=x', '6 d=x'])
   const js = new kafkajs.Kafka({ brokers: [server.kafka!], logLevel: kafkajs.logLevel.NOTHING })
-  const consumer = js.consumer({ groupId: topic, maxWaitTimeInMs: 50 })
+  const consumer = js.consumer({ groupId: topic, maxWaitTimeInMs: 10 })
   onTestFinished(() => consumer.disconnect())
   await consumer.subscribe({ topic, fromBeginning: true })
   const offsets: number[] = []
   await consumer.run({ eachMessage: async ({ message }) => void offsets.push(Number(message.offset)) })
-  await vi.waitUntil(() => offsets.includes(6), FOR_EVER_MS)
+  await vi.waitUntil(() => offsets.includes(6), POLLING)
   expect(offsets).toEqual([0, 4, 5, 6])
 })
 
 it('kafkajs: the log ends in empty batches -> it commits the end offset, and gets no record for them', async () => {
   const { topic } = await topicWith(batchesOf('r....'), 200)
   const js = new kafkajs.Kafka({ brokers: [server.kafka!], logLevel: kafkajs.logLevel.NOTHING })
-  const consumer = js.consumer({ groupId: topic, maxWaitTimeInMs: 50 })
+  const consumer = js.consumer({ groupId: topic, maxWaitTimeInMs: 10 })
   onTestFinished(() => consumer.disconnect())
   await consumer.subscribe({ topic, fromBeginning: true })
   const offsets: string[] = []
@@ -170,6 +170,6 @@ it('kafkajs: the log ends in empty batches -> it commits the end offset, and get
     autoCommitThreshold: 1,
     eachMessage: async ({ message }) => void offsets.push(message.offset),
   })
-  await vi.waitUntil(() => committed === '5', FOR_EVER_MS)
+  await vi.waitUntil(() => committed === '5', POLLING)
   expect(offsets).toEqual(['0'])
 })

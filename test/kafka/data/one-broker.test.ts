@@ -12,7 +12,7 @@ import { parseKafkaAddress } from '../../../src/model/kafka-address.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { batchOf, cpu, rawBatch, record, TIME_MS } from '../../formats/record/batches.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
-import { FOR_EVER_MS, fetch, produce, produceOf, startCalmCluster } from './calls.ts'
+import { FOR_EVER_MS, fetch, POLLING, produce, produceOf, startCalmCluster } from './calls.ts'
 
 const UNKNOWN_ID = 'BBBBBBBBBBBBBBBBBBBBBA'
 const ONE = batchOf([record('one')])
@@ -32,7 +32,13 @@ let topicId: string
 let topicsCount = 0
 
 beforeAll(async () => {
-  cluster = await startCalmCluster({ settings: { 'num.partitions': 2 } })
+  cluster = await startCalmCluster({
+    settings: {
+      'num.partitions': 2,
+      'group.initial.rebalance.delay.ms': 0,
+      'offsets.topic.num.partitions': 1,
+    },
+  })
   client = cluster.client()
 })
 afterAll(() => cluster.stop())
@@ -117,7 +123,7 @@ describe('Metadata', () => {
       )
     expect(await errors(false)).toEqual([3, 17, 3])
     expect(await errors(true)).toEqual([expect.toBeOneOf([0, 5]), 17, 3])
-    await expect.poll(() => errors(false), { timeout: FOR_EVER_MS }).toEqual([0, 17, 3])
+    await expect.poll(() => errors(false), POLLING).toEqual([0, 17, 3])
     expect((await client.admin.describeTopic('made')).partitions).toHaveLength(2)
   })
 })
@@ -371,7 +377,7 @@ describe('both protocols', () => {
         readByKafkajs.push({ key: textOf(key), value: textOf(value), timestampMs: Number(timestamp), tags })
       },
     })
-    await expect.poll(() => readByKafkajs, { timeout: FOR_EVER_MS }).toHaveLength(6)
+    await expect.poll(() => readByKafkajs, POLLING).toHaveLength(6)
     await Promise.all([producer.disconnect(), consumer.disconnect()])
     expect(readNatively).toEqual([...written, ...written])
     expect(readByKafkajs).toEqual(readNatively)

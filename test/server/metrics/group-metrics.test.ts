@@ -5,9 +5,11 @@ import { selectGroupsToMeasure } from '../../../src/server/metrics/group-survey.
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 
+const SMALL = { brokers: 1, settings: { 'offsets.topic.num.partitions': 2 } }
+
 describe('metrics of groups', () => {
   it('a group with an odd name -> escaped labels of both families, from one measurement, until it is deleted', async () => {
-    const cluster = await startCluster({ brokers: 1 })
+    const cluster = await startCluster(SMALL)
     onTestFinished(() => cluster.stop())
     const client = cluster.client()
     const group = 'a"} 1\\'
@@ -50,7 +52,7 @@ describe('metrics of groups', () => {
   })
 
   it('a group that moved to another topic -> the former one counts in no view of its lag, until the group stops', async () => {
-    const cluster = await startCluster({ brokers: 1 })
+    const cluster = await startCluster(SMALL)
     onTestFinished(() => cluster.stop())
     const client = cluster.client()
     const { admin } = client

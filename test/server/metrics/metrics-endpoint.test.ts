@@ -1,41 +1,18 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import prometheus from 'prom-client'
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
-import { readConfig } from '../../../src/server/config.ts'
 import { METRIC_DEFINITIONS, MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
-import { createNodeEnvironment } from '../../../src/server/node-environment.ts'
-import { NodeServer } from '../../../src/server/node-server.ts'
-import { SMALL_JOURNAL } from '../../../src/testing/cluster/node-lifecycle.ts'
-import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
+import type { NodeServer } from '../../../src/server/node-server.ts'
 import { NO_TRANSACTIONS } from '../../broker/no-transactions.ts'
+import { Nodes } from '../../kafka/nodes.ts'
 
-const directories: string[] = []
+const nodes = new Nodes()
+afterEach(() => nodes.stop())
 
-afterEach(async () => {
-  for (const directory of directories.splice(0)) await rm(directory, { recursive: true })
-})
-
-async function startNode(flags: Readonly<Record<string, string | number>> = {}): Promise<NodeServer> {
-  const directory = await mkdtemp(join(tmpdir(), 'vltava-metrics-'))
-  directories.push(directory)
-  const server = await NodeServer.start({
-    environment: createNodeEnvironment(new RecordingLog()),
-    config: readConfig({
-      flags: { ...SMALL_JOURNAL, 'log.dir': directory, 'listener.port': 0, ...flags },
-      environment: {},
-      file: null,
-    }),
-    secret: null,
-    software: 'test/1.0',
-  })
-  await vi.waitUntil(() => server.isReady, { timeout: 60_000 })
-  return server
-}
+const startNode = (flags = {}): Promise<NodeServer> =>
+  nodes.start({ 'kafka.listener.port': -1, ...flags }, { secret: null })
 
 /** The samples of the endpoint, by name and labels as they stand there. */
 async function scrape(server: NodeServer): Promise<ReadonlyMap<string, number>> {
@@ -102,7 +79,6 @@ describe('GET /metrics', () => {
       expect(samples.get('process_resident_memory_bytes')).toBeGreaterThan(0)
     } finally {
       await client.close()
-      await server.stop()
     }
   })
 
@@ -115,7 +91,7 @@ describe('GET /metrics', () => {
       const [hosted] = registry.hostedPartitions
       const flow = new ProduceHandler({
         verifier: NO_TRANSACTIONS,
-        environment: createNodeEnvironment(new RecordingLog()),
+        environment: nodes.environment,
         registry,
         counters,
       })
@@ -143,7 +119,6 @@ describe('GET /metrics', () => {
       expect(samples.get('kafka_server_brokertopicmetrics_messagesin_total{topic="small"}')).toBe(0)
     } finally {
       await client.close()
-      await server.stop()
     }
   })
 
@@ -159,19 +134,14 @@ describe('GET /metrics', () => {
       expect(server.broker!.counters.topics.size).toBe(0)
     } finally {
       await client.close()
-      await server.stop()
     }
   })
 
   it('a node that is controller only -> tells nothing of brokers', async () => {
     const server = await startNode({ 'process.roles': 'controller' })
-    try {
-      const samples = await scrape(server)
-      expect(samples.get('kafka_controller_kafkacontroller_activecontrollercount')).toBeTypeOf('number')
-      expect([...samples.keys()].filter((name) => name.startsWith('kafka_server_replicamanager'))).toEqual([])
-      expect(samples.has('kafka_brokers')).toBe(false)
-    } finally {
-      await server.stop()
-    }
+    const samples = await scrape(server)
+    expect(samples.get('kafka_controller_kafkacontroller_activecontrollercount')).toBeTypeOf('number')
+    expect([...samples.keys()].filter((name) => name.startsWith('kafka_server_replicamanager'))).toEqual([])
+    expect(samples.has('kafka_brokers')).toBe(false)
   })
 })

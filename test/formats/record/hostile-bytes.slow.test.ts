@@ -1,0 +1,3 @@
+import { describeHostileBytes } from './hostile-bytes.ts'
+
+describeHostileBytes(1)
