@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import type { HandlerContext, RecordHandler, Stall } from '../../../src/index.ts'
-import { startCluster } from '../../../src/testing/index.ts'
-import { BILLING, never, ORDERS_0, staged, textOf, work } from './stage.ts'
+import type { RecordHandler, Stall } from '../../../src/index.ts'
+import { expectTurnAfterBlocking } from './blocking-call.ts'
+import { never, ORDERS_0, staged, textOf, work } from './stage.ts'
 
 const BROKEN = new Error('no such customer')
 const failsAtOne: RecordHandler = ({ offset }) => {
@@ -106,37 +106,6 @@ describe('GroupConsumer: run', () => {
   )
 
   it(
-    'the signal of a handler -> its own, so listeners do not gather; asked for late, it has aborted',
-    staged({}, async (stage, sim) => {
-      await stage.fill(3)
-      const contexts: HandlerContext[] = []
-      const { consumer } = work(
-        stage.member({ revokeTimeoutMs: 1_000 }),
-        (_, context) => contexts.push(context) > 1 && never(),
-        { concurrency: 2 },
-      )
-      await sim.until(() => contexts.length === 3)
-      const early = contexts.slice(0, 2).map(({ signal }) => signal)
-      await consumer.close()
-      expect([...early, contexts[2]!.signal].map(({ aborted }) => aborted)).toEqual([false, true, true])
-    }),
-  )
-
-  it(
-    'client.close -> a running handler can still send',
-    staged({}, async (stage, sim) => {
-      await stage.fill(3)
-      const { done, ended } = work(stage.client.consumer(stage.options()), async () => {
-        await sim.sleep(500)
-        await stage.client.session().send({ topic: 'refunds', value: 'v' })
-      })
-      await sim.until(() => done.length === 1)
-      await stage.client.close()
-      expect([await ended, await stage.resumesAt()]).toEqual([null, [2]])
-    }),
-  )
-
-  it(
     'the last attempt fails -> run rejects, the position stays, and the key does not go on',
     staged({}, async (stage, sim) => {
       await stage.fill(['a', 'b', 'b'])
@@ -228,28 +197,6 @@ describe('GroupConsumer: run', () => {
 })
 
 describe('GroupConsumer: code that never waits for I/O', () => {
-  it.for(['run', 'async run', 'loop'])(
-    '%s, a call that blocks after many quick ones -> the event loop gets a turn before the next',
-    async (kind, { onTestFinished }) => {
-      // Virtual time stands still while code computes, so this needs the real clock.
-      const cluster = await startCluster({ brokers: 1 })
-      onTestFinished(() => cluster.stop())
-      const client = cluster.client()
-      const producer = client.producer()
-      await client.admin.createTopic({ name: 'orders' })
-      await Promise.all(Array.from({ length: 50 }, () => producer.send({ topic: 'orders', value: 'v' })))
-      const stop = new AbortController()
-      const consumer = client.consumer({ ...BILLING, group: null, signal: stop.signal })
-      let count = 0
-      const compute = (): void => {
-        if (++count !== 37) return
-        setImmediate(() => stop.abort())
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 25)
-      }
-      if (kind === 'run') await consumer.run(compute)
-      else if (kind === 'async run') await consumer.run(async () => compute())
-      else for await (const _ of consumer) compute()
-      expect(count).toBe(37)
-    },
-  )
+  it('run, a call that blocks after many quick ones -> the event loop gets a turn before the next', () =>
+    expectTurnAfterBlocking('run'))
 })

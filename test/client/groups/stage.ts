@@ -18,6 +18,8 @@ export const BILLING = { group: 'billing', topics: ['orders'], from: 'beginning'
 export const textOf = (bytes: Uint8Array | null): string => new TextDecoder().decode(bytes ?? undefined)
 export const placeOf = ({ topic, partition, offset }: ConsumerRecord): string =>
   `${topic}/${partition}@${offset}`
+export const offsetsOf = (done: readonly string[]): number[] =>
+  done.map((place) => Number(place.split('@')[1]))
 export const never = (): Promise<never> => new Promise(() => {})
 
 /** The error of the promise; null if it resolves. */

@@ -1,17 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { TopicPosition } from '../../../src/client/groups/owned-partition.ts'
-import { ORDERS_0, type Stage, staged, work } from './stage.ts'
-
-const AT_END = 'group-starts-at-end'
-
-async function recreateOrders({ client }: Stage, partitions: number): Promise<void> {
-  await client.admin.deleteTopic('orders')
-  await client.admin.createTopic({ name: 'orders', partitions })
-  const producer = client.producer()
-  await client.admin.describeTopic('orders')
-  for (let i = 0; i < 2 * partitions; i++)
-    await producer.send({ topic: 'orders', partition: i % partitions, value: 'v' })
-}
+import { ORDERS_0, staged, work } from './stage.ts'
+import { AT_END, recreateOrders } from './start-stage.ts'
 
 describe('GroupConsumer: a recreated topic', () => {
   it(
@@ -26,20 +16,6 @@ describe('GroupConsumer: a recreated topic', () => {
       const { done } = work(stage.member({ from: 'end' }))
       await sim.until(() => done.length === 3)
       expect([done.toSorted(), stage.warnings]).toEqual([['orders/0@1', 'orders/1@0', 'orders/1@1'], []])
-    }),
-  )
-
-  it(
-    'while a member runs that never commits -> its successor reads all of it too',
-    staged({}, async (stage, sim) => {
-      const first = work(stage.member({ from: 'end', waitForTopics: true, autoCommit: false }))
-      await first.consumer.ready()
-      await recreateOrders(stage, 1)
-      await sim.until(() => first.done.length === 2)
-      await first.consumer.close()
-      const { done } = work(stage.member({ from: 'end' }))
-      await sim.until(() => done.length === 2)
-      expect(stage.warned(AT_END)).toEqual([])
     }),
   )
 })
@@ -74,16 +50,6 @@ describe('GroupConsumer: a start at the end', () => {
         expect(started).toMatchObject([{ ...ORDERS_0, offset: 3 }])
       },
     ),
-  )
-
-  it(
-    'other values of from -> a warning only where they mean the end',
-    staged({}, async (stage) => {
-      await stage.fill(3)
-      const starts = { first: 'beginning', last: { last: 1 }, future: { timestampMs: 2 ** 50 } } as const
-      for (const [group, from] of Object.entries(starts)) await stage.member({ group, from }).ready()
-      expect(stage.warned(AT_END)).toMatchObject([{ group: 'future' }])
-    }),
   )
 
   it(

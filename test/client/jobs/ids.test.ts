@@ -1,31 +1,12 @@
-import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { AppendApi } from '../../../src/client/keys/append-api.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import { expectFreeAfter, expectTakenWithDelay } from './id-checks.ts'
 import { queue, run, unique } from './stage.ts'
 
 describe('the id of a job', () => {
-  it.each([
-    ['ok', 'succeeded'],
-    ['reject', 'failed'],
-    ['hang', 'cancelled'],
-  ])('a job that does "%s" -> its id is free for one more once it has %s', (value, state) =>
-    run(async ({ jobs, job, handler, reaches }) => {
-      const send = () => jobs.send(value, { id: 'a', unique })
-      expect([await send(), await send()]).toMatchObject([
-        { duplicate: false },
-        { duplicate: true, offset: 0 },
-      ])
-      jobs.work(queue, handler, { limit: 1 })
-      if (state === 'cancelled') await reaches(job('a'), 'active').then(() => job('a').cancel())
-      await reaches(job('a'), state)
-      expect((await jobs.send(value, { id: 'a' })).duplicate).toBe(true)
-      expect(await Promise.all([send(), send()])).toMatchObject([
-        { duplicate: false, offset: 1 },
-        { duplicate: true, offset: 1 },
-      ])
-      expect((await job('a').status()).state).toBe('waiting')
-    }),
-  )
+  it('a job that does "ok" -> its id is free for one more once it has succeeded', () =>
+    expectFreeAfter('ok', 'succeeded'))
 
   it('a job in backoff -> still taken', () =>
     run(async ({ jobs, handler }) => {
@@ -55,43 +36,7 @@ describe('the id of a job', () => {
       }),
   )
 
-  it('two queues -> taken until both have finished', () =>
-    run(async ({ jobs, handler }) => {
-      const slow = jobs.work('slow', handler)
-      await slow.ready().then(() => slow.close())
-      const duplicates = [(await jobs.send('a', { id: 'a', unique })).duplicate]
-      for (const name of [queue, 'slow']) {
-        await jobs.work(name, handler, { limit: 1 }).done
-        duplicates.push((await jobs.send('a', { id: 'a', unique })).duplicate)
-      }
-      expect(duplicates).toEqual([false, true, false])
-    }))
-
-  it.each([
-    [{ id: 'a' }],
-    [{ id: 'a/b', key: 'ž', unique }],
-    [{ id: 'x'.repeat(1_024), key: 'k'.repeat(4_096), unique }],
-  ] as const)('with a delay (%#) -> taken while delayed and once published', (name) =>
-    run(async ({ jobs, handler, started, reaches }) => {
-      const repeat = () =>
-        Promise.all(
-          [1_000, undefined].map(async (delay) => (await jobs.send('repeat', { ...name, delay })).duplicate),
-        )
-      const [receipt, concurrent] = await Promise.all([
-        jobs.send('first', { ...name, delay: '5s' }),
-        repeat(),
-      ])
-      expectTypeOf(receipt.duplicate).toEqualTypeOf<boolean>()
-      const job = jobs.job({ queue, receipt })
-      expect([receipt.duplicate, ...concurrent, ...(await repeat())]).toEqual([false, true, true, true, true])
-      expect(await job.status()).toMatchObject({ state: 'delayed', dueMs: receipt.delayed!.dueMs })
-      await reaches(job, 'waiting')
-      expect((await job.status()).receipt!.timestampMs).toBeGreaterThanOrEqual(receipt.delayed!.dueMs)
-      expect(await repeat()).toEqual([true, true])
-      await jobs.work(queue, handler, { limit: 1 }).done
-      expect([started, (await jobs.listTimers()).timers]).toEqual([['first'], []])
-    }),
-  )
+  it('with a delay -> taken while delayed and once published', () => expectTakenWithDelay({ id: 'a' }))
 
   it('a delayed job is cancelled -> it is not listed, and its id is free', () =>
     run(async ({ client, jobs, job }) => {

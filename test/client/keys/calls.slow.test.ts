@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
+import { append, getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { bytes } from '../../../src/index.ts'
 import { errorOf } from '../groups/stage.ts'
-import { numbersOf, playKeys, range, tap } from './stage.ts'
+import { connectionLost, numbersOf, playKeys, range, storedValues, tap } from './stage.ts'
 
 describe('append, get and update', () => {
   it.each([{}, { keys: ['a'] }, { keys: ['a', 'b'], follow: true }])(
@@ -47,5 +47,31 @@ describe('append, get and update', () => {
       buffer[0] = 0
       await appending
       expect([...(await blobs.get(Uint8Array.of(200)))!.value]).toEqual([200])
+    }))
+
+  it('the version of a deletion -> holds until the key is written, also if that deletes it again', () =>
+    playKeys({}, async ({ numbers }) => {
+      const first = await numbers.append('a', [1, null])
+      const second = await numbers.append('a', [2, null], { ifVersion: first.version })
+      const conflict = { code: 'CONDITION_FAILED', definite: true, currentVersion: null }
+      expect(await errorOf(numbers.append('a', [9], { ifVersion: first.version }))).toMatchObject(conflict)
+      expect(await errorOf(numbers.append('b', [9], { ifVersion: second.version }))).toMatchObject(conflict)
+      tap(append).next.push((send) => send().then(connectionLost))
+      await numbers.append('a', [3], { ifVersion: second.version })
+      expect(await storedValues(numbers)).toEqual([1, null, 2, null, 3])
+    }))
+
+  it('an optional id -> drops a repeat if it is set, and counts as absent if not', () =>
+    playKeys({}, async ({ numbers }) => {
+      const duplicates = []
+      for (const id of ['i', 'i', undefined, undefined]) {
+        duplicates.push((await numbers.send(1, { key: 'a', id, timeout: '5s' })).duplicate)
+        await numbers.append('b', [2], { id })
+        await numbers.update('c', () => 3, { id })
+      }
+      await numbers.send(4, { id: undefined })
+      await numbers.sendAll([{ value: 5, id: undefined }])
+      expect(duplicates).toEqual([false, true, undefined, undefined])
+      expect(await storedValues(numbers)).toEqual([1, 2, 3, 1, 2, 3, 1, 2, 3, 4, 5])
     }))
 })

@@ -3,7 +3,7 @@ import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { PermanentError } from '../../../src/index.ts'
 import { errorOf } from '../groups/stage.ts'
 import { toArray } from '../typed/stage.ts'
-import { connectionLost, increment, playKeys, range, storedValues, tap } from './stage.ts'
+import { increment, playKeys, range, storedValues, tap } from './stage.ts'
 
 describe('append, get and update', () => {
   it('a key from absent to deleted -> receipts, gets, conflicts and streams agree on its version', () =>
@@ -36,32 +36,6 @@ describe('append, get and update', () => {
       expect(await numbers.update('a', increment, { id: 'u' })).toMatchObject({ value: 1, duplicate: false })
       await numbers.update('a', increment)
       expect(await numbers.update('a', increment, { id: 'u' })).toMatchObject({ value: 1, duplicate: true })
-    }))
-
-  it('the version of a deletion -> holds until the key is written, also if that deletes it again', () =>
-    playKeys({}, async ({ numbers }) => {
-      const first = await numbers.append('a', [1, null])
-      const second = await numbers.append('a', [2, null], { ifVersion: first.version })
-      const conflict = { code: 'CONDITION_FAILED', definite: true, currentVersion: null }
-      expect(await errorOf(numbers.append('a', [9], { ifVersion: first.version }))).toMatchObject(conflict)
-      expect(await errorOf(numbers.append('b', [9], { ifVersion: second.version }))).toMatchObject(conflict)
-      tap(append).next.push((send) => send().then(connectionLost))
-      await numbers.append('a', [3], { ifVersion: second.version })
-      expect(await storedValues(numbers)).toEqual([1, null, 2, null, 3])
-    }))
-
-  it('an optional id -> drops a repeat if it is set, and counts as absent if not', () =>
-    playKeys({}, async ({ numbers }) => {
-      const duplicates = []
-      for (const id of ['i', 'i', undefined, undefined]) {
-        duplicates.push((await numbers.send(1, { key: 'a', id, timeout: '5s' })).duplicate)
-        await numbers.append('b', [2], { id })
-        await numbers.update('c', () => 3, { id })
-      }
-      await numbers.send(4, { id: undefined })
-      await numbers.sendAll([{ value: 5, id: undefined }])
-      expect(duplicates).toEqual([false, true, undefined, undefined])
-      expect(await storedValues(numbers)).toEqual([1, 2, 3, 1, 2, 3, 1, 2, 3, 4, 5])
     }))
 
   it('sends, an erasure and an update of one key, then close without an await -> all take effect, in order', () =>

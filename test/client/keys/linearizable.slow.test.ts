@@ -12,11 +12,31 @@ import {
   LINEARIZABLE,
   pay,
   replaceLeader,
+  type StaleCall,
   stale,
 } from './replaced-leader.ts'
 import { connectionLost, increment, type KeyStage, type Numbers, playKeys, range, tap } from './stage.ts'
 
 describe('a replaced leader that still serves plain gets', () => {
+  it.each<StaleCall>([
+    ['KEY-23: the same with an id', 100, (topic) => topic.update('a', pay, { id: 'i' }), { value: 20 }],
+    [
+      'KEY-23: a function that returns nothing',
+      100,
+      (topic) => topic.update('a', (cents) => (cents || undefined) as number),
+      { value: 100 },
+    ],
+    [
+      'KEY-23: the same in the last attempt',
+      100,
+      (topic) => errorOf(topic.update('a', pay, { attempts: 1 })),
+      { code: 'CONDITION_FAILED', definite: true, cause: INSUFFICIENT },
+    ],
+    ['KEY-23: ifVersion', null, (topic) => topic.append('a', [1], { ifVersion: null }), { offset: 2 }],
+  ])('%s -> decided by the new value %s', (_, value, call, expected) =>
+    stale(value, async (topic) => expect(await call(topic)).toMatchObject(expected)),
+  )
+
   it('the function throws on the new value too -> its error, after one more call', () =>
     stale(50, async (topic) => {
       const change = vi.fn(pay)

@@ -36,6 +36,13 @@ export async function replaceLeader(
   await numbersOf(client).append('a', [value])
 }
 
+export type StaleCall = [
+  title: string,
+  newValue: number | null,
+  call: (topic: Numbers) => Promise<unknown>,
+  expected: object,
+]
+
 export const stale = (value: number | null, scene: (topic: Numbers) => Promise<void>): Promise<void> =>
   playKeys({}, async (stage) => {
     const topic = await clientOfLeader(stage)

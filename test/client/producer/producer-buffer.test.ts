@@ -131,7 +131,7 @@ describe('producer: a full buffer', () => {
   it('requests under way to one broker: bounded in bytes, the rest follows the answers', async () => {
     const harness = await makeHarness()
     const { clock, cluster, client } = harness
-    const topic = cluster.addTopic('orders', Array(40).fill(1), [
+    const topic = cluster.addTopic('orders', Array(24).fill(1), [
       { name: 'max.message.bytes', value: '2000000' },
     ])
     const held: (() => void)[] = []

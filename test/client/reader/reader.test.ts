@@ -1,22 +1,15 @@
 // The reader has a consumer of its own (ADR 41), so most scenarios run on the full client too: the two must not drift apart.
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { seededRandom } from '../../../src/base/random.ts'
 import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { BAD_BATCHES, BATCH_VALUES, sampleBatch } from '../../formats/compression/samples.ts'
 import { append, fetchBodies } from '../consumer/reading.ts'
 import { FakePartition, never } from '../fake-cluster.ts'
-import { numbers, watch } from '../harness.ts'
+import { watch } from '../harness.ts'
+import { expectCleanClose, runFaults } from './reader-checks.ts'
 import { type ReaderHarness, withOrders } from './reader-harness.ts'
-
-async function expectCleanClose({ subject, clock, cluster }: ReaderHarness): Promise<void> {
-  const closed = watch(subject.close())
-  await clock.run(2_000)
-  expect([closed.state, clock.pendingTimers]).toEqual(['done', 0])
-  expect([...cluster.brokers.values()].map(({ connectionsCount }) => connectionsCount)).toEqual([0, 0, 0])
-}
 
 describe.each(['reader', 'client'] as const)('records() of a %s', (kind) => {
   it.each([
@@ -92,31 +85,8 @@ describe.each(['reader', 'client'] as const)('records() of a %s', (kind) => {
     expect(loop.values).toEqual(['a'])
   })
 
-  it.each([1, 2, 3, 4, 5])(
-    'seed %i of leader changes, lost hints and broken connections -> every record once, in order',
-    async (seed) => {
-      const harness = await withOrders(kind, [1, 2, 3, 1])
-      const { topic, cluster, clock } = harness
-      const random = seededRandom(seed)
-      const loop = harness.read()
-      const written: string[][] = topic.partitions.map(() => [])
-      for (const value of numbers(0, 60)) {
-        const partition = random.below(4)
-        written[partition]!.push(`${partition}:${value}`)
-        append(topic.partitions[partition]!, [`${partition}:${value}`])
-        const fault = random.below(8)
-        if (fault < 3) cluster.moveLeader(topic, partition, random.below(4) || null)
-        if (fault === 0) cluster.hintAll(topic, [partition])
-        if (fault === 3) cluster.broker(1 + random.below(3)).breakConnections()
-        await clock.run(random.below(400))
-      }
-      for (const [i, { leader }] of topic.partitions.entries())
-        if (leader === null) cluster.moveLeader(topic, i, 1)
-      await clock.run(5_000)
-      expect(written.map((_, i) => loop.values.filter((value) => value.startsWith(`${i}:`)))).toEqual(written)
-      await expectCleanClose(harness)
-    },
-  )
+  it('seed 1 of leader changes, lost hints and broken connections -> every record once, in order', () =>
+    runFaults(kind, 1))
 
   it('all brokers are down for a while -> onProblem reports it, and reading continues', async () => {
     const harness = await withOrders(kind, [1])

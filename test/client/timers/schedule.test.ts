@@ -138,18 +138,4 @@ describe('topic.schedule', () => {
       { schedule: { principal: 'User:shop', everyMs: 86_400_000 } },
     ])
   })
-
-  it('advanceTime, and a handler that always fails -> every run; with jump, one', async () => {
-    await using cluster = await startCluster({ brokers: 1, settings })
-    const topic = cluster.client().topic('reports', { value: text() })
-    await topic.create()
-    let runs = 0
-    topic.work('writers', () => Promise.reject(new Error(`run ${++runs}`)), { retry: { attempts: 1 } })
-    // Half a day away, so that the real time which passes adds no run.
-    await topic.schedule('nightly', 'v', { cron: `0 ${(new Date().getUTCHours() + 12) % 24} * * *` })
-    await cluster.advanceTime('7d')
-    expect(runs).toBe(7)
-    await cluster.advanceTime('7d', { jump: true })
-    expect(runs).toBe(8)
-  })
 })

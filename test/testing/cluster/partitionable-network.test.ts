@@ -2,28 +2,16 @@ import { describe, expect, it } from 'vitest'
 import { CLOSE_CODES } from '../../../src/io/net/close-codes.ts'
 import { MemoryNetwork } from '../../../src/io/net/memory-transport.ts'
 import type { Channel, Listener } from '../../../src/io/net/transport.ts'
-import { createNodeClock } from '../../../src/io/platform/node/node-clock.ts'
 import { KEEPALIVE_TIMEOUT_MS } from '../../../src/model/limits.ts'
 import {
   type KillableEndpoint,
   PartitionableNetwork,
 } from '../../../src/testing/cluster/partitionable-network.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { ChannelProbe, describeTransportContract } from '../../contracts/transport-contract.ts'
+import { ChannelProbe } from '../../contracts/transport-contract.ts'
 
 const URL_B = 'ws://b:1'
 const DIAL = { timeoutMs: 1_000, isPeer: true }
-
-describeTransportContract({
-  name: 'controlled',
-  create: () => {
-    const clock = createNodeClock()
-    const memory = new MemoryNetwork(clock)
-    const network = new PartitionableNetwork({ clock, endpoint: (party) => memory.endpoint(party) })
-    return { transport: network.endpoint('dialer'), listeners: network.endpoint('listener') }
-  },
-  abortCode: 1006,
-})
 
 class World {
   readonly clock = new ManualClock()

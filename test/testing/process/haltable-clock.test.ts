@@ -1,15 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { createNodeClock } from '../../../src/io/platform/node/node-clock.ts'
 import { HaltableClock } from '../../../src/testing/process/haltable-clock.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import { clockContract } from '../../contracts/clock-contract.ts'
 import { newKernel } from '../simulation/kernels.ts'
-
-clockContract('haltable', () => ({
-  clock: new HaltableClock(createNodeClock()),
-  until: (promise) => promise,
-}))
 
 clockContract('haltable, simulated', () => {
   const kernel = newKernel()

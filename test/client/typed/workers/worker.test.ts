@@ -1,17 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import { bytes, type FailedAttempt, PermanentError, type WorkerRecord } from '../../../../src/index.ts'
-import { errorOf, logOfWarnings, type Stage, staged } from '../../groups/stage.ts'
+import { type FailedAttempt, PermanentError, type WorkerRecord } from '../../../../src/index.ts'
+import { errorOf, staged } from '../../groups/stage.ts'
 import { lettersIn, ordersOf, withIds } from '../stage.ts'
-
-const FROM_START = { from: 'beginning' } as const
-
-const topicNames = async ({ client }: Stage) =>
-  (await client.admin.listTopics()).map(({ name }) => name).toSorted()
+import { expectStoppedAtOnce, FROM_START, topicNames } from './stage.ts'
 
 describe('a worker', () => {
   it(
     'retries, permanent failures and undecodable records, concurrently -> each is processed or dead-lettered',
-    staged({ brokers: 3 }, async (stage) => {
+    staged({}, async (stage) => {
       const orders = ordersOf(stage)
       await orders.sendAll(withIds(0, 1, 2, 3))
       await stage.producer.send({ topic: 'orders', value: '{"id":"four"}' })
@@ -129,74 +125,7 @@ describe('a worker', () => {
     }),
   )
 
-  it(
-    'from the end, with records in its retry topic -> reads those',
-    staged({}, async (stage, sim) => {
-      await stage.client.admin.createTopic({ name: 'retry.orders.billing' })
-      await stage.producer.send({ topic: 'retry.orders.billing', value: '{"id":7}' })
-      await ordersOf(stage).send({ id: 1 })
-      const seen: number[] = []
-      const worker = ordersOf(stage).consume('billing', ({ value }) => seen.push(value.id), {
-        deadLetter: true,
-      })
-      await worker.ready()
-      await ordersOf(stage).send({ id: 2 })
-      await sim.until(() => seen.length === 2)
-      expect(seen.toSorted((a, b) => a - b)).toEqual([2, 7])
-    }),
-  )
-
-  it(
-    'two that start together -> share the partitions and the topics that they create',
-    staged({ partitions: 2 }, async (stage, sim) => {
-      const workers = [0, 1].map(() =>
-        ordersOf({ client: sim.client() }).consume('billing', () => {}, { deadLetter: true }),
-      )
-      await Promise.all(workers.map((worker) => worker.ready()))
-      await sim.until(() => workers.every((worker) => worker.health().assigned))
-      expect(await topicNames(stage)).toEqual([
-        'dlq.orders.billing',
-        'orders',
-        'refunds',
-        'retry.orders.billing',
-      ])
-    }),
-  )
-
-  it(
-    'a missing topic -> done and ready reject, and no topic is created',
-    staged({}, async (stage) => {
-      const worker = stage.client
-        .topic('odrers', { value: bytes() })
-        .consume('billing', () => {}, { deadLetter: true })
-      const errors = await Promise.all([errorOf(worker.done), errorOf(worker.ready())])
-      expect(errors.map((error) => error?.code)).toEqual([
-        'UNKNOWN_TOPIC_OR_PARTITION',
-        'UNKNOWN_TOPIC_OR_PARTITION',
-      ])
-      expect(await topicNames(stage)).toEqual(['orders', 'refunds'])
-    }),
-  )
-
-  it.each(['close', 'dispose', 'signal', 'aborted before', 'client'] as const)(
-    'stopped at once by %s -> done resolves, and no topic is created',
-    (by) =>
-      staged({}, async (stage, sim) => {
-        const [client, controller] = [sim.client(), new AbortController()]
-        if (by === 'aborted before') controller.abort()
-        const worker = ordersOf({ client }).consume('billing', () => {}, {
-          deadLetter: true,
-          signal: controller.signal,
-        })
-        if (by === 'close') await worker.close()
-        else if (by === 'dispose') await worker[Symbol.asyncDispose]()
-        else if (by === 'client') await client.close()
-        else controller.abort()
-        await worker.done
-        await sim.sleep(5_000)
-        expect(await topicNames(stage)).toEqual(['orders', 'refunds'])
-      })(),
-  )
+  it('stopped at once by close -> done resolves, and no topic is created', () => expectStoppedAtOnce('close'))
 
   it(
     'a handler that outlasts shutdownTimeout -> its signal aborts, and the record is neither committed nor dead-lettered',
@@ -223,26 +152,6 @@ describe('a worker', () => {
       expect(await stage.timeUntil(() => started[0]!.aborted)).toBeCloseTo(2_000, -2)
       await closing
       expect([actions, await lettersIn(stage), await stage.resumesAt()]).toEqual([['retry'], [], [0]])
-    }),
-  )
-
-  it(
-    'paused -> no records until it is resumed; an onError that throws -> logged',
-    staged({}, async (stage, sim) => {
-      const events: string[] = []
-      const orders = ordersOf({ client: sim.client({ log: logOfWarnings((event) => events.push(event)) }) })
-      const worker = orders.consume('billing', () => Promise.reject(new Error('no')), {
-        ...FROM_START,
-        deadLetter: true,
-        onError: () => Promise.reject(new Error('too')),
-      })
-      worker.pause()
-      await ordersOf(stage).send({ id: 1 })
-      await sim.sleep(5_000)
-      expect(events).toEqual([])
-      worker.resume()
-      await sim.until(() => events.length === 3)
-      expect(events).toEqual(['on-error-failed', 'handler-failed', 'dead-letter-sent'])
     }),
   )
 

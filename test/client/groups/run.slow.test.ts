@@ -1,0 +1,44 @@
+import { describe, expect, it } from 'vitest'
+import type { HandlerContext } from '../../../src/index.ts'
+import { expectTurnAfterBlocking } from './blocking-call.ts'
+import { never, staged, work } from './stage.ts'
+
+describe('GroupConsumer: run', () => {
+  it(
+    'the signal of a handler -> its own, so listeners do not gather; asked for late, it has aborted',
+    staged({}, async (stage, sim) => {
+      await stage.fill(3)
+      const contexts: HandlerContext[] = []
+      const { consumer } = work(
+        stage.member({ revokeTimeoutMs: 1_000 }),
+        (_, context) => contexts.push(context) > 1 && never(),
+        { concurrency: 2 },
+      )
+      await sim.until(() => contexts.length === 3)
+      const early = contexts.slice(0, 2).map(({ signal }) => signal)
+      await consumer.close()
+      expect([...early, contexts[2]!.signal].map(({ aborted }) => aborted)).toEqual([false, true, true])
+    }),
+  )
+
+  it(
+    'client.close -> a running handler can still send',
+    staged({}, async (stage, sim) => {
+      await stage.fill(3)
+      const { done, ended } = work(stage.client.consumer(stage.options()), async () => {
+        await sim.sleep(500)
+        await stage.client.session().send({ topic: 'refunds', value: 'v' })
+      })
+      await sim.until(() => done.length === 1)
+      await stage.client.close()
+      expect([await ended, await stage.resumesAt()]).toEqual([null, [2]])
+    }),
+  )
+})
+
+describe('GroupConsumer: code that never waits for I/O', () => {
+  it.each(['async run', 'loop'] as const)(
+    '%s, a call that blocks after many quick ones -> the event loop gets a turn before the next',
+    expectTurnAfterBlocking,
+  )
+})

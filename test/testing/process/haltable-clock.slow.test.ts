@@ -1,0 +1,8 @@
+import { createNodeClock } from '../../../src/io/platform/node/node-clock.ts'
+import { HaltableClock } from '../../../src/testing/process/haltable-clock.ts'
+import { clockContract } from '../../contracts/clock-contract.ts'
+
+clockContract('haltable', () => ({
+  clock: new HaltableClock(createNodeClock()),
+  until: (promise) => promise,
+}))
