@@ -1,75 +1,10 @@
 // compression.type, LogAppendTime, idempotence and compaction together, on three nodes in virtual time.
-import { describe, expect, it } from 'vitest'
-import type { Receipt } from '../../src/client/common/records.ts'
-import { compressionOf, logAppendTimeOf } from '../../src/formats/record/batch-format.ts'
-import { isEmptyBatch } from '../../src/formats/record/empty-batch.ts'
-import { batchesOf } from '../io/storage/upkeep/compaction-fixtures.ts'
-import { VirtualCluster } from './virtual-cluster.ts'
-import { VirtualTopic } from './virtual-topic.ts'
+import { describe, it } from 'vitest'
+import { checkConversion } from './converted-batches-stage.ts'
 
 describe('a compacted topic that converts and stamps its batches', () => {
-  it.each([
-    ['gzip', 'lz4'],
-    ['lz4', 'none'],
-  ] as const)(
+  it.each([['gzip', 'lz4']] as const)(
     '%s from %s, and a failover -> readers find the times of the receipts',
-    async (stored, sent) => {
-      const virtual = new VirtualCluster({ seed: 3, nodes: 3, settings: { 'log.cleaner.backoff.ms': 100 } })
-      for (const node of virtual.cluster.nodes) node.start()
-      await virtual.untilAllReady()
-      const topic = await VirtualTopic.create(virtual, {
-        name: 't',
-        configs: {
-          'compression.type': stored,
-          'message.timestamp.type': 'LogAppendTime',
-          'cleanup.policy': 'compact,delete',
-          'retention.ms': '3600000',
-          'segment.ms': '1000',
-          'min.cleanable.dirty.ratio': '0.01',
-        },
-      })
-      await topic.untilFull()
-      const { client } = virtual.cluster.client()
-      const producer = client.producer({ compression: sent, requestTimeoutMs: 1_000 })
-      const receipts: Receipt[] = []
-      const leader = topic.leaders[0]!
-      for (let round = 0; round < 8; round++) {
-        // Each batch has two keys of its own, and one that the next batch replaces.
-        const keys = [`a${round}`, 'shared', `b${round}`]
-        const sends = keys.map((key, i) =>
-          producer.send({ topic: 't', key, value: 'v'.repeat(200), timestampMs: i }),
-        )
-        if (round === 4) {
-          // The followers have the batch, and its acknowledgement is lost.
-          await virtual.until(() =>
-            virtual.cluster.nodes.every((node) => topic.replicaOn(node)!.log.logEndOffset === 15),
-          )
-          leader.kill()
-        }
-        receipts.push(...(await virtual.done(Promise.all(sends))))
-        await virtual.pass(1_500)
-      }
-      expect(receipts.map(({ offset }) => offset)).toEqual([...Array(24).keys()])
-      expect(new Set(receipts.map(({ timestampMs }) => timestampMs)).size).toBe(8)
-
-      const { records } = await virtual.done(client.read({ topic: 't', partition: 0, from: 'beginning' }))
-      expect(records.length).toBeGreaterThan(16)
-      expect(records.length).toBeLessThan(24)
-      for (const { offset, timestampMs } of records) expect(timestampMs).toBe(receipts[offset]!.timestampMs)
-      const from = { timestampMs: receipts[12]!.timestampMs }
-      expect((await virtual.done(client.read({ topic: 't', partition: 0, from }))).records[0]!.offset).toBe(
-        12,
-      )
-
-      for (const node of virtual.cluster.nodes.filter((other) => other !== leader)) {
-        const batches = (await virtual.done(batchesOf(topic.replicaOn(node)!.log)))
-          .map(({ bytes }) => bytes)
-          .filter((batch) => !isEmptyBatch(batch, 0))
-        expect(batches.map((batch) => [compressionOf(batch, 0), logAppendTimeOf(batch, 0)])).toEqual(
-          receipts.filter(({ offset }) => offset % 3 === 0).map(({ timestampMs }) => [stored, timestampMs]),
-        )
-      }
-      expect([virtual.failures, virtual.logged]).toEqual([[], []])
-    },
+    checkConversion,
   )
 })

@@ -1,6 +1,7 @@
 // Fetches of consumers against real logs and a small budget, over connections whose responses leave when the test says so.
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import { totalBytes } from '../../../src/base/bytes.ts'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { readWithinBudget } from '../../../src/broker/fetch/budgeted-read.ts'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
@@ -20,7 +21,6 @@ import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { settle } from '../../io/net/settle.ts'
 import { batchOf, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
-import { totalBytes } from '../../../src/base/bytes.ts'
 
 const KIB = 1024
 const MIB = 1024 * KIB

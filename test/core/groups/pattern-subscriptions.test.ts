@@ -1,19 +1,7 @@
-import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { TOPICS_PER_GROUP_MAX } from '../../../src/model/limits.ts'
+import { BY_PATTERN, checkRandomSteps, IDS, settle, topicsOf } from './pattern-fixtures.ts'
 import { TestGroup } from './test-group.ts'
-
-const BY_PATTERN = { topics: [], pattern: 't.*' }
-const IDS = ['a', 'b', 'c']
-
-const topicsOf = (test: TestGroup): readonly string[] =>
-  test.group.members.memberViews(test.catalog).map(({ topics }) => topics.join())
-
-function settle(test: TestGroup, ids: readonly string[] = IDS): TestGroup {
-  for (let round = 0; round < 4; round++) for (const id of ids) test.beat(id, BY_PATTERN)
-  expect(test.group.members.state).toBe('stable')
-  return test
-}
 
 it('a matching topic is created -> the first heartbeat updates all members, with one rebalance and one member record', () => {
   const test = settle(new TestGroup())
@@ -77,28 +65,5 @@ it('a pattern at the limit of topics -> follows a replaced topic; one more is re
   expect(topicsOf(test)).toEqual(before)
 })
 
-it('any order of heartbeats, topics, permissions and coordinators -> after each heartbeat all members have the same topics', () => {
-  const step = fc.record({
-    kind: fc.constantFrom('beat', 'beat', 'beat', 'create', 'delete', 'hide', 'leave', 'fail over'),
-    id: fc.constantFrom(...IDS),
-    topic: fc.constantFrom('t', 't1', 't2', 'other'),
-  })
-  const property = fc.property(fc.array(step, { minLength: 20, maxLength: 50 }), (steps) => {
-    const test = new TestGroup()
-    for (const { kind, id, topic } of steps) {
-      if (kind === 'create') test.catalog.set(topic, 4)
-      else if (kind === 'delete') test.catalog.topics.delete(topic)
-      else if (kind === 'hide') test.hidden.set(id, [topic])
-      else if (kind === 'leave') test.leave(id)
-      else if (kind === 'fail over') test.failOver()
-      test.run((ctx) => test.group.topicsChanged(ctx))
-      if (kind !== 'beat') continue
-      test.beat(id, BY_PATTERN)
-      expect(new Set(topicsOf(test)).size).toBe(1)
-      const { topics } = test.group.members.find(id)!.metadata
-      expect(topics.filter((name) => name === 'other' || test.hidden.get(id)?.includes(name))).toEqual([])
-    }
-    settle(test)
-  })
-  fc.assert(property, { seed: 32, numRuns: 150 })
-})
+it('any order of heartbeats, topics, permissions and coordinators -> after each heartbeat all members have the same topics', () =>
+  checkRandomSteps(25))

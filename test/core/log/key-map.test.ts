@@ -3,9 +3,10 @@ import { describe, expect, it } from 'vitest'
 import { halfSipHash, KeyMap } from '../../../src/core/log/key-map.ts'
 
 const SEED = [1, -2] as const
+const encoder = new TextEncoder()
 
 function placeOf(text: string) {
-  const bytes = new TextEncoder().encode(`..${text}..`)
+  const bytes = encoder.encode(`..${text}..`)
   return { bytes, position: 2, length: bytes.length - 4 }
 }
 
@@ -44,10 +45,10 @@ describe('KeyMap', () => {
   })
 
   it.each([
-    ['short keys: the table is full', 4],
-    ['long keys: the room for keys is full', 50_000],
-  ])('%s -> no further key is taken, and those that were stay', (_what, length) => {
-    const map = new KeyMap({ maxBytes: 2 * 1024 * 1024, keysMax: 10 ** 9, seed: SEED })
+    ['short keys: the table is full', 4, 1],
+    ['long keys: the room for keys is full', 50_000, 2],
+  ])('%s -> no further key is taken, and those that were stay', (_what, length, mebibytes) => {
+    const map = new KeyMap({ maxBytes: mebibytes * 1024 * 1024, keysMax: 10 ** 9, seed: SEED })
     const textOf = (i: number): string => String(i).padStart(length, 'k')
     let count = 0
     while (map.put(placeOf(textOf(count)), count)) count++

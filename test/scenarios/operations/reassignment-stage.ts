@@ -70,3 +70,13 @@ export async function expectAll(acknowledged: readonly string[]): Promise<void> 
   }
   expect(missing.size).toBe(0)
 }
+
+/** How many directories of partitions a node has on its disk. */
+export async function logsOf(id: number): Promise<number> {
+  const disk = cluster.fileSystem(id)
+  const topics = await disk.list('/data/topics').catch(() => [])
+  const partitions = await Promise.all(
+    topics.map(({ name }) => disk.list(`/data/topics/${name}`).catch(() => [])),
+  )
+  return partitions.flat().length
+}

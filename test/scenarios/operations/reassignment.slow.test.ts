@@ -5,6 +5,7 @@ import {
   cluster,
   expectAll,
   load,
+  logsOf,
   move,
   others,
   partitionOf,
@@ -79,5 +80,20 @@ describe('replicas that move', () => {
       code: 'INVALID_PARTITIONS',
       definite: true,
     })
+  })
+
+  it('REP-37: a move that waits for a broker is cancelled -> the replicas of before, and no files of it remain', async () => {
+    const client = await start(72)
+    const before = await partitionOf(client)
+    const [added, away] = others(before.replicas) as [number, number]
+    const { acknowledged, stop } = load(client)
+    await until('some records', () => acknowledged.length >= 20)
+    await move(client, [before.replicas[0]!, added, away])
+    await cluster.kill(away)
+    await move(client, null)
+    await whenMoved(client, before.replicas)
+    await stop()
+    await expectAll(acknowledged)
+    await until('the files of the added replica are gone', async () => (await logsOf(added)) === 0)
   })
 })

@@ -4,6 +4,7 @@ import {
   cluster,
   expectAll,
   load,
+  logsOf,
   move,
   others,
   partitionOf,
@@ -11,16 +12,6 @@ import {
   until,
   whenMoved,
 } from './reassignment-stage.ts'
-
-/** How many directories of partitions a node has on its disk. */
-async function logsOf(id: number): Promise<number> {
-  const disk = cluster.fileSystem(id)
-  const topics = await disk.list('/data/topics').catch(() => [])
-  const partitions = await Promise.all(
-    topics.map(({ name }) => disk.list(`/data/topics/${name}`).catch(() => [])),
-  )
-  return partitions.flat().length
-}
 
 describe('replicas that move', () => {
   afterEach(async () => {
@@ -47,20 +38,5 @@ describe('replicas that move', () => {
     const gone = before.replicas.filter((id) => !target.includes(id))
     for (const id of gone)
       await until('the files of removed replicas are gone', async () => (await logsOf(id)) === 0)
-  })
-
-  it('REP-37: a move that waits for a broker is cancelled -> the replicas of before, and no files of it remain', async () => {
-    const client = await start(72)
-    const before = await partitionOf(client)
-    const [added, away] = others(before.replicas) as [number, number]
-    const { acknowledged, stop } = load(client)
-    await until('some records', () => acknowledged.length >= 20)
-    await move(client, [before.replicas[0]!, added, away])
-    await cluster.kill(away)
-    await move(client, null)
-    await whenMoved(client, before.replicas)
-    await stop()
-    await expectAll(acknowledged)
-    await until('the files of the added replica are gone', async () => (await logsOf(added)) === 0)
   })
 })

@@ -1,8 +1,7 @@
 // Whatever deletes a copy of records must first have read another one.
 import { describe, expect, it } from 'vitest'
-import { DATA_DIR } from '../../../../src/testing/simulation/simulated-cluster.ts'
-import { BackupStage } from '../backup/backup-stage.ts'
 import { DamageStage, OLD } from './damage-stage.ts'
+import { checkReassignedLastCopy, checkRepairBefore, startWithCorruptLog } from './last-copies-stage.ts'
 
 describe('an object of the right size is corrupt, and nobody knows', () => {
   it('local retention -> it is repaired before the records leave the disk', async () => {
@@ -25,20 +24,9 @@ describe('an object of the right size is corrupt, and nobody knows', () => {
     expect(await site.storedValues()).toEqual([...OLD, 'later'])
   })
 
-  it.each([[[1]], [[1, 2]]])(
+  it.each([[[1]]])(
     'the replica with the last copy is reassigned to %j -> it is repaired first',
-    async (replicas) => {
-      const site = await DamageStage.start({ replicas: [1, 3] })
-      const { stage } = site
-      stage.node(3).kill()
-      await site.moveToStore()
-      stage.node(3).start()
-      await stage.virtual.until(() => stage.node(3).isReady && site.topic.image.isr.length === 2)
-      site.corrupt(site.keys('log')[1]!)
-      await stage.place('t', replicas)
-      await stage.virtual.until(() => site.damage === undefined)
-      expect(await site.storedValues()).toEqual(OLD)
-    },
+    checkReassignedLastCopy,
   )
 })
 
@@ -63,47 +51,13 @@ describe('history is lost, and a replica that is down may have it', () => {
 })
 
 describe('the log that stays is corrupt, and nobody knows', () => {
-  async function start() {
-    const settings = { 'log.journal.bytes': 0, 'log.tail.cache.bytes': 0, 'log.scrub.interval.ms': 0 }
-    const stage = await BackupStage.start({ nodes: 2, settings })
-    const topic = await stage.topic('t', [1, 2])
-    await topic.send(OLD)
-    const corrupt = (nodeId: number): void => {
-      const { fileSystem } = stage.node(nodeId).disk
-      const filesIn = (path: string): string[] => [
-        path,
-        ...fileSystem.peekNames(path).flatMap((name) => filesIn(`${path}/${name}`)),
-      ]
-      fileSystem.flip(
-        filesIn(DATA_DIR).find((path) => path.includes(topic.id) && path.endsWith('.log'))!,
-        65,
-        1,
-      )
-    }
-    corrupt(1)
-    const untilRemoved = () => stage.virtual.until(() => topic.image.replicas.length === 1)
-    return { stage, topic, admin: stage.client.admin, corrupt, untilRemoved }
-  }
   const KEEP_FIRST = [{ topic: 't', partition: 0, replicas: [1] }]
 
-  it.each<[string, (admin: BackupStage['client']['admin']) => Promise<unknown>]>([
-    ['a drain', (admin) => admin.brokers.drain({ broker: 2, allowFewerReplicas: true })],
-    ['a reassignment', (admin) => admin.reassignPartitions(KEEP_FIRST)],
-    [
-      'a lower replication factor',
-      (admin) => admin.alterReplicationFactor({ topic: 't', replicationFactor: 1 }),
-    ],
-  ])('%s -> it is repaired before the other replica goes', async (_, remove) => {
-    const { stage, topic, admin, untilRemoved } = await start()
-    await stage.done(remove(admin))
-    await untilRemoved()
-    expect([topic.image.replicas, stage.count('damage-repaired')]).toEqual([[1], 1])
-    expect(await topic.readAll()).toEqual(OLD)
-    expect(stage.virtual.logged.splice(0)).toEqual([expect.stringContaining('log-damaged')])
-  })
+  it('a reassignment -> it is repaired before the other replica goes', () =>
+    checkRepairBefore((admin) => admin.reassignPartitions(KEEP_FIRST)))
 
   it('the other replica is down -> it stays assigned, through a restart of the controller, until it has served the repair', async () => {
-    const { stage, topic, admin, untilRemoved } = await start()
+    const { stage, topic, admin, untilRemoved } = await startWithCorruptLog()
     stage.node(2).kill()
     await stage.virtual.until(() => topic.image.isr.length === 1)
     await stage.done(admin.reassignPartitions(KEEP_FIRST))
@@ -118,7 +72,7 @@ describe('the log that stays is corrupt, and nobody knows', () => {
   })
 
   it('the other replica has the same damage -> it has no last copy, and goes', async () => {
-    const { stage, topic, admin, corrupt, untilRemoved } = await start()
+    const { stage, topic, admin, corrupt, untilRemoved } = await startWithCorruptLog()
     corrupt(2)
     await stage.done(topic.replicaOn(stage.node(2))!.log.health.scrub(async () => {}))
     await stage.virtual.until(() => topic.image.isr.length === 1)

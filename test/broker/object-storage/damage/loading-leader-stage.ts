@@ -1,4 +1,5 @@
-import { DamageStage } from './damage-stage.ts'
+import { expect } from 'vitest'
+import { DamageStage, OLD } from './damage-stage.ts'
 
 export async function elect({ stage, admin, topic }: DamageStage): Promise<void> {
   stage.node(2).start()
@@ -18,4 +19,12 @@ export async function startBehind(): Promise<DamageStage> {
   await site.untilUploaded()
   site.stage.node(3).kill()
   return site
+}
+
+export async function checkUploadAfter(lose: (site: DamageStage) => unknown): Promise<void> {
+  const site = await startBehind()
+  lose(site)
+  await elect(site)
+  await untilLeading(site)
+  expect(await site.storedValues()).toEqual([...OLD, 'later'])
 }

@@ -1,7 +1,7 @@
 // Broker 2 is elected while its log is behind damaged objects.
 import { describe, expect, it } from 'vitest'
 import { DamageStage, OLD } from './damage-stage.ts'
-import { elect, startBehind, untilLeading } from './loading-leader-stage.ts'
+import { checkUploadAfter, elect, startBehind, untilLeading } from './loading-leader-stage.ts'
 
 describe('a leader that is behind the objects has the last copy', () => {
   it('it cannot repair everything -> it keeps its log until an operator gives up the records', async () => {
@@ -24,6 +24,24 @@ describe('a leader that is behind the objects has the last copy', () => {
     await site.untilUploaded()
     expect(await site.storedValues()).toEqual(['new'])
   })
+
+  it.each<[string, (site: DamageStage) => unknown]>([
+    [
+      'a data object and the manifests are missing',
+      (site) => site.remove([site.keys('log')[1]!, ...site.keys('manifest')]),
+    ],
+    [
+      'an object is corrupt, and the store forbids overwrites',
+      (site) => {
+        const { bucket } = site.stage
+        site.corrupt(site.keys('log')[1]!)
+        bucket.intercept = ({ operation, key }) =>
+          operation === 'put' && key.includes('/logs/') && bucket.peek(key) !== null
+            ? { outcome: 'denied' }
+            : undefined
+      },
+    ],
+  ])('%s -> it uploads the records before it empties its log', (_, lose) => checkUploadAfter(lose))
 })
 
 describe('an empty leader', () => {

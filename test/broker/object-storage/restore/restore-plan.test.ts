@@ -1,142 +1,42 @@
 // The steps of a restore, through the controller's decisions.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../../src/base/random.ts'
-import { planRestore } from '../../../../src/broker/object-storage/restore/restore-plan.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { decideOffsetsTopic } from '../../../../src/core/metadata/decisions/decide-coordinator-topic.ts'
 import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
-import { type MetadataRecord, metadataBatchSchema } from '../../../../src/core/metadata/metadata-records.ts'
+import type { MetadataRecord } from '../../../../src/core/metadata/metadata-records.ts'
 import { decideRestoreChange } from '../../../../src/core/metadata/object-storage/decide-restore.ts'
 import { inPlaceTopics } from '../../../../src/core/metadata/object-storage/in-place-history.ts'
-import { RAFT_DEFAULTS } from '../../../../src/core/raft/config.ts'
-import { decodeWire, encodeWire } from '../../../../src/formats/protocol/wire/codec.ts'
 import { EXTENDED_RESTORES_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
-import { emptyRange } from '../../../../src/model/object-storage/remote-log.ts'
-import {
-  type RestoreChange,
-  restoreChangeSchema,
-} from '../../../../src/model/object-storage/restore-change.ts'
-import { RESTORES_MAX, type RestoreState } from '../../../../src/model/object-storage/restore-state.ts'
+import { RESTORES_MAX } from '../../../../src/model/object-storage/restore-state.ts'
 import {
   apply,
   CAUSE,
   clusterOf,
-  contextOf,
   decided,
   id128,
   TOPIC,
   withTopic,
 } from '../../../core/metadata/cluster-fixture.ts'
+import {
+  BEGIN,
+  changesFor,
+  commit,
+  OFFSETS,
+  placing,
+  RANGE,
+  RESTORE,
+  THREE,
+} from './restore-plan-fixtures.ts'
 
-const RESTORE: RestoreState = {
-  restoreId: 'r'.repeat(32),
-  url: 'memory://old',
-  clusterId: id128('old'),
-  backupId: 'b',
-  cutAtMs: 1,
-  startedAtMs: 2,
-  topic: null,
-  configs: [],
-  hasStore: true,
-  download: false,
-  history: 'download-if-fits',
-  pin: null,
-  warnings: [],
-  status: 'creating',
-  stepCount: 0,
-  partitionCount: 1,
-  finishedPartitionCount: 0,
-  sizeBytes: 0,
-}
-const RANGE = {
-  ...emptyRange(2 ** 40),
-  manifest: 'm'.repeat(80),
-  endOffset: 2 ** 41,
-  sizeBytes: 2 ** 41,
-  objectCount: 9,
-}
-const BEGIN = {
-  type: 'begin',
-  restore: RESTORE,
-  replicaCount: 3,
-  lastProducerIdBlock: 500,
-  hasAcls: false,
-} as const
-const THREE = clusterOf([1, 2, 3])
 const ONE_TOPIC = withTopic(THREE, [{ replicas: [1, 2, 3] }])
-const OFFSETS = { partitions: 1, replicationFactor: 1 }
-
-const placing = (image: ClusterImage) => ({
-  ...contextOf(image),
-  random: seededRandom(1),
-  authorizer: { isOn: false, superUsers: [] },
-})
 const configs = (values: Record<string, string>) =>
   Object.entries(values).map(([name, value]) => ({ name, value }))
-
-function commit(image: ClusterImage, sent: RestoreChange, restoreId = RESTORE.restoreId): ClusterImage {
-  const change = decodeWire(restoreChangeSchema, encodeWire(restoreChangeSchema, sent))
-  const decision = decideRestoreChange(placing(image), { restoreId, change })
-  expect(encodeWire(metadataBatchSchema, decision.records).length).toBeLessThan(RAFT_DEFAULTS.entryMaxBytes)
-  return decided(image, decision)
-}
-
-function changesFor(image: ClusterImage): RestoreChange[] {
-  const partitions = [...image.topics.values()].flatMap(({ topicId, partitions: all }) =>
-    all.map(({ partition }) => ({
-      topicId,
-      partition,
-      range: RANGE,
-      highWatermark: RANGE.endOffset,
-      prefix: null,
-    })),
-  )
-  const steps = planRestore({ image, partitions }, RESTORE)
-  return [
-    BEGIN,
-    ...steps.map(
-      (step, index) => ({ type: 'step', index, isLast: index === steps.length - 1, step }) as const,
-    ),
-  ]
-}
 
 const restored = (original: ClusterImage, target: ClusterImage) =>
   changesFor(original).reduce((image, change) => commit(image, change), target)
 
 describe('the steps of a restore', () => {
-  it('more than a metadata batch holds, and each step sent twice -> everything once; ACLs first, coordinators last', () => {
-    const acl = {
-      host: '*',
-      operation: 'read',
-      resource: 'topic',
-      pattern: 'literal',
-      name: 't',
-      permission: 'allow',
-    } as const
-    const acls = Array.from(
-      { length: 2_500 },
-      (_, i): MetadataRecord => ({
-        type: 'acl-added',
-        acl: { ...acl, principal: `User:${i}${'語'.repeat(200)}` },
-      }),
-    )
-    let original = apply(decided(THREE, decideOffsetsTopic(placing(THREE), OFFSETS)), acls)
-    original = withTopic(original, Array(4_100).fill({ replicas: [1, 2, 3] }))
-    let image = THREE
-    for (const change of changesFor(original)) {
-      expect(image.topicIds.has('__consumer_offsets')).toBe(false)
-      image = commit(image, change)
-      expect(commit(image, change)).toBe(image)
-      if (image.topics.size > 0) expect(image.acls.size).toBe(acls.length)
-    }
-    expect(new Map(image.topicIds)).toEqual(new Map(original.topicIds))
-    const { partitions } = image.topics.get(TOPIC)!
-    expect(partitions.map(({ remoteLog }) => remoteLog?.source?.directory.split('/').at(-2))).toEqual(
-      Array.from({ length: 4_100 }, (_, i) => `${i}`),
-    )
-  })
-
   it('a smaller cluster -> the replication factor that the owner chose stays known, and none is made up', () => {
     const create = { name: 'chosen', partitions: 1, replicationFactor: 2, configs: [] }
     const image = restored(decided(ONE_TOPIC, decideCreateTopic(placing(ONE_TOPIC), create)), clusterOf([1]))

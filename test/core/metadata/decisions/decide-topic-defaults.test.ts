@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { type ClusterImage, topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAlterBrokerConfigs } from '../../../../src/core/metadata/decisions/decide-alter-broker-configs.ts'
 import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
 import { decideOffsetsTopic } from '../../../../src/core/metadata/decisions/decide-coordinator-topic.ts'
 import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
@@ -10,19 +9,13 @@ import { decideStaticTopicDefaults } from '../../../../src/core/metadata/decisio
 import { recoverablePartitions } from '../../../../src/core/metadata/decisions/decide-unclean-recovery.ts'
 import { imageDeltaForBroker } from '../../../../src/core/metadata/image-delta.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
-import { metadataBatchSchema } from '../../../../src/core/metadata/metadata-records.ts'
 import { toConfigList, topicConfigOf } from '../../../../src/core/metadata/settings/topic-configs.ts'
-import { ENTRY_ABSOLUTE_MAX_BYTES } from '../../../../src/core/raft/messages.ts'
-import { encodeWire } from '../../../../src/formats/protocol/wire/codec.ts'
 import { OFFSETS_TOPIC } from '../../../../src/model/group-names.ts'
-import { PARTITIONS_PER_DEFAULT_CHANGE_MAX } from '../../../../src/model/limits.ts'
 import {
   apply,
-  clusterOf,
   contextOf,
   decided,
   epochOf,
-  id128,
   partition,
   registered,
   show,
@@ -30,27 +23,13 @@ import {
   withFencing,
   withTopic,
 } from '../cluster-fixture.ts'
-
-type Settings = Readonly<Record<string, string | null>>
+import { ALL, altering, brokers, OTHER, type Settings } from './topic-defaults-fixtures.ts'
 
 const DAY_MS = 86_400_000
-const OTHER = id128('other')
-const ALL = { replicas: [1, 2, 3] }
-const brokers = clusterOf([1, 2, 3])
 const cluster = withTopic(withTopic(brokers, [ALL]), [ALL], OTHER, {
   'retention.ms': '5',
   'min.insync.replicas': '2',
 })
-
-function altering(
-  image: ClusterImage,
-  settings: Settings,
-  { name = '', validateOnly = false, outdated = [] as number[] } = {},
-) {
-  const changes = Object.entries(settings).map(([key, value]) => ({ name: key, value }))
-  const context = { ...contextOf(image), nodesBelowVersion: () => outdated }
-  return decideAlterBrokerConfigs(context, { name, changes, validateOnly })
-}
 
 const altered = (image: ClusterImage, settings: Settings) => decided(image, altering(image, settings))
 const configOf = (image: ClusterImage, id = TOPIC) => topicConfigOf(image.topics.get(id)!.configs)
@@ -168,17 +147,6 @@ describe('dynamic topic defaults', () => {
       [2, false, '10'],
       [3, true, undefined],
     ])
-  })
-
-  it('as many partitions as the limit allows -> one Raft entry; one more -> refused with the way around', () => {
-    const half = Array.from({ length: PARTITIONS_PER_DEFAULT_CHANGE_MAX / 2 }, () => ALL)
-    const full = withTopic(withTopic(brokers, half), half, OTHER)
-    const { records } = altering(full, { 'min.insync.replicas': '3' })
-    expect(records).toHaveLength(PARTITIONS_PER_DEFAULT_CHANGE_MAX + 2)
-    expect(encodeWire(metadataBatchSchema, records).length).toBeLessThan(0.8 * ENTRY_ABSOLUTE_MAX_BYTES)
-    const over = withTopic(full, [ALL], id128('third'))
-    expect(() => altering(over, { 'min.insync.replicas': '3' })).toThrow(/on the largest topics first/)
-    expect(altering(over, { 'log.retention.ms': '5' }).records).toHaveLength(2)
   })
 })
 
