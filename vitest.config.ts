@@ -111,13 +111,21 @@ const SITE_PROJECT: TestProjectInlineConfiguration = {
   test: { name: 'slow-site', include: toPaths([SITE_FILES]) },
 }
 
+const NODE_20_FLAGS = [
+  // Node 20 spends much of a worker's CPU time optimizing code for clusters that are about to stop. Later versions lack this flag.
+  '--interrupt-budget=3000000',
+  // Each core already has a worker, so the collector's own threads would only compete with the other workers.
+  '--single-threaded-gc',
+  // A later file needs the same functions again, so V8 must not discard their bytecode.
+  '--no-flush-bytecode',
+]
+
 const SHARED_WORKER_FLAGS = [
   // By default V8 lets the heap grow to four times its live size.
   '--heap-growing-percent=100',
   // The default of Node 20. That of Node 24 costs each worker over 100 MB more.
   '--max-semi-space-size=16',
-  // Node 20 spends much of a worker's CPU time optimizing code for clusters that are about to stop. Later versions lack this flag.
-  ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=1000000'] : []),
+  ...(process.versions.node.startsWith('20.') ? NODE_20_FLAGS : []),
 ]
 
 /**
