@@ -33,7 +33,12 @@ export async function startRoundRobin(targets: readonly string[]): Promise<Round
     const options = { agent, path: req.url, method: req.method, headers: req.headers }
     const upstream = request(targets[index]!, options, (response) => {
       res.writeHead(response.statusCode!, response.headers)
-      pipeline(response, res, () => {})
+      pipeline(response, res, () => {
+        if (upstream.writableEnded) return
+        // After an early response, Node no longer signals that `upstream` has room. The rest of the body would block the next request.
+        req.unpipe(upstream).resume()
+        upstream.destroy()
+      })
     })
     upstream.on('error', () => res.destroy())
     res.on('close', () => res.writableFinished || upstream.destroy())
