@@ -374,7 +374,6 @@ export type {
   ExactlyOnceHandler,
   ExactlyOnceRecord,
   WorkerHandler,
-  WorkerRecord,
 } from './typed/workers/worker-handler.ts'
 export type {
   ExactlyOnceOptions,
@@ -383,6 +382,7 @@ export type {
   WorkerOptions,
   WorkerRetryOptions,
 } from './typed/workers/worker-options.ts'
+export type { WorkerRecord } from './typed/workers/worker-record.ts'
 
 // The browser's global, declared here because the package is compiled with Node's types.
 declare const WebSocket: BrowserWebSocketConstructor

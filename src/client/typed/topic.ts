@@ -93,7 +93,6 @@ import {
   requireHandler,
   toRecordHandler,
   type WorkerHandlerParts,
-  type WorkerRecord,
 } from './workers/worker-handler.ts'
 import {
   type ResolvedWorkerOptions,
@@ -101,6 +100,7 @@ import {
   resolveWorkerOptions,
   type WorkerOptions,
 } from './workers/worker-options.ts'
+import type { WorkerRecord } from './workers/worker-record.ts'
 
 /** The options of `client.topic()`. Only `value` is required. */
 export interface TopicOptions<

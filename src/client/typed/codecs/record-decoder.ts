@@ -29,6 +29,14 @@ export interface TypedRecord<Value, Key = string> {
   readonly raw: ConsumerRecord
 }
 
+export type RecordClass<Result, Extra> = new (
+  raw: ConsumerRecord,
+  key: unknown,
+  value: unknown,
+  headers: TypedRecord<unknown>['headers'],
+  extra: Extra,
+) => Result
+
 const NO_HEADERS: TypedRecord<unknown>['headers'] = Object.freeze({})
 
 export class RecordDecoder {
@@ -48,12 +56,26 @@ export class RecordDecoder {
 
   /** Throws or rejects with DECODE_FAILED or CODEC_UNAVAILABLE. */
   decode(raw: ConsumerRecord): MaybeAsync<TypedRecord<unknown, unknown>> {
+    return this.decodeInto(raw, DecodedRecord, undefined)
+  }
+
+  /** Like `decode`, but the result is an instance of the caller's class, which saves a copy of each record. */
+  decodeInto<Result, Extra>(
+    raw: ConsumerRecord,
+    Class: RecordClass<Result, Extra>,
+    extra: Extra,
+  ): MaybeAsync<Result> {
     const key = raw.key === null ? null : this.#decodePart(raw, raw.key, this.#format.key, 'key')
-    return isPromiseLike(key) ? this.#awaitKey(raw, key) : this.#decodeValue(raw, key)
+    if (isPromiseLike(key)) return this.#awaitKey(raw, key, Class, extra)
+    return this.#decodeValue(raw, key, Class, extra)
   }
 
   decodeHeaders({ headers }: ConsumerRecord): TypedRecord<unknown>['headers'] {
-    if (headers.length === 0) return NO_HEADERS
+    // The loop is in a method of its own, so that V8 inlines this one.
+    return headers.length === 0 ? NO_HEADERS : this.#headersAsText(headers)
+  }
+
+  #headersAsText(headers: ConsumerRecord['headers']): TypedRecord<unknown>['headers'] {
     let decoded: Record<string, string> = {}
     for (const { key, value } of headers) {
       if (value === null) continue
@@ -64,25 +86,40 @@ export class RecordDecoder {
     return decoded
   }
 
-  #decodeValue(raw: ConsumerRecord, key: unknown): MaybeAsync<TypedRecord<unknown, unknown>> {
+  #decodeValue<Result, Extra>(
+    raw: ConsumerRecord,
+    key: unknown,
+    Class: RecordClass<Result, Extra>,
+    extra: Extra,
+  ): MaybeAsync<Result> {
     const value =
       raw.value === null
         ? this.#decodeTombstone(raw)
         : this.#decodePart(raw, raw.value, this.#format.value, 'value')
-    return isPromiseLike(value) ? this.#awaitValue(raw, key, value) : this.#toRecord(raw, key, value)
+    if (isPromiseLike(value)) return this.#awaitValue(raw, key, value, Class, extra)
+    return new Class(raw, key, value, this.decodeHeaders(raw), extra)
   }
 
   // The next two methods are separate from their callers, which would otherwise allocate a closure's context for every record.
-  #awaitKey(raw: ConsumerRecord, key: PromiseLike<unknown>): Promise<TypedRecord<unknown, unknown>> {
-    return withDecodeError(key, raw, 'key').then((decoded) => this.#decodeValue(raw, decoded))
+  #awaitKey<Result, Extra>(
+    raw: ConsumerRecord,
+    key: PromiseLike<unknown>,
+    Class: RecordClass<Result, Extra>,
+    extra: Extra,
+  ): Promise<Result> {
+    return withDecodeError(key, raw, 'key').then((decoded) => this.#decodeValue(raw, decoded, Class, extra))
   }
 
-  #awaitValue(
+  #awaitValue<Result, Extra>(
     raw: ConsumerRecord,
     key: unknown,
     value: PromiseLike<unknown>,
-  ): Promise<TypedRecord<unknown, unknown>> {
-    return withDecodeError(value, raw, 'value').then((decoded) => this.#toRecord(raw, key, decoded))
+    Class: RecordClass<Result, Extra>,
+    extra: Extra,
+  ): Promise<Result> {
+    return withDecodeError(value, raw, 'value').then(
+      (decoded) => new Class(raw, key, decoded, this.decodeHeaders(raw), extra),
+    )
   }
 
   #decodeTombstone(raw: ConsumerRecord): null {
@@ -107,11 +144,6 @@ export class RecordDecoder {
     } catch (cause) {
       throw decodeError(raw, part, messageWithCauses(cause), cause)
     }
-  }
-
-  #toRecord(raw: ConsumerRecord, key: unknown, value: unknown): TypedRecord<unknown, unknown> {
-    // `decodeHeaders` is too large for V8 to inline.
-    return new DecodedRecord(raw, key, value, raw.headers.length === 0 ? NO_HEADERS : this.decodeHeaders(raw))
   }
 }
 

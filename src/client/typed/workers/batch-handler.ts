@@ -118,7 +118,11 @@ class BatchCall {
 
   #decode(source: ConsumerRecord): MaybeAsync<Decoded> {
     const { decoder, options } = this.#parts
-    return options.retryDecodeErrors ? decodeRetriably(decoder, source) : decoder.decode(source)
+    return options.retryDecodeErrors ? this.#decodeOrRetry(source) : decoder.decode(source)
+  }
+
+  #decodeOrRetry(source: ConsumerRecord): MaybeAsync<Decoded> {
+    return decodeRetriably(() => this.#parts.decoder.decode(source))
   }
 
   #decodeReplayed(raw: ConsumerRecord): MaybeAsync<Decoded> {

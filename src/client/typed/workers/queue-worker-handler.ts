@@ -17,8 +17,8 @@ import {
   decodedFields,
   originalRecord,
   reportFailure,
-  type WorkerRecord,
 } from './worker-handler.ts'
+import type { WorkerRecord } from './worker-record.ts'
 
 /** The argument of a queue worker's handler. A replayed record has the topic, partition, offset and timestamp of the original. */
 export interface QueueRecord<Value, Key = string> extends WorkerRecord<Value, Key> {

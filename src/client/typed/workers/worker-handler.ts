@@ -5,7 +5,6 @@
 import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import type { Log } from '../../../base/log.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { ID_HEADER } from '../../../model/keys.ts'
 import { parseReplayedRecord, withoutDeadLetterHeaders } from '../../../model/queues/dead-letter-format.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
@@ -18,21 +17,12 @@ import { PermanentError } from '../../groups/permanent-error.ts'
 import type { HandlerContext, RecordHandler, WorkerHandlerContext } from '../../groups/run-options.ts'
 import type { Delivery as QueueDelivery } from '../../queues/delivery.ts'
 import type { WorkerTransaction } from '../../transactions/transaction.ts'
-import type { RecordDecoder, TypedRecord } from '../codecs/record-decoder.ts'
+import type { RecordDecoder } from '../codecs/record-decoder.ts'
 import type { Tracing } from '../common/tracing.ts'
 import type { FailedBatchAttempt } from './batch-options.ts'
 import { findErasedBeforeAttempt } from './replay-check.ts'
 import type { FailedAttempt, ResolvedWorkerOptions } from './worker-options.ts'
-
-/** The argument of a worker's handler. A replayed record has the topic, partition, offset and timestamp of the original. */
-export interface WorkerRecord<Value, Key = string> extends TypedRecord<Value, Key> {
-  /** The attempt number, from 1. It restarts if the record is replayed or moves to another worker. */
-  readonly attempt: number
-  /** Aborts if the worker loses the partition, or `shutdownTimeout` passes. The record is then delivered again. */
-  readonly signal: AbortSignal
-  /** Whether the record is a dead letter that was replayed to this group. */
-  readonly isReplay: boolean
-}
+import { HandlerRecord, onlyDestructures, type WorkerRecord } from './worker-record.ts'
 
 /** Processes one record. The record counts as processed when the handler returns or its promise resolves. */
 export type WorkerHandler<Value, Key = string> = (record: WorkerRecord<Value, Key>) => unknown
@@ -79,29 +69,38 @@ export function createDeliver(
   { isQueue = false } = {},
 ): Deliver {
   const { group, retryDecodeErrors } = options
-  const call = (
-    record: TypedRecord<unknown, unknown>,
-    raw: ConsumerRecord,
-    context: WorkerHandlerContext,
-  ): unknown => {
-    context.decoded = record
-    const delivery = new Delivery(record, raw, context)
+  const holdsRecord = isQueue || !onlyDestructures(handler)
+  const call = (record: HandlerRecord, raw: ConsumerRecord, context: WorkerHandlerContext): unknown => {
+    // A handler that holds the record may change it, and `onError` must get what was decoded.
+    context.decoded = holdsRecord ? { key: record.key, value: record.value } : record
+    if (record.raw !== raw) Object.assign(record, { raw, isReplay: true })
+    if (holdsRecord) HandlerRecord.makeSignalOwn(record)
     if (isQueue && raw.headers.length > 0 && ID_HEADER in record.headers)
-      delivery.id = record.headers[ID_HEADER]
+      record.id = record.headers[ID_HEADER]
     // `collectOutput` is set with `exactlyOnce`. It supplies the `tx`, whose sends are later committed with the record's offset.
-    return context.collectOutput === undefined
-      ? handler(delivery)
-      : context.collectOutput((tx) => handler(Object.assign(delivery, { tx })))
+    return context.collectOutput === undefined ? handler(record) : callWithOutput(record, context)
   }
-  const deliver: Deliver = (source, raw, context) => {
-    if (decoder.skips(source)) return undefined
-    const decoded = retryDecodeErrors ? decodeRetriably(decoder, source) : decoder.decode(source)
-    if (!isPromiseLike(decoded)) return call(decoded, raw, context)
-    // A job that was cancelled or lost meanwhile must not start: its handler would wait for an abort event that has passed.
-    return decoded.then((record) =>
+  const callWithOutput = (record: HandlerRecord, context: WorkerHandlerContext): unknown =>
+    context.collectOutput!((tx) => handler(Object.assign(record, { tx })))
+  // A job that was cancelled or lost meanwhile must not start: its handler would wait for an abort event that has passed.
+  const callWhenDecoded = (
+    decoding: PromiseLike<HandlerRecord>,
+    raw: ConsumerRecord,
+    context: HandlerContext,
+  ): unknown =>
+    decoding.then((record) =>
       isQueue && (context as QueueDelivery).isAborted ? undefined : call(record, raw, context),
     )
+  const decode = (source: ConsumerRecord, context: HandlerContext): MaybeAsync<HandlerRecord> =>
+    decoder.decodeInto(source, HandlerRecord, context)
+  const deliver: Deliver = (source, raw, context) => {
+    if (decoder.skips(source)) return undefined
+    const decoded = retryDecodeErrors ? decodeOrRetry(source, context) : decode(source, context)
+    return decoded instanceof HandlerRecord
+      ? call(decoded, raw, context)
+      : callWhenDecoded(decoded, raw, context)
   }
+  const decodeOrRetry: typeof decode = (source, context) => decodeRetriably(() => decode(source, context))
   const deliverTraced: Deliver = (source, raw, context) => {
     const { partition, offset } = source
     const traced = { topic: source.topic, partition, offset, headers: decoder.decodeHeaders(source) }
@@ -122,12 +121,9 @@ export function createDeliver(
 }
 
 /** Decodes a record, and marks a failure as retriable unless the codec threw a PermanentError. */
-export function decodeRetriably(
-  decoder: RecordDecoder,
-  source: ConsumerRecord,
-): MaybeAsync<TypedRecord<unknown, unknown>> {
+export function decodeRetriably<Decoded>(decode: () => MaybeAsync<Decoded>): MaybeAsync<Decoded> {
   try {
-    const decoded = decoder.decode(source)
+    const decoded = decode()
     return isPromiseLike(decoded) ? decoded.then(undefined, throwAsRetriable) : decoded
   } catch (thrown) {
     return throwAsRetriable(thrown)
@@ -260,56 +256,5 @@ export async function reportFailure<Failure extends Pick<FailedAttempt, 'topic' 
   } catch (own) {
     const { topic, partition, offset } = failure
     log.warn('on-error-failed', { group, topic, partition, offset, error: describeThrown(own) })
-  }
-}
-
-/** Makes `JSON.stringify` and the codecs leave the signal out of a copy such as `{ ...record }`. */
-const NOT_SERIALIZED: PropertyDescriptor = { value: () => undefined }
-
-class Delivery implements WorkerRecord<unknown, unknown> {
-  /**
-   * A getter, because on Node 20 an AbortSignal costs more than the rest of a delivery, and few handlers use it. It is an own
-   * property, so that `{ ...record }` keeps it.
-   */
-  static readonly #SIGNAL: { readonly get: () => AbortSignal } = {
-    get(this: Delivery): AbortSignal {
-      return Object.defineProperty(this.#context.signal, 'toJSON', NOT_SERIALIZED)
-    },
-  }
-
-  /** Inherited from Object. It is a third faster than `Object.defineProperty`, which must parse a descriptor. */
-  declare readonly __defineGetter__: (name: string, get: () => unknown) => void
-  declare readonly signal: AbortSignal
-  declare readonly topic: string
-  declare readonly partition: PartitionIndex
-  declare readonly offset: Offset
-  declare readonly timestampMs: number
-  declare readonly key: unknown
-  declare readonly value: unknown
-  declare readonly headers: TypedRecord<unknown>['headers']
-  declare readonly raw: ConsumerRecord
-  declare readonly attempt: number
-  declare readonly isReplay: boolean
-  declare id?: unknown
-  readonly #context: HandlerContext
-
-  constructor(record: TypedRecord<unknown, unknown>, raw: ConsumerRecord, context: HandlerContext) {
-    this.topic = record.topic
-    this.partition = record.partition
-    this.offset = record.offset
-    this.timestampMs = record.timestampMs
-    this.key = record.key
-    this.value = record.value
-    this.headers = record.headers
-    this.raw = raw
-    this.attempt = context.attempt
-    this.isReplay = record.raw !== raw
-    this.#context = context
-    this.__defineGetter__('signal', Delivery.#SIGNAL.get)
-  }
-
-  /** Leaves out `signal`, which is no data, so that a record can be logged or sent as JSON. */
-  toJSON(): object {
-    return Object.assign({}, this, { signal: undefined })
   }
 }

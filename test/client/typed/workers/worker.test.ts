@@ -1,8 +1,75 @@
+import { runInThisContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
-import { type FailedAttempt, PermanentError, type WorkerRecord } from '../../../../src/index.ts'
-import { errorOf, staged } from '../../groups/stage.ts'
+import { onlyDestructures } from '../../../../src/client/typed/workers/worker-record.ts'
+import {
+  type FailedAttempt,
+  PermanentError,
+  type WorkerHandler,
+  type WorkerRecord,
+} from '../../../../src/index.ts'
+import { errorOf, never, staged } from '../../groups/stage.ts'
 import { lettersIn, ordersOf, withIds } from '../stage.ts'
 import { expectStoppedAtOnce, FROM_START, topicNames } from './stage.ts'
+
+describe('the record of a handler', () => {
+  it.each([
+    ['({ value }) => value', true],
+    ['async ({ value, key: id, signal }) => {}', true],
+    ['async({value:a})=>a', true],
+    ['(record) => record', false],
+    ['({ value, ...rest }) => rest', false],
+    ['function ({ value }) { return arguments[0] }', false],
+    ['({ value }, ...more) => more', false],
+    ['({ /* }) => */ ...rest }) => rest', false],
+    ['(({ value }) => value).bind(null)', false],
+    ['new Proxy(({ value }) => value, {})', false],
+    ['Object.assign((record) => record, { toString: () => "({ value }) => value" })', false],
+  ])('%s -> only destructures it: %s', (source, expected) => {
+    expect(onlyDestructures(runInThisContext(`(${source})`))).toBe(expected)
+  })
+
+  it.each<[string, (keep: (signal: AbortSignal) => unknown) => WorkerHandler<unknown>]>([
+    [
+      'destructured',
+      (keep) =>
+        ({ signal }) =>
+          keep(signal),
+    ],
+    ['spread', (keep) => (record) => keep({ ...record }.signal)],
+    [
+      'in a rest element',
+      (keep) =>
+        ({ value, ...rest }) =>
+          keep(rest.signal),
+    ],
+  ])('%s -> has its own signal, which aborts only if the record is unfinished', (_, toHandler) =>
+    staged({}, async (stage, sim) => {
+      const orders = ordersOf(stage)
+      await orders.sendAll(withIds(0, 1, 2))
+      const signals: AbortSignal[] = []
+      const handler = toHandler((signal) => signals.push(signal) === 3 && never())
+      const worker = orders.consume('billing', handler, { ...FROM_START, shutdownTimeout: '1s' })
+      await sim.until(() => signals.length === 3)
+      await worker.close()
+      expect(signals.map(({ aborted }) => aborted)).toEqual([false, false, true])
+    })(),
+  )
+
+  it(
+    'changed by a handler that then fails -> onError gets what was decoded',
+    staged({}, async (stage, sim) => {
+      const orders = ordersOf(stage)
+      await orders.send({ id: 1 })
+      const values: unknown[] = []
+      const handler = (record: object) => Promise.reject(Object.assign(record, { value: 'changed' }))
+      const onError = (_: unknown, { value }: FailedAttempt) => values.push(value)
+      const worker = orders.consume('billing', handler, { ...FROM_START, deadLetter: true, onError })
+      await sim.until(() => values.length > 0)
+      await worker.close()
+      expect(values[0]).toEqual({ id: 1 })
+    }),
+  )
+})
 
 describe('a worker', () => {
   it(
