@@ -47,7 +47,7 @@ const LOADS: { title: string; load: Load; expected: Record<string, number> }[] =
   {
     title: 'an idle second with a queue',
     load: { worker: 'work', operations: 60, intervalMs: 1_000, isIdle: true },
-    expected: { messages: 56.4, fileOperations: 12.8, promises: 569, timers: 145 },
+    expected: { messages: 56.4, fileOperations: 7.2, promises: 491, timers: 145 },
   },
 ]
 

@@ -99,11 +99,12 @@ export class ShareGroupShard {
    */
   write(
     groupId: string,
-    request: ShareStateWrite,
+    request: ShareStateWrite & { readonly isCheck?: boolean | undefined },
     config: QueueConfig,
     onOffer: (key: PartitionKey) => void,
   ): Promise<ShareWriteResult> {
-    return this.#options.applyAndConfirm(groupId, ({ share }, ctx) => {
+    const { apply, applyAndConfirm } = this.#options
+    return (request.isCheck ? apply : applyAndConfirm)(groupId, ({ share }, ctx) => {
       if (share === null) throw fencedStateError(groupId, request)
       const result = share.write(request, config, ctx)
       result.offered?.forEach(onOffer)

@@ -32,6 +32,8 @@ import { SharedWrites } from './shared-writes.ts'
 
 /** How long a shutdown waits for delayed writes. Without them, the next leaders would repeat finished jobs. */
 const SHUTDOWN_WAIT_MS = 500
+/** While workers fetch, idle share partitions ask their coordinators this often whether anything has changed. */
+const IDLE_CHECK_INTERVAL_MS = 10_000
 
 export interface ShareManagerOptions extends BrokerContext {
   readonly listOffsets: ShareContext['listOffsets']
@@ -64,6 +66,7 @@ export class ShareManager implements ShareSessions {
    */
   readonly #sharedWrites = new Map<string, SharedWrites>()
   #lockCount = 0
+  #idleCheckedAtMs = Number.NEGATIVE_INFINITY
   #isShuttingDown = false
 
   constructor(options: ShareManagerOptions) {
@@ -76,6 +79,7 @@ export class ShareManager implements ShareSessions {
       warnings: new RateLimitedLog(environment),
       stateClient: new ShareStateClient(peers, settings.groups.commitTimeoutMs),
       sharedWritesOf: (groupId) => this.#sharedWritesOf(groupId),
+      checkIdlePartitions: () => this.#checkIdlePartitions(),
       readBudget: new ShareReadBudget(budgetBytes('share_reads', memoryMaxBytes)),
       counts: this.counts,
       notifyMember: (groupId, jobs) => this.find({ groupId, memberId: jobs.memberId })?.onCancelled?.(jobs),
@@ -220,6 +224,14 @@ export class ShareManager implements ShareSessions {
   #countersOf({ topicId, partition }: TopicPartition): TopicCounters | null {
     const { registry, counters } = this.#options
     return registry.find(partitionKey(topicId, partition)) === null ? null : counters.topic(topicId)
+  }
+
+  /** All partitions ask at once, so that their checks share one request to each coordinator. */
+  #checkIdlePartitions(): void {
+    const nowMs = this.#options.environment.clock.monotonicMs()
+    if (nowMs < this.#idleCheckedAtMs + IDLE_CHECK_INTERVAL_MS) return
+    this.#idleCheckedAtMs = nowMs
+    for (const host of this.#hosts.values()) host.checkIfIdle()
   }
 
   #sharedWritesOf(groupId: string): SharedWrites {

@@ -80,6 +80,8 @@ export interface ShareContext extends BrokerContext {
   readonly warnings: RateLimitedLog
   readonly stateClient: ShareStateClient
   readonly sharedWritesOf: (groupId: string) => SharedWrites
+  /** Calls `checkIfIdle` of all share partitions, unless it has done so recently. */
+  readonly checkIdlePartitions: () => void
   readonly readBudget: ShareReadBudget
   readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>
   readonly counts: ShareCounts
@@ -277,9 +279,23 @@ export class SharePartitionHost implements PartitionWatcher {
 
   /** Returns the number of the first write that begins after the fetch has arrived, for `checkLease`. */
   onFetch(priority?: number): number {
-    this.#loaded?.stateWriter.confirmIfOutdated()
+    this.#context.checkIdlePartitions()
     this.controls?.onFetch(priority)
     return this.#nextWrite
+  }
+
+  /** Without records to deliver, a partition makes no write that would reveal a reset or a new policy. This starts one if it is needed. */
+  checkIfIdle(): void {
+    if (this.#sessionCount === 0 || this.#loaded?.stateWriter.isIdle !== true) return
+    const { stateEpoch, core, stateWriter } = this.#loaded
+    const finish = (policy: QueuePolicy | null): void => {
+      if (this.endError !== null) return
+      if (policy && JSON.stringify(this.#withinMemory(policy)) === JSON.stringify(core.policy))
+        this.onChange()
+      else stateWriter.requestWrite()
+    }
+    const check = { ...this.id, stateEpoch, attempts: { ...core.attempts } }
+    this.#context.stateClient.check(check).then(finish, () => finish(null))
   }
 
   isConfirmed(write: number): boolean {
@@ -630,14 +646,16 @@ export class SharePartitionHost implements PartitionWatcher {
 
   #onStateConfirmed({ policy, grant }: ConfirmedWrite): void {
     const { core, controls } = this.#loaded!
-    const { usedBytes, limitBytes } = this.#context.memory
-    core.policy =
-      usedBytes > limitBytes
-        ? { ...policy, rangesMax: Math.min(policy.rangesMax, RANGES_MAX_UNDER_PRESSURE) }
-        : policy
+    core.policy = this.#withinMemory(policy)
     this.#patcher.onConfirmed()
     controls.onWriteConfirmed(grant)
     this.onChange()
+  }
+
+  #withinMemory(policy: QueuePolicy): QueuePolicy {
+    const { usedBytes, limitBytes } = this.#context.memory
+    if (usedBytes <= limitBytes) return policy
+    return { ...policy, rangesMax: Math.min(policy.rangesMax, RANGES_MAX_UNDER_PRESSURE) }
   }
 
   #onDue(): void {

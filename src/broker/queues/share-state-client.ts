@@ -61,4 +61,14 @@ export class ShareStateClient {
     if (policy === null) throw new VltavaError('PROTOCOL_VIOLATION', 'The coordinator sent no policy.')
     return { policy, grant }
   }
+
+  /**
+   * Resolves to the queue's policy, and rejects if the state epoch has ended. The coordinator answers from memory, so the answer may be
+   * outdated and gives no lease. A coordinator of an older release takes the check for a write without changes.
+   */
+  async check(
+    write: SharePartitionId & Pick<ShareStateWrite, 'stateEpoch' | 'attempts'>,
+  ): Promise<QueuePolicy> {
+    return (await this.write({ ...write, sequence: 0, state: null, isCheck: true })).policy
+  }
 }

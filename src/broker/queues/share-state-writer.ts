@@ -22,8 +22,6 @@ export const PREDECESSOR_LEASE_MS = 1_250
  * duration, because reading their records is probably slow as well.
  */
 const SLOW_WRITE_GRACE_FACTOR = 2
-/** Without records to deliver, a fetch causes a write this often. It reveals a reset, and brings the current policy. */
-const IDLE_CONFIRMATION_INTERVAL_MS = 10_000
 const BACKOFF: Backoff = { baseMs: 20, maxMs: 500 }
 /** After this long, a failed write ends the wait of its acknowledgements. They may still be stored. */
 const CONFIRMATION_TIMEOUT_MS = 5_000
@@ -116,11 +114,6 @@ export class ShareStateWriter implements PartitionWriter {
     if (this.isConfirmed(fetchSequence) && nowMs < atMs + graceMs) return true
     if (this.#inFlight.length === 0) this.requestWrite()
     return false
-  }
-
-  confirmIfOutdated(): void {
-    const ageMs = this.#options.environment.clock.monotonicMs() - this.#confirmed.atMs
-    if (ageMs >= IDLE_CONFIRMATION_INTERVAL_MS && this.isIdle) this.requestWrite()
   }
 
   /** Renews the lease with a write, unless one is pending or the last confirmed one began at or after this time. */

@@ -94,6 +94,25 @@ describe('failures', () => {
     expect([await member.fetch(1, 1_000), await member.fetch(1)]).toEqual(['NOT_LEADER_OR_FOLLOWER', [0]])
   })
 
+  it('a member fetches from an idle queue -> its leader makes no write until the options change', async () => {
+    const queue = await new WiredQueue().start(1)
+    const member = await queue.member()
+    await member.fetch(1)
+    await member.ack('accept', 0)
+    const ends = () => queue.virtual.done(queue.admin.listOffsets({ topic: '__consumer_offsets' }))
+    const idle = async () => {
+      for (let i = 0; i < 4; i++) expect(await member.fetch(1, 6_000)).toEqual([])
+    }
+    const before = await ends()
+    await idle()
+    expect(await ends()).toEqual(before)
+
+    await queue.subscribe({ deliveryCountLimit: 7 })
+    await idle()
+    const host = queue.shares.findHost({ groupId, topicId: queue.jobs.id, partition: 0 })
+    expect(host?.policy?.deliveryCountLimit).toBe(7)
+  })
+
   it('Q-25: an unclean election loses accepted records -> the new ones at their offsets are delivered', async () => {
     const queue = await new WiredQueue().start(
       2,

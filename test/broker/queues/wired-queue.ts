@@ -106,6 +106,12 @@ export class WiredQueue {
     this.jobs = await VirtualTopic.create(virtual, { name: 'jobs', configs })
     await VirtualTopic.create(virtual, { name: 'dlq.jobs' })
     await this.jobs.send(lines('job', records))
+    await this.subscribe(options)
+    return this
+  }
+
+  async subscribe(options: Partial<QueueOptions>): Promise<void> {
+    const { group } = this
     const topics = [{ topic: 'jobs', from: null }]
     await group.wire.ask(queueHeartbeat, {
       groupId,
@@ -115,7 +121,6 @@ export class WiredQueue {
       options: { ...OPTIONS, ...options },
     })
     await group.wire.ask(leaveQueue, { groupId, memberId: 'm' })
-    return this
   }
 
   get leader(): SimulatedNode {
