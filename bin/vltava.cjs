@@ -7,6 +7,7 @@ process.env.UV_THREADPOOL_SIZE ??= '16'
 // A listener prevents that. It comes before the imports, so that it also covers their time.
 if (!/(^|\s)--inspect/.test([...process.execArgv, process.env.NODE_OPTIONS].join(' ')))
   process.on('SIGUSR1', () => {})
+require('./compile-cache.cjs').enableCompileCache(`${__dirname}/../dist/commands/main.js`)
 import('../dist/commands/main.js').then(
   ({ main }) => main(process.argv.slice(2)),
   (error) => {

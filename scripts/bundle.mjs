@@ -35,6 +35,8 @@ await build({
   output: {
     dir: pathOf('dist/commands'),
     format: 'esm',
+    // Node reads and keeps the whole source, and one character beyond ASCII in a comment doubles its size in memory.
+    comments: false,
     codeSplitting: {
       groups: [
         // Nearly every command needs these modules, which would otherwise be split over a dozen small chunks.

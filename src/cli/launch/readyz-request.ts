@@ -1,5 +1,5 @@
 // Requests a node's readiness. A node serves it without TLS and authentication, whatever its settings.
-import { get } from 'node:http'
+import { nodeHttp } from '../../io/platform/node/builtins.ts'
 
 const RESPONSE_MAX_LENGTH = 64 * 1024
 
@@ -30,7 +30,7 @@ export function requestReadyz({
   return new Promise((resolve) => {
     let text: string | null = null
     // A connection of its own bypasses a proxy from the environment, and does not stay open after the response.
-    const request = get({ ...target, agent: false }, (response) => {
+    const request = nodeHttp().get({ ...target, agent: false }, (response) => {
       text = ''
       response.setEncoding('utf8')
       response.on('data', (part: string) => {

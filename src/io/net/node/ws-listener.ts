@@ -1,6 +1,6 @@
 // A node's port for the native protocol. It is an HTTP server, optionally with TLS, that upgrades requests to WebSockets and hands them on
 // as channels. Plain HTTP requests, such as health checks, go to the listener's `httpHandler`.
-import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
+import type { IncomingMessage, Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { Duplex } from 'node:stream'
@@ -16,6 +16,7 @@ import {
   HTTP_HEADERS_MAX,
   HTTP_REQUEST_TIMEOUT_MS,
 } from '../../../model/limits.ts'
+import { nodeHttp } from '../../platform/node/builtins.ts'
 import { CLOSE_CODES } from '../close-codes.ts'
 import { EARLY_HELLO_SUBPROTOCOL, earlyHelloIn } from '../early-hello.ts'
 import { guessProtocol } from '../protocol-guess.ts'
@@ -86,7 +87,7 @@ class WsListener implements Listener {
         earlyHelloIn(offeredSubprotocols(request)) === undefined ? SUBPROTOCOL : EARLY_HELLO_SUBPROTOCOL,
     })
     const { httpRequestTimeoutMs = HTTP_REQUEST_TIMEOUT_MS } = settings
-    this.#server = createServer({
+    this.#server = nodeHttp().createServer({
       maxHeaderSize: HTTP_HEADER_MAX_BYTES,
       headersTimeout: httpRequestTimeoutMs,
       requestTimeout: httpRequestTimeoutMs,
@@ -205,7 +206,7 @@ class WsListener implements Listener {
     }
     if (looksLike !== 'a Kafka client' && socket.writable) {
       const status = CLIENT_ERROR_STATUS[error.code ?? ''] ?? 400
-      socket.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n\r\n`)
+      socket.write(`HTTP/1.1 ${status} ${nodeHttp().STATUS_CODES[status]}\r\nConnection: close\r\n\r\n`)
     }
     socket.destroy()
   }
@@ -289,7 +290,7 @@ const HEALTH_CHECK_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz', 
 function rejectionResponse({ status, problem, isAboutTls }: UpgradeRejection): string {
   const body = `${problem}\n`
   const lines = [
-    `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
+    `HTTP/1.1 ${status} ${nodeHttp().STATUS_CODES[status]}`,
     'Connection: close',
     'Content-Type: text/plain; charset=utf-8',
     `Content-Length: ${Buffer.byteLength(body)}`,

@@ -1,14 +1,10 @@
 // One HTTP request to an S3 store and its response. The exchange belongs to a call of the store (`WatchedCall`): it restarts the call's
 // timeout whenever it makes progress, and ends when the call is aborted. `RangeReads` may read the body of a range past Node's HTTP parser.
 // Signing and retries are in s3-store.ts.
-import {
-  type ClientRequest,
-  request as httpRequest,
-  type IncomingHttpHeaders,
-  type IncomingMessage,
-} from 'node:http'
+import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { request as httpsRequest, type RequestOptions } from 'node:https'
 import { type Bytes, concatBytes } from '../../../base/bytes.ts'
+import { nodeHttp } from '../../platform/node/builtins.ts'
 import type { StreamedBody } from '../store/object-store.ts'
 import { bodyBytes } from '../store/store-checks.ts'
 import type { RangeReads } from './range-reads.ts'
@@ -43,7 +39,7 @@ export function exchange(
 ): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     call.signal.throwIfAborted()
-    const request = (url.protocol === 'https:' ? httpsRequest : httpRequest)(url, options)
+    const request = (url.protocol === 'https:' ? httpsRequest : nodeHttp().request)(url, options)
     call.signal.addEventListener('abort', () => request.destroy())
     let rangeBody: Bytes | null = null
     let reportedBytes: number | null = null

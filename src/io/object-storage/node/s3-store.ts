@@ -1,7 +1,7 @@
 // The ObjectStore for S3 and compatible stores. It uses only the requests on which they all agree: a plain PUT with Content-MD5, GET, a
 // single DELETE and ListObjectsV2. Multipart uploads, conditional writes, chunked signatures and the newer checksums differ between them.
 
-import { Agent as HttpAgent } from 'node:http'
+import type { Agent as HttpAgent } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
 import { InterruptibleSleep } from '../../../base/async/interruptible-sleep.ts'
 import type { Bytes } from '../../../base/bytes.ts'
@@ -10,6 +10,7 @@ import type { Random } from '../../../base/random.ts'
 import type { StoreAccess } from '../../../core/metadata/settings/remote-storage-settings.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OBJECT_BUFFER_MAX_BYTES } from '../../../model/object-storage/object-limits.ts'
+import { nodeHttp } from '../../platform/node/builtins.ts'
 import type {
   BodyChecksum,
   ByteRange,
@@ -138,7 +139,7 @@ export class S3Store implements ObjectStore {
     this.#credentials = credentialSource(access, options)
     this.#readCa =
       access.caFile === null ? null : reloadingFile('remote.storage.s3.ca.location', access.caFile, clock)
-    const Agent = this.#address.baseUrl.startsWith('https:') ? HttpsAgent : HttpAgent
+    const Agent = this.#address.baseUrl.startsWith('https:') ? HttpsAgent : nodeHttp().Agent
     this.#agent = new Agent({ keepAlive: true, timeout: IDLE_SOCKET_MS, maxFreeSockets: IDLE_SOCKETS_MAX })
     this.#rangeReads = new RangeReads(this.#agent)
     this.#calls = new WatchedCalls(url, clock, access.timeoutMs)
