@@ -99,11 +99,14 @@ const IN_FLIGHT_MAX_REQUESTS = 128
  * How long a partly filled batch waits for the response to its broker's latest request, so that all records that arrive meanwhile share the
  * next request. The limit keeps a distant broker or a stalled partition from delaying the records by a whole round trip.
  *
- * The wait grows with the number of partitions in the latest request, because each costs every replica an append. It must outlast the
- * response time of a busy broker. Otherwise more small batches queue up there, and batches grow only once each partition has five in
- * flight.
+ * The wait grows with the number of partitions in the latest request, because each costs every replica an append.
  */
 const REQUEST_SHARING_WAIT_MS = { first: 5, perFurtherPartition: 1, max: 500 } as const
+/**
+ * Unless the broker is distant, the wait lasts for at least this multiple of its usual response time. A cluster's work follows the number
+ * of requests and not of records, so further small requests would only make a busy broker slower.
+ */
+const SHARING_WAIT_RESPONSE_TIMES = 3
 
 export interface InFlightRequest {
   readonly brokerId: NodeId
@@ -157,12 +160,10 @@ export class InFlightRequests {
     const totals = this.#totalsByBroker.get(leader)
     if (!totals?.latest) return 0
     const { latest, responseTimes } = totals
-    const { first, perFurtherPartition, max } = REQUEST_SHARING_WAIT_MS
-    const waitMs = Math.min(max, first + perFurtherPartition * (latest.partitionCount - 1))
     // The sharing wait counts from the latest request or from the batch's creation, whichever was earlier. At a distant broker, the spacing
     // of the batches can hold this one back for longer.
     return Math.max(
-      Math.min(latest.sentAtMs, next.createdAtMs) + waitMs,
+      Math.min(latest.sentAtMs, next.createdAtMs) + sharingWaitMs(latest, responseTimes),
       spacedSendAtMs(attempts, responseTimes),
     )
   }
@@ -194,6 +195,14 @@ export class InFlightRequests {
     totals.requestCount--
     if (totals.latest === request) totals.latest = null
   }
+}
+
+function sharingWaitMs({ partitionCount }: InFlightRequest, responseTimes: ResponseTimes): number {
+  const { first, perFurtherPartition, max } = REQUEST_SHARING_WAIT_MS
+  const isWorthWaiting =
+    Number.isFinite(responseTimes.usualMs) && !responseTimes.isDistant(DISTANT_BROKER_MIN_MS)
+  const forResponseMs = isWorthWaiting ? SHARING_WAIT_RESPONSE_TIMES * responseTimes.usualMs : 0
+  return Math.min(max, Math.max(first + perFurtherPartition * (partitionCount - 1), forResponseMs))
 }
 
 /**

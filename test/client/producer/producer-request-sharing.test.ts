@@ -82,6 +82,56 @@ describe('producer: records that arrive while a request is in flight', () => {
     },
   )
 
+  it.each([
+    ['busy', [2, 30, 30], 90],
+    ['very busy', [2, 400, 400], 500],
+    ['fast', [1, 1, 1], 5],
+    ['distant', [30, 30, 30], 5],
+  ])(
+    'a %s broker that has responded in %j ms -> the next request waits %i ms for a response',
+    async (_, times, waitMs) => {
+      const { clock, send, laterRequests, respond, close } = await withRequestInFlight()
+      for (const [index, ms] of times.entries()) {
+        await clock.run(ms)
+        await respond(index)
+        await send(0)
+      }
+      await send(1)
+      await clock.run(waitMs - 1)
+      expect(laterRequests()).toHaveLength(3)
+      await clock.run(1)
+      expect(laterRequests().slice(3)).toEqual([[1]])
+      await close()
+    },
+  )
+
+  it('2,000 records a second, and responses of about 30 ms of which 2 are distance -> one request in flight', async () => {
+    const harness = await makeHarness()
+    const { clock, cluster, client } = harness
+    cluster.addTopic('orders', [1, 1, 2, 2])
+    const producer = client.producer()
+    const [inFlight, counts] = [[0, 0, 0], [] as number[]]
+    for (const id of [1, 2]) {
+      const workMs = [0, 22, 28, 34]
+      cluster.broker(id).onProduce = async (call) => {
+        counts.push(++inFlight[id]!)
+        // Only the first request finds the broker idle.
+        const ms = workMs[0] === 0 ? workMs.shift()! : workMs[workMs.push(workMs.shift()!) - 1]!
+        await new Promise<void>((resolve) => clock.setTimer(2 + ms, resolve))
+        inFlight[id]!--
+        return cluster.produce(id, call)
+      }
+    }
+    for (let i = 0; i < 2_000; i++) {
+      if (i === 400) counts.length = 0
+      watch(producer.send({ topic: 'orders', key: `k${i}`, value: 'v' }))
+      if (i % 2 === 1) await clock.run(1)
+    }
+    expect([new Set(counts), counts.length > 40]).toEqual([new Set([1]), true])
+    await clock.run(100)
+    await expectCleanClose(harness)
+  })
+
   it('a stalled partition -> delays nothing once a later request has a response', async () => {
     const { clock, send, laterRequests, respond, close } = await withRequestInFlight()
     await clock.run(5)
