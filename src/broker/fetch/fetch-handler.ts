@@ -40,6 +40,7 @@ export interface FetchResult {
     readonly sessionId: number | null
     readonly about: readonly TopicPartition[]
     readonly partitions: readonly PartitionResponse[]
+    readonly windowStands?: boolean
   }
   readonly payload: readonly Uint8Array[]
   /** The record batches and log offsets of each partition in `body`. */
@@ -108,6 +109,7 @@ export class FetchHandler<
     const requestNumber = session.window.onRequest(
       hasWindow ? (request.fetchesInFlight ?? 0) : null,
       arrivedAtMs,
+      request.heldMs,
     )
     const isQueued = session.isServing
     return session.enqueue(() => {
@@ -429,13 +431,20 @@ class FetchOperation<
     const windowBytes = Math.min(request.windowBytes ?? 0, request.maxBytes)
     if (windowBytes === 0 || !session.window.isUseful) return this.#buildResult(attempt, attempt.data)
     const result = this.#buildResult(attempt, this.#advance(session, attempt))
+    if (result.payload.length > 0) session.window.onRecords()
     const leftBytes = windowBytes - totalBytes(result.payload)
     // With a backlog, the time between requests reflects bandwidth and not distance. Pushes would only queue up in front of heartbeats.
     if (!mayPush || leftBytes <= 0 || attempt.hasUnreadRecords) return result
+    const stands = session.window.shouldStand
     return {
       ...result,
+      body: stands ? { ...result.body, windowStands: true } : result.body,
       push: (send) =>
-        session.window.run(requestNumber, (maxWaitMs) => this.#push(session, send, { leftBytes, maxWaitMs })),
+        session.window.run(
+          requestNumber,
+          (maxWaitMs) => this.#push(session, send, { leftBytes, maxWaitMs }),
+          stands,
+        ),
     }
   }
 

@@ -6,6 +6,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { FetchSession, type SessionPartition } from '../../core/replication/fetch-session.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
+import { STANDING_WINDOW_MS } from '../../formats/protocol/replica-fetch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import {
@@ -260,7 +261,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     this.memoryPriority = new ReaderMemoryPriority(options.servesFollowers)
     this.#options = options
     this.#quota = quota
-    this.window = new FetchWindow(options.clock)
+    this.window = new FetchWindow(options.clock, options.servesFollowers ? STANDING_WINDOW_MS : 0)
     this.#highWatermarkDelay = options.servesFollowers
       ? new HighWatermarkDelay(options.clock, () => this.#parkedFetches.wakeAll())
       : null

@@ -28,6 +28,8 @@ export interface FetchRequest {
   readonly windowBytes?: number | undefined
   /** With a window: how many earlier fetches of the session still await their response. The broker measures the round trip by it. */
   readonly fetchesInFlight?: number | undefined
+  /** For how long a follower held the request back while the last window stood. */
+  readonly heldMs?: number | undefined
 }
 
 /** The fetch position of a client in one partition. A session keeps it between requests. */

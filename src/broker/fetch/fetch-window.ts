@@ -9,13 +9,16 @@ export class FetchWindow {
   /** The bytes of batches that were pushed since the last response. */
   pushedBytes = 0
   readonly #clock: Clock
+  readonly #standingMs: number
   readonly #pacing = new PushPacing()
   #gap: InterruptibleSleep | null = null
   /** The number of the request whose window is open. Incrementing it ends that window. */
   #latestRequest = 0
 
-  constructor(clock: Clock) {
+  /** @param standingMs for how long the fetcher can hold its next request back; 0 if it cannot */
+  constructor(clock: Clock, standingMs = 0) {
     this.#clock = clock
+    this.#standingMs = standingMs
   }
 
   /** Whether the fetcher is distant enough for pushes to help, judged by the time from a response to the next request. */
@@ -23,13 +26,22 @@ export class FetchWindow {
     return this.#pacing.isUseful
   }
 
+  /** Whether a window that opens now should stay open for `standingMs`. */
+  get shouldStand(): boolean {
+    return this.#pacing.savesRequests(this.#standingMs, this.#clock.monotonicMs())
+  }
+
+  onRecords(): void {
+    if (this.#standingMs > 0) this.#pacing.onRecords(this.#clock.monotonicMs())
+  }
+
   /**
    * Call when a request arrives. It ends the previous window, and returns the number of the request.
    * @param fetchesInFlight how many earlier fetches still awaited their response when the fetcher sent this one. The round trip is measured
    * by it. null if the request grants no window.
    */
-  onRequest(fetchesInFlight: number | null, nowMs: number = this.#clock.monotonicMs()): number {
-    this.#pacing.onRequest(fetchesInFlight, nowMs)
+  onRequest(fetchesInFlight: number | null, nowMs: number = this.#clock.monotonicMs(), heldMs = 0): number {
+    this.#pacing.onRequest(fetchesInFlight, nowMs, heldMs)
     this.close()
     return this.#latestRequest
   }
@@ -44,9 +56,13 @@ export class FetchWindow {
    * Calls `pushNext` repeatedly, with a pause before each call, until it resolves to false or the window ends. If a push is still parked
    * when the window ends, the caller must complete it.
    */
-  async run(requestNumber: number, pushNext: (maxWaitMs: number) => Promise<boolean>): Promise<void> {
+  async run(
+    requestNumber: number,
+    pushNext: (maxWaitMs: number) => Promise<boolean>,
+    stands = false,
+  ): Promise<void> {
     const { gapMs, windowMs } = this.#pacing
-    const endMs = this.#clock.monotonicMs() + windowMs
+    const endMs = this.#clock.monotonicMs() + windowMs + (stands ? this.#standingMs : 0)
     this.#gap ??= new InterruptibleSleep(this.#clock)
     while (requestNumber === this.#latestRequest) {
       await this.#gap.sleep(gapMs)

@@ -99,6 +99,7 @@ export class FollowerFetch {
       allowsLateHighWatermarks: request.allowsLateHighWatermarks,
       windowBytes: request.windowBytes,
       fetchesInFlight: request.fetchesInFlight,
+      heldMs: (request.heldUs ?? 0) / 1_000,
       receivedAtMs,
     }
     return this.#handler.handle(received, connection, response)

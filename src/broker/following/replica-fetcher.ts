@@ -4,11 +4,12 @@
 //
 // Usually one fetch is in flight, and it waits at the leader until there are records. If a partition must be listed meanwhile, a second
 // fetch makes the leader respond to the first. An fsync is reported in a notification instead. A distant leader also *pushes* further
-// responses between two fetches, which ContinuedFetches applies in order.
+// responses between two fetches, which ContinuedFetches applies in order. While it lets that window stand, no fetch is in flight.
 import { AssertionError } from '../../base/assert.ts'
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Timer } from '../../base/clock.ts'
 import { type ReceiveBuffers, UNPOOLED_BUFFERS } from '../../base/receive-buffers.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
@@ -18,6 +19,7 @@ import {
   flushNotification,
   HIGH_WATERMARK_DELAY_MAX_MS,
   replicaFetch,
+  STANDING_WINDOW_MS,
 } from '../../formats/protocol/replica-fetch.ts'
 import type { Connection, ReceivedMessage } from '../../io/net/connection.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -31,6 +33,7 @@ import { ContinuedFetches } from './continued-fetches.ts'
 import { buildFetchState, type FetchState, isSameFetchState, toFetchResponse } from './fetch-state.ts'
 import { type LogOperation, LogOperations } from './log-operations.ts'
 import type { PartitionReplica, ReassignmentThrottle } from './reassignment-throttle.ts'
+import { StandingWindow } from './standing-window.ts'
 
 /** The timeout of a fetch, on top of its `maxWaitMs`. */
 const FETCH_TIMEOUT_MARGIN_MS = 5_000
@@ -58,8 +61,13 @@ interface FetchInFlight {
   readonly request: SessionRequest<FetchState>
   readonly brokerEpoch: BrokerEpoch
   readonly maxWaitMs: number
+  readonly maxBytes: number
   readonly sentAtMs: number
+  /** For how long a standing window has held the fetch back. */
+  readonly heldMs: number
 }
+
+type FetchResponse = ReceivedMessage<ResponseOf<typeof replicaFetch>>
 
 export interface ReplicaFetcherOptions {
   readonly environment: BrokerEnvironment
@@ -92,6 +100,7 @@ export class ReplicaFetcher {
   })
   /** At most two, oldest first. */
   readonly #fetchesInFlight: FetchInFlight[] = []
+  readonly #window: StandingWindow
   readonly #sleeper: InterruptibleSleep
   /** The connection and broker epoch of the session. If either changes, a new session starts. */
   #session: { readonly connection: Connection; readonly brokerEpoch: BrokerEpoch } | null = null
@@ -125,6 +134,7 @@ export class ReplicaFetcher {
     this.#receiveBuffers = options.environment.listenerCapacity?.receiveBuffers ?? UNPOOLED_BUFFERS
     this.#lastResponseAtMs = options.environment.clock.monotonicMs()
     this.#lastSentAtMs = this.#lastResponseAtMs
+    this.#window = new StandingWindow(options.environment.clock, () => this.#maybeSendFetch())
     this.#sleeper = new InterruptibleSleep(options.environment.clock)
   }
 
@@ -168,6 +178,7 @@ export class ReplicaFetcher {
     for (const key of this.#followerRoles.keys()) this.remove({ key })
     this.#backoffTimer?.cancel()
     this.#sleeper.stop()
+    this.#window.end()
     this.#endHighWatermarkWait()
   }
 
@@ -189,7 +200,7 @@ export class ReplicaFetcher {
     if (this.isIdle) return
     const isFirst = this.#consumerReadAtMs === null
     this.#consumerReadAtMs = this.#lastSentAtMs
-    if (!isFirst || this.#fetchesInFlight.length === 0 || !this.#sessionReader.isOpen) return
+    if (!isFirst || !this.#isLeaderServing || !this.#sessionReader.isOpen) return
     this.#mustRevokeDelay = true
     const { clock } = this.#options.environment
     this.#highWatermarkWait ??= {
@@ -197,6 +208,11 @@ export class ReplicaFetcher {
       timer: clock.setTimer(HIGH_WATERMARK_DELAY_MAX_MS, () => this.#endHighWatermarkWait()),
     }
     this.#maybeSendFetch()
+  }
+
+  /** Whether the leader has a fetch or a standing window, with which it can send new records. */
+  get #isLeaderServing(): boolean {
+    return this.#fetchesInFlight.length > 0 || this.#window.isStanding
   }
 
   #endHighWatermarkWait(): void {
@@ -263,7 +279,7 @@ export class ReplicaFetcher {
   /** If no fetch is due but a partition is backing off, this sets a timer for the end of that backoff. */
   #isFetchDue(): boolean {
     if (this.#sleeper.isStopped || this.#isConnecting || this.#fetchesInFlight.length >= 2) return false
-    const continuesSession = this.#fetchesInFlight.length === 0 || this.#mustRevokeDelay
+    const continuesSession = !this.#isLeaderServing || this.#mustRevokeDelay
     if (continuesSession && this.#sessionReader.hasActivePartitions) return true
     if (!this.#sessionReader.hasPartitionsToSend) return false
     if (this.#hasChangedPartitions()) return true
@@ -356,10 +372,10 @@ export class ReplicaFetcher {
       this.#maybeSendFetch()
       let operations: readonly LogOperation[]
       try {
-        const { body, payload, pushes } = await this.#sendFetch(prepared)
+        const response = await this.#sendFetch(prepared)
         this.#lastResponseAtMs = this.#options.environment.clock.monotonicMs()
-        operations = this.#handleResponse(prepared.request, body, payload)
-        pushes?.listen((push) => this.#handlePush(prepared.request, push))
+        operations = this.#handleResponse(prepared.request, response.body, response.payload)
+        this.#listenToPushes(prepared, response)
       } catch (error) {
         this.#sessionReader.requestFailed(prepared.request)
         throw error
@@ -375,6 +391,7 @@ export class ReplicaFetcher {
         this.#responsesBeingApplied--
       }
       if (!connection.isOpen) return 'disconnected'
+      this.#window.onApplied(prepared)
     } while (this.#isFetchDue())
     return 'idle'
   }
@@ -390,31 +407,46 @@ export class ReplicaFetcher {
     }
     const request = this.#sessionReader.nextRequest(this.#fetchStateLookup())
     for (const { key } of request.updates) this.#continued.delete(key)
+    // Consumers wait for a response with the delayed high watermarks. Without an earlier fetch to complete, it must be that of this one.
+    const isUrgent = this.#mustRevokeDelay && this.#fetchesInFlight.length === 0
     this.#mustRevokeDelay = false
     // An empty fetch outside a session would return at once and cause a busy loop.
     if (request.updates.length === 0 && (request.session === null || request.session.epoch === 0)) {
       this.#sessionReader.requestFailed(request)
       return null
     }
-    const { replicaFetchWaitMaxMs } = this.#options.settings
-    const isConcurrent = request.session === null && this.#fetchesInFlight.length > 0
-    const maxWaitMs = isConcurrent
-      ? Math.min(replicaFetchWaitMaxMs, CONCURRENT_FETCH_WAIT_MAX_MS)
-      : replicaFetchWaitMaxMs
     const sentAtMs = this.#options.environment.clock.monotonicMs()
-    const prepared: FetchInFlight = { connection, request, brokerEpoch, maxWaitMs, sentAtMs }
-    this.#fetchesInFlight.push(prepared)
-    this.#lastSentAtMs = sentAtMs
-    this.#awaitingResponseSinceMs ??= sentAtMs
-    return prepared
-  }
-
-  #sendFetch(prepared: FetchInFlight): Promise<ReceivedMessage<ResponseOf<typeof replicaFetch>>> {
-    const { connection, request, brokerEpoch, maxWaitMs } = prepared
+    const heldMs = this.#window.onFetch(sentAtMs)
+    // The time in which a fetch was held back counts as part of its wait, so that a silent leader is noticed no later.
+    const waitedMs = Math.min(Math.floor(heldMs), this.#standingMs)
+    const maxWaitMs = isUrgent ? 0 : this.#maxWaitMs(request, waitedMs)
     const linkBytes = Math.ceil(
       FETCH_SIZE_LIMIT_FRACTION * (connection.transferMonitor?.nextFetchMaxBytes ?? Number.POSITIVE_INFINITY),
     )
     const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, linkBytes)
+    const prepared: FetchInFlight = {
+      connection,
+      request,
+      brokerEpoch,
+      maxWaitMs,
+      maxBytes,
+      sentAtMs,
+      heldMs,
+    }
+    this.#fetchesInFlight.push(prepared)
+    this.#lastSentAtMs = sentAtMs
+    this.#awaitingResponseSinceMs = Math.min(this.#awaitingResponseSinceMs ?? sentAtMs, sentAtMs - waitedMs)
+    return prepared
+  }
+
+  #maxWaitMs({ session }: SessionRequest<FetchState>, waitedMs: number): number {
+    const waitMs = this.#options.settings.replicaFetchWaitMaxMs - waitedMs
+    const isConcurrent = session === null && this.#fetchesInFlight.length > 0
+    return isConcurrent ? Math.min(waitMs, CONCURRENT_FETCH_WAIT_MAX_MS) : waitMs
+  }
+
+  #sendFetch(prepared: FetchInFlight): Promise<FetchResponse> {
+    const { connection, request, brokerEpoch, maxWaitMs, maxBytes, heldMs } = prepared
     const { session, forgotten } = request
     const diskFull = this.#options.isDiskFull()
     const allowsLateHighWatermarks = this.#consumerReadAtMs === null
@@ -432,6 +464,7 @@ export class ReplicaFetcher {
         allowsLateHighWatermarks,
         windowBytes: maxBytes,
         fetchesInFlight: this.#fetchesInFlight.length - 1,
+        heldUs: heldMs > 0 ? Math.floor(1_000 * heldMs) : undefined,
       },
       { timeoutMs: maxWaitMs + FETCH_TIMEOUT_MARGIN_MS },
     )
@@ -475,15 +508,38 @@ export class ReplicaFetcher {
     return operations.started
   }
 
-  #handlePush(
-    request: SessionRequest<FetchState>,
-    { body, payload }: ReceivedMessage<ResponseOf<typeof replicaFetch>>,
-  ): void {
+  get #standingMs(): number {
+    return Math.min(STANDING_WINDOW_MS, Math.floor(this.#options.settings.replicaFetchWaitMaxMs / 2))
+  }
+
+  #listenToPushes(fetch: FetchInFlight, { body, payload, pushes }: FetchResponse): void {
+    if (pushes === undefined) return
+    // A second fetch in flight ends the window as soon as it arrives.
+    if (body.windowStands && this.#fetchesInFlight.length === 1 && !this.#sleeper.isStopped) {
+      this.#window.begin(fetch, fetch.maxBytes, this.#standingMs)
+      this.#window.onReceived(fetch, payload.length)
+    }
+    pushes.listen(
+      (push) => this.#handlePush(fetch, push),
+      () => this.#onPushesEnded(fetch),
+    )
+  }
+
+  #handlePush(fetch: FetchInFlight, { body, payload }: FetchResponse): void {
     try {
-      this.#continueAfter(this.#handleResponse(request, body, payload))
+      this.#window.onReceived(fetch, payload.length)
+      this.#continueAfter(this.#handleResponse(fetch.request, body, payload))
     } catch (error) {
       this.#failProcess(error)
     }
+  }
+
+  #onPushesEnded(fetch: FetchInFlight): void {
+    if (!this.#window.end(fetch)) return
+    const { clock } = this.#options.environment
+    if (!fetch.connection.isOpen) this.#connectionLostAtMs ??= clock.monotonicMs()
+    // The connection may be in the middle of closing.
+    queueMicrotask(() => this.#continueAfter([]))
   }
 
   /** Fetches again after log operations that the fetch loop does not await, such as the appends of pushed responses. */

@@ -1,5 +1,5 @@
 // A broker can *push* further responses to a distant fetcher, without waiting for its next request (ADR 105). This class decides
-// whether that helps the fetcher of one session, and how far apart the pushes are. Its only input is the *fetch cycle*: the time
+// whether that helps the fetcher of one session, and how far apart the pushes are. Its main input is the *fetch cycle*: the time
 // from a response to the request that follows it.
 import { ResponseTimes } from '../../base/response-times.ts'
 
@@ -16,6 +16,8 @@ export class PushPacing {
   #measuredResponse = 0
   /** When the last two responses were sent, by the parity of their number. */
   readonly #sentAtMs = [0, 0]
+  #lastRecordsAtMs = Number.NEGATIVE_INFINITY
+  #earlierRecordsAtMs = Number.NEGATIVE_INFINITY
   readonly #cycles = new ResponseTimes()
 
   get isUseful(): boolean {
@@ -32,8 +34,22 @@ export class PushPacing {
     return Math.ceil(WINDOW_CYCLES * this.#cycles.usualMs)
   }
 
-  /** @param fetchesInFlight the fetcher's earlier requests that had no response yet when it sent this one; null if it does not say */
-  onRequest(fetchesInFlight: number | null, nowMs: number): void {
+  /** Whether a window that stands for this long saves requests: several cycles fit into it, and records have just followed each other closely. */
+  savesRequests(standingMs: number, nowMs: number): boolean {
+    return this.windowMs <= standingMs && nowMs - this.#earlierRecordsAtMs <= standingMs / WINDOW_CYCLES
+  }
+
+  /** Call for each response and each push that has records. */
+  onRecords(nowMs: number): void {
+    this.#earlierRecordsAtMs = this.#lastRecordsAtMs
+    this.#lastRecordsAtMs = nowMs
+  }
+
+  /**
+   * @param fetchesInFlight the fetcher's earlier requests that had no response yet when it sent this one; null if it does not say
+   * @param heldMs for how long the fetcher held the request back on purpose
+   */
+  onRequest(fetchesInFlight: number | null, nowMs: number, heldMs = 0): void {
     const earlierCount = this.#requestCount++
     if (fetchesInFlight === null) return
     // `received` is the number of responses that the fetcher had when it sent this request, so the request ends the cycle of the last of
@@ -42,7 +58,7 @@ export class PushPacing {
     const age = this.#responseCount - received
     if (received <= this.#measuredResponse || age < 0 || age > 1) return
     this.#measuredResponse = received
-    this.#cycles.add(nowMs - this.#sentAtMs[received % 2]!)
+    this.#cycles.add(Math.max(0, nowMs - heldMs - this.#sentAtMs[received % 2]!))
   }
 
   onResponse(nowMs: number): void {

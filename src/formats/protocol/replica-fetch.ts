@@ -32,6 +32,9 @@ import {
 /** The longest time that `allowsLateHighWatermarks` lets a leader hold a high watermark back from a parked fetch. */
 export const HIGH_WATERMARK_DELAY_MAX_MS = 100
 
+/** For how long a follower may hold its next fetch back after a response with `windowStands`. */
+export const STANDING_WINDOW_MS = 100
+
 const partitionFields = { topicId: topicIdSchema, partition: partitionIndexSchema } as const
 
 /** A follower fetch. The follower's id comes from the authenticated connection, never from the request (SEC-30). */
@@ -75,6 +78,8 @@ export const replicaFetch = defineApi({
      */
     allowsLateHighWatermarks: withOmittedFallback(boolean(), false),
     ...windowRequestFields,
+    /** For how many microseconds the follower held this fetch back because the last window stood. It is no part of the round trip. */
+    heldUs: optional(integer(0, Number.MAX_SAFE_INTEGER)),
   }),
   response: struct({
     /**
@@ -99,6 +104,8 @@ export const replicaFetch = defineApi({
       PARTITIONS_PER_REQUEST_MAX,
     ),
     ...sessionResponseFields,
+    /** Pushes follow for at least 100 ms, so a follower with nothing to list may hold its next fetch back for that long. */
+    windowStands: optional(boolean()),
   }),
   payload: { response: 'the record batches of the partitions, one after the other' },
   errors: [

@@ -49,6 +49,41 @@ scenario('all links are fast -> nothing is pushed', ['brokers', 0.2], async (sta
 })
 
 scenario(
+  'a link of 2 ms -> a write needs a push and a report for each follower, and few fetches',
+  ['brokers', 2],
+  async (stage) => {
+    const { network } = stage.stage.virtual
+    const producer = stage.stage.virtual.cluster.client().client.producer()
+    const write = async (count: number) => {
+      const before = network.counts.messagesSent
+      for (let i = 0; i < count; i++) await producer.send({ topic, value: 'v' })
+      return (network.counts.messagesSent - before) / count
+    }
+    await write(100)
+    expect(await write(1_000)).toBeLessThan(6.6)
+    // The fetches that were held back have not made the link look longer or slower.
+    expect(await write(1_000)).toBeLessThan(6.6)
+  },
+)
+
+scenario(
+  "a follower's window stands -> its first reader gets the last acknowledged record",
+  ['brokers', 2],
+  async (stage) => {
+    const { follower } = await nodesOf(stage)
+    const { client } = nearby(stage)
+    const producer = client.producer()
+    await client.read({ topic, partition: 0, from: 'beginning', limit: 1 })
+    for (let i = 0; i < 50; i++) await producer.send({ topic, value: 'v' })
+    const read = () =>
+      client.read({ topic, partition: 0, from: 'beginning', limit: 100, readFrom: follower.id })
+    expect(await stage.roundTrips(async () => expect((await read()).records).toHaveLength(50))).toBeLessThan(
+      5,
+    )
+  },
+)
+
+scenario(
   "a follower's disk slows down -> acknowledgements wait for it, and it gets fewer pushes",
   ['brokers'],
   async (stage) => {
@@ -78,6 +113,23 @@ scenario(
     await stage.sleep(200)
     expect(await load(20)).toBeLessThan(1.3)
     expect((await stage.client.admin.describeTopic(topic)).partitions[0]!.isr).toHaveLength(3)
+  },
+)
+
+scenario(
+  'the leader is killed while windows stand -> its followers notice at once',
+  ['brokers', 2],
+  async (stage) => {
+    const { leader } = await nodesOf(stage)
+    const producer = nearby(stage).client.producer()
+    for (let i = 0; i < 50; i++) await producer.send({ topic, value: 'v' })
+    const followers = stage.stage.virtual.cluster.nodes.filter((node) => node !== leader)
+    leader.kill()
+    await stage.sleep(3)
+    const lost = followers.map(({ server }) => [
+      ...server!.broker!.fetchers.connectionLostAtMsByLeader.keys(),
+    ])
+    expect(lost).toEqual([[leader.id], [leader.id]])
   },
 )
 

@@ -113,6 +113,7 @@ function writeReplicaFetchRequest(writer: MsgpackWriter, value: ReplicaFetchRequ
   if (value.allowsLateHighWatermarks !== false) length = 8
   if (value.windowBytes !== undefined) length = 9
   if (value.fetchesInFlight !== undefined) length = 10
+  if (value.heldUs !== undefined) length = 11
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.maxWaitMs)
@@ -130,6 +131,9 @@ function writeReplicaFetchRequest(writer: MsgpackWriter, value: ReplicaFetchRequ
   if (length === 9) return
   if (value.fetchesInFlight === undefined) writer.nil()
   else writer.integer(value.fetchesInFlight)
+  if (length === 10) return
+  if (value.heldUs === undefined) writer.nil()
+  else writer.integer(value.heldUs)
 }
 function readReplicaFetchRequest(reader: MsgpackReader): ReplicaFetchRequest {
   const length = reader.arrayLength(4, Infinity)
@@ -144,8 +148,9 @@ function readReplicaFetchRequest(reader: MsgpackReader): ReplicaFetchRequest {
     allowsLateHighWatermarks: length <= 7 ? false : reader.boolean(),
     windowBytes: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 16777216),
     fetchesInFlight: length <= 9 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 1024),
+    heldUs: length <= 10 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
   }
-  if (length > 10) reader.skip(length - 10)
+  if (length > 11) reader.skip(length - 11)
   return value
 }
 
@@ -235,11 +240,16 @@ function readReplicaFetchResponsePartitions(reader: MsgpackReader): ReplicaFetch
 
 type ReplicaFetchResponse = Infer<typeof replicaFetch.response>
 function writeReplicaFetchResponse(writer: MsgpackWriter, value: ReplicaFetchResponse): void {
-  writer.arrayLength(3)
+  let length = 3
+  if (value.windowStands !== undefined) length = 4
+  writer.arrayLength(length)
   writeReplicaFetchResponsePartitions(writer, value.partitions)
   if (value.sessionId === null) writer.nil()
   else writer.integer(value.sessionId)
   writeReplicaFetchRequestForgotten(writer, value.about)
+  if (length === 3) return
+  if (value.windowStands === undefined) writer.nil()
+  else writer.boolean(value.windowStands)
 }
 function readReplicaFetchResponse(reader: MsgpackReader): ReplicaFetchResponse {
   const length = reader.arrayLength(3, Infinity)
@@ -247,8 +257,9 @@ function readReplicaFetchResponse(reader: MsgpackReader): ReplicaFetchResponse {
     partitions: readReplicaFetchResponsePartitions(reader),
     sessionId: reader.takeNil() ? null : reader.integer(1, 64),
     about: readReplicaFetchRequestForgotten(reader),
+    windowStands: length <= 3 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 3) reader.skip(length - 3)
+  if (length > 4) reader.skip(length - 4)
   return value
 }
 
