@@ -6,7 +6,8 @@
 // where no move is left, which depends on the layout alone: planning again finds nothing.
 //
 // A move takes one synchronous replica of a partition to another broker. It changes only the `Layout`, the model from which `admin` plans a
-// balance of the cluster.
+// balance of the cluster. Where it can, the search first takes whole partitions from one lane of brokers to another (ADR 119).
+import { buildRing, lanesOf } from '../../../model/broker-ring.ts'
 import { bestSpreadGain, crowding, offersChoice, type Topology } from '../../../model/replica-spread.ts'
 import type { StuckPartition } from '../drain-plan.ts'
 import { type BrokerState, type Layout, mayGiveUp, meanOf, type PartitionState } from './layout.ts'
@@ -25,11 +26,9 @@ interface Rule {
 
 /** Stricter than the rules that end the search, so that logs which grew a little since the last balance cause no moves. */
 const WORTH_STARTING: Rule = { gainMin: 0.5, sizeTolerance: 0.05, isDirect: false }
+const DIRECT: Rule = { gainMin: 0.25, sizeTolerance: 0, isDirect: true }
 /** Direct moves come first, because no later move has to make up for them. */
-const SEARCH_RULES: readonly Rule[] = [
-  { gainMin: 0.25, sizeTolerance: 0, isDirect: true },
-  { gainMin: 0.25, sizeTolerance: 0.02, isDirect: false },
-]
+const SEARCH_RULES: readonly Rule[] = [DIRECT, { gainMin: 0.25, sizeTolerance: 0.02, isDirect: false }]
 
 interface Search {
   readonly targets: readonly BrokerState[]
@@ -60,6 +59,7 @@ export function spreadReplicas({ brokers, partitions, topology }: Layout): void 
     meanReplicas: meanOf(brokers, ({ replicas }) => replicas),
   }
   if (partitions.every((partition) => bestMove(search, partition, WORTH_STARTING) === null)) return
+  moveBetweenLanes(search, partitions)
   for (const rule of SEARCH_RULES) {
     for (let hasMoved = true; hasMoved; ) {
       hasMoved = false
@@ -70,6 +70,39 @@ export function spreadReplicas({ brokers, partitions, topology }: Layout): void 
         hasMoved = true
       }
     }
+  }
+}
+
+/**
+ * Moves partitions that fill one lane to another, such as a lane of new brokers. Each of their replicas must make a direct move, so this
+ * copies no more than single moves would. But those would leave every broker replicating with every other.
+ */
+function moveBetweenLanes(search: Search, partitions: readonly PartitionState[]): void {
+  const { targets, topology } = search
+  const byId = new Map(targets.map((broker) => [broker.id, broker]))
+  const ring = buildRing(
+    targets.map(({ id }) => ({ brokerId: id })),
+    topology,
+  )
+  const lanesBySize = new Map<number, readonly (readonly BrokerState[])[]>()
+  const racksIn = (lane: readonly BrokerState[]): number => new Set(lane.map(({ rack }) => rack)).size
+  for (const partition of partitions) {
+    const size = partition.synchronous.length
+    const lanes =
+      lanesBySize.get(size) ??
+      lanesOf(ring, size).flatMap((lane) => (lane.length === size ? [lane.map((id) => byId.get(id)!)] : []))
+    lanesBySize.set(size, lanes)
+    const source = lanes.find((lane) => lane.every((broker) => partition.synchronous.includes(broker)))
+    if (source === undefined) continue
+    let best: { readonly lane: readonly BrokerState[]; readonly gain: number } | null = null
+    for (const lane of lanes) {
+      // The lanes spread equally well, unless the topology ignores the racks.
+      if (racksIn(lane) < racksIn(source) || !lane.every((to) => fits(partition, to))) continue
+      const gains = lane.map((to, i) => loadGain(search, partition, DIRECT, { from: source[i]!, to }))
+      const gain = gains.reduce((sum, one) => sum + one.gain, 0)
+      if (gains.every(({ evensOut }) => evensOut) && gain > (best?.gain ?? 0)) best = { lane, gain }
+    }
+    for (const [i, to] of best?.lane.entries() ?? []) applyMove(partition, { from: source[i]!, to })
   }
 }
 
@@ -95,26 +128,16 @@ export function crowdedForLackOfSpace({ brokers, partitions, topology }: Layout)
  * The move of the partition that improves its spread the most, and among those the one with the highest gain; null if the rule allows none.
  */
 function bestMove(search: Search, partition: PartitionState, rule: Rule): Move | null {
-  const { targets, topology, hasSpreadChoice, ignoresRacks, meanWeight, meanReplicas } = search
-  const { synchronous, weight } = partition
-  // `cost` is what the move must gain to be worth its copying. `halfStep` below is the excess that a broker needs for its part of the gain
-  // to be positive, or the deficit for a broker that receives the replica.
-  const cost = weight * (COPY_COST * weight + rule.sizeTolerance * meanWeight)
-  // Each of the two brokers adds its own part to the gain, which is half the decrease of the measure.
-  const excess = (broker: BrokerState): number =>
-    weight * (broker.weight - meanWeight) + broker.replicas - meanReplicas
-  const halfStep = (weight * weight + 1) / 2
+  const { targets, topology, hasSpreadChoice, ignoresRacks } = search
+  const { synchronous } = partition
   let best: Move | null = null
   for (const from of synchronous) {
     if (!mayGiveUp(from)) continue
-    const sourceGain = excess(from) - halfStep
     const others = synchronous.filter((replica) => replica !== from).map(({ id }) => id)
     // `crowding` measures how much a replica on a broker would share racks and hosts with the partition's others. Lower is better.
     const sharedNow = crowding(topology, from.id, others)
     for (const to of targets) {
-      const targetGain = -excess(to) - halfStep
-      const gain = sourceGain + targetGain - cost
-      const evensOut = gain > rule.gainMin && (!rule.isDirect || (sourceGain > 0 && targetGain > 0))
+      const { gain, evensOut } = loadGain(search, partition, rule, { from, to })
       if (!(evensOut || (hasSpreadChoice && sharedNow > 0)) || !fits(partition, to)) continue
       const spreadGain = sharedNow - crowding(topology, to.id, others)
       if (
@@ -127,6 +150,26 @@ function bestMove(search: Search, partition: PartitionState, rule: Rule): Move |
     }
   }
   return best
+}
+
+/** By how much a move lowers the measure, less the cost of its copying, and whether the rule allows it for that gain alone. */
+function loadGain(
+  { meanWeight, meanReplicas }: Search,
+  { weight }: PartitionState,
+  rule: Rule,
+  { from, to }: Pick<Move, 'from' | 'to'>,
+): { readonly gain: number; readonly evensOut: boolean } {
+  // `cost` is what the move must gain to be worth its copying. `halfStep` below is the excess that a broker needs for its part of the gain
+  // to be positive, or the deficit for a broker that receives the replica.
+  const cost = weight * (COPY_COST * weight + rule.sizeTolerance * meanWeight)
+  // Each of the two brokers adds its own part to the gain, which is half the decrease of the measure.
+  const excess = (broker: BrokerState): number =>
+    weight * (broker.weight - meanWeight) + broker.replicas - meanReplicas
+  const halfStep = (weight * weight + 1) / 2
+  const sourceGain = excess(from) - halfStep
+  const targetGain = -excess(to) - halfStep
+  const gain = sourceGain + targetGain - cost
+  return { gain, evensOut: gain > rule.gainMin && (!rule.isDirect || (sourceGain > 0 && targetGain > 0)) }
 }
 
 /** Even while racks are ignored, a move that only evens out the load must not undo their spread. */
@@ -146,7 +189,7 @@ function fits({ synchronous, original }: PartitionState, to: BrokerState): boole
   return !synchronous.includes(to) && !original.observers.includes(to.id)
 }
 
-function applyMove(partition: PartitionState, { from, to }: Move): void {
+function applyMove(partition: PartitionState, { from, to }: Pick<Move, 'from' | 'to'>): void {
   const { bytes } = partition.original
   partition.synchronous[partition.synchronous.indexOf(from)] = to
   for (const [broker, sign] of [

@@ -3,14 +3,16 @@
 // gets a replica there, which catches up later. But the partition always starts with a leader, and with enough replicas in sync for a write
 // if that many brokers are up. A *cordoned* broker takes no new replicas.
 //
-// Kafka's round-robin placement over the active brokers is tried first. If it exceeds a broker's limit, or a broker that is down would
+// A placement in lanes is tried first, and then Kafka's round-robin placement, both over the active brokers. If each exceeds a broker's limit, or a broker that is down would
 // improve the spread, the replicas are placed one by one.
 import type { Random } from '../../../base/random.ts'
+import { buildRing } from '../../../model/broker-ring.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { bestSpreadGain, leastCrowded, type Topology, topologyOf } from '../../../model/replica-spread.ts'
 import { isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
 import { type Assignments, checkedAssignments } from './manual-placement.ts'
-import { buildRing, inferRoundRobinStart, placeReplicas, rotated } from './placement.ts'
+import { placeInLanes } from './place-in-lanes.ts'
+import { inferRoundRobinStart, placeReplicas, rotated } from './placement.ts'
 import {
   checkReplicasPerBrokerLimit,
   type LimitedCluster,
@@ -81,18 +83,21 @@ export function placeNewPartitions(
     free: new Map(ids.map((id) => [id, replicaLimit(replicasMax, id) - (counts.get(id) ?? 0)])),
   }
   if (active.length >= replicasCount) {
-    const start = existing && inferRoundRobinStart(existing.firstPartitionReplicas, active, topology)
-    const striped = placeReplicas(
-      {
-        brokers: active,
-        topology,
-        partitions: totalPartitionsCount,
-        replicationFactor: replicasCount,
-        start,
-      },
-      random,
-    ).slice(existing?.count ?? 0)
-    if (fitsLimits(brokers, striped) && !gainsFromInactive(brokers, striped, wanted)) return striped
+    const request = {
+      brokers: active,
+      topology,
+      partitions: totalPartitionsCount,
+      replicationFactor: replicasCount,
+    }
+    const firstPartitionReplicas = existing?.firstPartitionReplicas ?? null
+    const start = firstPartitionReplicas && inferRoundRobinStart(firstPartitionReplicas, active, topology)
+    for (const place of [
+      () => placeInLanes({ ...request, firstPartitionReplicas }, random),
+      () => placeReplicas({ ...request, start }, random),
+    ]) {
+      const placed = place()?.slice(existing?.count ?? 0)
+      if (placed && fitsLimits(brokers, placed) && !gainsFromInactive(brokers, placed, wanted)) return placed
+    }
   }
   const first = ids.indexOf(existing?.firstPartitionReplicas[0] ?? -1)
   const begin = first === -1 ? random.below(ids.length) : first

@@ -6,8 +6,8 @@
 // (model/replica-spread.ts). If racks or hosts differ in size, the least loaded of those brokers is chosen.
 
 import { assert } from '../../../base/assert.ts'
-import { groupBy } from '../../../base/group-by.ts'
 import type { Random } from '../../../base/random.ts'
+import { type BrokerRing, buildRing } from '../../../model/broker-ring.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { type LocatedBroker, leastCrowded, type Topology, topologyOf } from '../../../model/replica-spread.ts'
 
@@ -29,15 +29,6 @@ export interface RoundRobinStart {
   readonly first: number
   /** The number of brokers skipped, in round-robin order, between the leader and its first follower. */
   readonly distance: number
-}
-
-export interface BrokerRing {
-  readonly brokers: readonly NodeId[]
-  readonly topology: Topology
-  /** The number of racks or hosts between which the ring alternates. */
-  readonly groupsCount: number
-  /** Whether striping alone gives every broker the same load. */
-  readonly isEven: boolean
 }
 
 /** Returns the start that continues the pattern of partition 0's `replicas`; null if those brokers are no longer available. */
@@ -76,27 +67,6 @@ export function placeReplicas(placement: PlacementRequest, random: Random): read
   })
 }
 
-/** Orders the brokers by id, alternating between racks or hosts, starting with that of the lowest id. */
-export function buildRing(brokers: readonly PlacementBroker[], topology: Topology): BrokerRing {
-  const ids = brokers.map(({ brokerId }) => brokerId).sort((a, b) => a - b)
-  const racks = [...groupBy(ids, (id) => topology.get(id)!.rack).values()]
-  const hosts = [...groupBy(ids, (id) => topology.get(id)!.host).values()]
-  const sharesHosts = hosts.length < ids.length
-  const groups = racks.length === 1 && sharesHosts ? hosts : racks
-  const interleaved = groups.flatMap((members, group) =>
-    members.map((brokerId, turn) => ({ brokerId, group, turn })),
-  )
-  interleaved.sort((a, b) => a.turn - b.turn || a.group - b.group)
-  return {
-    brokers: interleaved.map(({ brokerId }) => brokerId),
-    topology,
-    groupsCount: groups.length,
-    isEven:
-      groups.every(({ length }) => length === groups[0]!.length) &&
-      (!sharesHosts || hosts.length === groups.length),
-  }
-}
-
 function roundRobinStartOf({ brokers }: BrokerRing, replicas: readonly NodeId[]): RoundRobinStart | null {
   const [first, second] = replicas.map((brokerId) => brokers.indexOf(brokerId))
   if (first === undefined || first === -1 || second === -1) return null
@@ -130,6 +100,6 @@ function stripe(
   return replicas
 }
 
-export function rotated(brokers: readonly NodeId[], steps: number): readonly NodeId[] {
-  return brokers.slice(steps).concat(brokers.slice(0, steps))
+export function rotated<Item>(items: readonly Item[], steps: number): readonly Item[] {
+  return items.slice(steps).concat(items.slice(0, steps))
 }
