@@ -11,6 +11,12 @@ export function processCpuSeconds(pid: number): number {
     : Number.NaN
 }
 
+/** The CPU time of a Node process's main thread, which runs its event loop; NaN except on Linux. */
+export function loopCpuSeconds(pid: number): number {
+  if (process.platform !== 'linux') return Number.NaN
+  return parseCpuSeconds(readFileSync(`/proc/${pid}/task/${pid}/stat`, 'utf8'))
+}
+
 /** The CPU time of a JVM's JIT compiler threads; 0 for other programs. */
 export function jvmCompilerSeconds(pid: number): number {
   if (process.platform !== 'linux') return 0

@@ -33,6 +33,7 @@ import { benchmarkReplication } from './replication.js'
 import { publish } from './report/publish.js'
 import { benchmarkRoundTrips } from './round-trips/round-trips.js'
 import { benchmarkRules } from './rules.js'
+import { benchmarkScale } from './scale/scale.js'
 import { benchmarkStandbyCatchUp } from './standby/catch-up.js'
 import { benchmarkStandbyLatency } from './standby/latency.js'
 import { benchmarkStandbyPoint } from './standby/point-age.js'
@@ -107,8 +108,8 @@ async function main(args: readonly string[]): Promise<void> {
   const { small } = values
   // Validate the flags before running any benchmark.
   if (
-    !['http', 'job-ids', 'kafka', 'keys', 'queues', 'round-trips', 'transactions', 'work'].some((name) =>
-      names.includes(name),
+    !['http', 'job-ids', 'kafka', 'keys', 'queues', 'round-trips', 'scale', 'transactions', 'work'].some(
+      (name) => names.includes(name),
     )
   )
     planOf(values)
@@ -123,6 +124,7 @@ async function main(args: readonly string[]): Promise<void> {
       benchmarkQueues('job-ids', names.includes('job-ids') ? values : { small }, print),
     'round-trips': ({ print }) =>
       benchmarkRoundTrips(names.includes('round-trips') ? values : { small }, print),
+    scale: ({ print }) => benchmarkScale(names.includes('scale') ? values : { small }, print),
     transactions: ({ print }) =>
       benchmarkTransactions(names.includes('transactions') ? values : { small }, print),
     work: ({ print }) => benchmarkWork(names.includes('work') ? values : { small }, print),

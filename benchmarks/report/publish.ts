@@ -6,6 +6,7 @@ import { KEYED_TITLE, keyedPlot } from '../peers/keyed-plot.js'
 import { CONTENDERS, SCENARIOS, type ScenarioName } from '../peers/plan.js'
 import { plot } from '../peers/plot.js'
 import { keyedResults, type Result } from '../peers/results.js'
+import { SCALE_TITLE, scaleChart, scaleTable } from '../scale/report.js'
 import { isCompiling } from '../warm-up.js'
 import { type Comparison, MAIN_TITLE, mainChart, mainTable } from './main-results.js'
 import { mayPeerBeAhead, type Row, rowsTable, sideBySideTable, warmRows } from './rows.js'
@@ -29,6 +30,7 @@ const ROW_PAGES = [
   ['transactions', 'kafka/README.md'],
 ] as const
 const MAIN_CHART = 'main-results.svg'
+const SCALE_CHART = 'capacity.svg'
 const NO_RESULTS = 'No results are saved. Run the benchmark with `--write` to fill in this table.'
 
 /** What `--write` does after each scenario. */
@@ -71,6 +73,10 @@ export function publish(directory: string = BENCHMARKS_DIRECTORY): void {
   write('round-trips/README.md', 'round-trips', ofRoundTrips, [
     sideBySideTable(ofRoundTrips.flatMap((run) => run.results)),
   ])
+  const ofScale = Object.values(loadRuns(directory, 'scale'))
+  const scaled = ofScale.flatMap((run) => run.results)
+  if (scaled.length > 0) writeFileSync(join(directory, 'scale', SCALE_CHART), scaleChart(scaled))
+  write('scale/README.md', 'scale', ofScale, [`![${SCALE_TITLE}](${SCALE_CHART})`, scaleTable(scaled)])
   const losses = comparedRuns(directory, (row): row is Row => mayPeerBeAhead(row))
   write('peers-ahead.md', 'peers-ahead', losses, [
     rowsTable(losses.flatMap((run) => run.results)),

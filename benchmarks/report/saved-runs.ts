@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { plural } from '../../dist/cli/terminal/output.js'
 import type { Result } from '../peers/results.js'
+import type { ScaleResult } from '../scale/report.js'
 import type { Row } from './rows.js'
 
 export const BENCHMARKS_DIRECTORY = fileURLToPath(new URL('../../benchmarks', import.meta.url))
@@ -18,6 +19,7 @@ export interface ResultTypes {
   readonly kafka: Row
   readonly transactions: Row
   readonly 'round-trips': Row
+  readonly scale: ScaleResult
 }
 
 export interface Conditions {
