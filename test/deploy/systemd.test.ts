@@ -10,6 +10,7 @@ import { run, succeed } from './support/processes.ts'
 import { CHECKOUT, describeWith, tool } from './support/tools.ts'
 
 const UNIT = join(CHECKOUT, 'deploy/systemd/vltava.service')
+const TEMPLATE = join(CHECKOUT, 'deploy/systemd/vltava@.service')
 const NAMES = [1, 2, 3].map((id) => `vltava-${id}.example.com`)
 
 /** The image has neither strace nor systemd-analyze, so the containers borrow this machine's programs and libraries. */
@@ -25,8 +26,8 @@ const withEnvironment = (variables: readonly string[], command: readonly string[
 ]
 
 /** The values of all lines that set a directive of the unit. */
-function directives(name: string): string[] {
-  return [...readFileSync(UNIT, 'utf8').matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(
+function directives(name: string, unit = UNIT): string[] {
+  return [...readFileSync(unit, 'utf8').matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(
     ([, value]) => value!,
   )
 }
@@ -88,6 +89,12 @@ async function installMachine(engine: Engine, files: string, name: string): Prom
     ],
   }
 }
+
+it('the template unit -> differs from the unit only in what names the broker', () => {
+  const linesOf = (unit: string) => readFileSync(unit, 'utf8').match(/^[^#\n].*/gm)!
+  const isCommon = (line: string) => !/^(Description|ExecStart|SyslogIdentifier|StateDirectory)=/.test(line)
+  expect(linesOf(TEMPLATE).filter(isCommon)).toEqual(linesOf(UNIT).filter(isCommon))
+})
 
 describeWith(['systemd-analyze'], 'systemd-analyze security', () => {
   it('the unit -> an exposure of at most 1.5 out of 10', async () => {
@@ -188,6 +195,53 @@ describeWith(['engine', 'openssl', 'strace', 'systemd-analyze'], 'three machines
       await succeed(engine.run(machines[index]!).exec(withEnvironment([], ['sh', '-ec', waitForIsr])))
     })
     expect(addresses).toEqual([native, kafka])
+  })
+
+  it('an instance of the template unit -> a fourth broker that serves clients', async () => {
+    const machine = machines[0]!
+    const etc = machine.mounts!.find(({ target }) => target === '/etc')!
+    const commands = pageBlock('systemd: add a broker').replace('systemctl enable --now vltava@4', '')
+    const verify = 'systemd-analyze verify vltava@4.service'
+    const installation = engine.run({
+      ...machine,
+      user: '0:0',
+      entrypoint: ['sh', '-ec', `cd /mnt\n${commands}\ncd /\n${verify}`],
+      mounts: [
+        ...SYSTEM_MOUNTS,
+        { ...etc, readOnly: false },
+        { source: directory, target: '/mnt' },
+        ...['/tmp', '/run'].map((target) => ({ source: null, target })),
+      ],
+    })
+    expect(await installation.exited).toEqual({ code: 0, stdout: '', stderr: '' })
+
+    const ofInstance = (name: string) => directives(name, TEMPLATE)[0]!.replaceAll('%i', '4').split(' ')
+    const [state, [uid, gid]] = [network.makeDirectory(), machine.user!.split(':').map(Number)]
+    chownSync(state, uid!, gid!)
+    engine.run({
+      ...machine,
+      entrypoint: withEnvironment(words('Environment'), ofInstance('ExecStart')),
+      mounts: [
+        ...SYSTEM_MOUNTS,
+        etc,
+        { source: state, target: `/var/lib/${ofInstance('StateDirectory')[0]}` },
+      ],
+    })
+    const login = [
+      '--ca',
+      '/mnt/secrets/ca.pem',
+      '--user',
+      'admin',
+      '--password-file',
+      '/mnt/secrets/admin.password',
+    ]
+    const health = engine.run({
+      host: machines[1]!.host!,
+      user: '0:0',
+      entrypoint: ['vltava', 'cluster', 'health', '--wait', '1m', '-b', `wss://${NAMES[0]}:7102`, ...login],
+      mounts: [{ source: directory, target: '/mnt' }],
+    })
+    expect(await succeed(health.exited)).toContain('4 of 4 up')
   })
 
   it("the system calls and sockets of a node's whole life: allowed by the unit's filters", async () => {

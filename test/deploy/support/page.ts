@@ -11,6 +11,7 @@ const PAGES = [
   'docs/operations/deployment.md',
   'docs/reference/compose.md',
   'docs/reference/helm-chart.md',
+  'docs/reference/sizing.md',
 ] as const
 
 /** The code block that follows the comment `<!-- mark -->`. */
