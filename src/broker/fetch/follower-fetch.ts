@@ -35,7 +35,8 @@ import { dataResult, errorResult, type PartitionData } from './partition-data.ts
 import { recycleWhenSent } from './recycle-when-sent.ts'
 import type { ReadPriority } from './response-memory-budget.ts'
 
-type Request = Omit<RequestOf<typeof replicaFetch>, 'diskFull'> & {
+type Request = Omit<RequestOf<typeof replicaFetch>, 'diskFull' | 'heldUs'> & {
+  readonly heldMs: number
   readonly minBytes: number
   readonly receivedAtMs: number
 }

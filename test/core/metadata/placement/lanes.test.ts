@@ -75,7 +75,13 @@ describe('new partitions in lanes', () => {
       lists.map((replicas) => ({ replicas, isr: replicas })),
     )
     const { name } = [...image.topics.values()][0]!
-    const grown = decided(image, decideCreatePartitions(contextOf(image), { topic: name, partitions: 6 }))
+    const grown = decided(
+      image,
+      decideCreatePartitions(
+        { ...contextOf(image), random: seededRandom(5) },
+        { topic: name, partitions: 6 },
+      ),
+    )
     expect(listsOf(grown).map(([leader]) => leader)).toEqual([1, 2, 3, 4, 5, 6])
   })
 })
