@@ -17,6 +17,7 @@ const PAGES = [
   'keys/README.md',
   'kafka/README.md',
   'round-trips/README.md',
+  'scale/README.md',
 ]
 const CONDITIONS = { commit: 'abc', cores: 2, versions: ['Node 24.0.0'] }
 

@@ -23,7 +23,8 @@ const DESTRUCTURING_ARROW = /^(?:async\s*)?\(\s*\{[\w$\s,:]*\}\s*\)\s*=>/
 
 /** Whether the handler's source proves that it only reads named fields of its record. An arrow function has no `arguments`. */
 export function onlyDestructures(handler: (record: never) => unknown): boolean {
-  return DESTRUCTURING_ARROW.test(Function.prototype.toString.call(handler))
+  // The handler's own `toString` may have been replaced, as by a wrapper that poses as the function inside.
+  return DESTRUCTURING_ARROW.test(onlyDestructures.toString.call(handler))
 }
 
 /** Makes `JSON.stringify` and the codecs leave the signal out of a copy such as `{ ...record }`. */

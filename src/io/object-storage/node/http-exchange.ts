@@ -4,11 +4,13 @@
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { request as httpsRequest, type RequestOptions } from 'node:https'
 import { type Bytes, concatBytes } from '../../../base/bytes.ts'
-import { nodeHttp } from '../../platform/node/builtins.ts'
 import type { StreamedBody } from '../store/object-store.ts'
 import { bodyBytes } from '../store/store-checks.ts'
 import type { RangeReads } from './range-reads.ts'
 import type { WatchedCall } from './watched-calls.ts'
+
+/** An `import` of the module would also load all of `fetch`, at every start of a broker. */
+export const nodeHttp = (): typeof import('node:http') => process.getBuiltinModule('node:http')
 
 /** Less than this is no progress, so that a trickling response times out too. */
 const PROGRESS_MIN_BYTES = 16 * 1024

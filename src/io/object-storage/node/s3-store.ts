@@ -10,7 +10,6 @@ import type { Random } from '../../../base/random.ts'
 import type { StoreAccess } from '../../../core/metadata/settings/remote-storage-settings.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OBJECT_BUFFER_MAX_BYTES } from '../../../model/object-storage/object-limits.ts'
-import { nodeHttp } from '../../platform/node/builtins.ts'
 import type {
   BodyChecksum,
   ByteRange,
@@ -30,7 +29,7 @@ import {
   unavailableError,
   WHOLE_OBJECT_MAX_BYTES,
 } from '../store/store-checks.ts'
-import { exchange, type HttpResponse } from './http-exchange.ts'
+import { exchange, type HttpResponse, nodeHttp } from './http-exchange.ts'
 import { Md5Checksums, md5OnEventLoop } from './md5-checksums.ts'
 import { RangeReads } from './range-reads.ts'
 import {
