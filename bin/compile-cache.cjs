@@ -3,28 +3,28 @@
 // user and root may be able to change it. That rules out Node's default directory, which is shared.
 const fs = require('node:fs')
 const Module = require('node:module')
-const { dirname, isAbsolute, join } = require('node:path')
+const path = require('node:path')
 
 /** Node never removes an entry. So each build of Vltava gets a directory for each version of Node, and only the newest ones stay. */
 const BUILDS_MAX = 4
 
 /**
  * Whether only this user and root can change what exists of the path.
- * @param {string} path
+ * @param {string} file
  * @returns {boolean}
  */
-function isPrivate(path) {
-  const stats = fs.lstatSync(path, { throwIfNoEntry: false })
-  if (stats?.isSymbolicLink()) return isPrivate(dirname(path)) && isPrivate(fs.realpathSync(path))
+function isPrivate(file) {
+  const stats = fs.lstatSync(file, { throwIfNoEntry: false })
+  if (stats?.isSymbolicLink()) return isPrivate(path.dirname(file)) && isPrivate(fs.realpathSync(file))
   if (stats !== undefined && stats.uid !== 0 && stats.uid !== process.getuid?.()) return false
   // In a directory with the sticky bit, such as /tmp, others can add entries but cannot replace ours.
   if (stats !== undefined && (stats.mode & 0o022) !== 0 && (stats.mode & 0o1000) === 0) return false
-  return dirname(path) === path || isPrivate(dirname(path))
+  return path.dirname(file) === file || isPrivate(path.dirname(file))
 }
 
 /** @param {string} root */
 function removeOldBuilds(root) {
-  const builds = fs.readdirSync(root).map((name) => join(root, name))
+  const builds = fs.readdirSync(root).map((name) => path.join(root, name))
   builds.sort((a, b) => fs.statSync(b).mtimeMs - fs.statSync(a).mtimeMs)
   for (const build of builds.slice(BUILDS_MAX)) fs.rmSync(build, { recursive: true, force: true })
 }
@@ -34,11 +34,11 @@ exports.enableCompileCache = (entry) => {
   const { HOME, XDG_CACHE_HOME, NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env
   if (!Module.enableCompileCache || !process.getuid || NODE_COMPILE_CACHE || NODE_DISABLE_COMPILE_CACHE)
     return
-  const root = join(XDG_CACHE_HOME || join(HOME ?? '', '.cache'), 'vltava', 'compiled')
+  const root = path.join(XDG_CACHE_HOME || path.join(HOME ?? '', '.cache'), 'vltava', 'compiled')
   try {
-    if (!isAbsolute(root) || !isPrivate(root)) return
+    if (!path.isAbsolute(root) || !isPrivate(root)) return
     const { ino, ctimeMs } = fs.statSync(entry)
-    const directory = join(root, `${process.version}-${ino}-${Math.floor(ctimeMs)}`)
+    const directory = path.join(root, `${process.version}-${ino}-${Math.floor(ctimeMs)}`)
     const isNew = fs.mkdirSync(directory, { recursive: true, mode: 0o700 }) !== undefined
     // Somebody else may have created a part of the path in the meantime.
     if (!isPrivate(directory)) return
