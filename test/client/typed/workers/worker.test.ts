@@ -39,7 +39,7 @@ describe('the record of a handler', () => {
     [
       'in a rest element',
       (keep) =>
-        ({ value, ...rest }) =>
+        ({ ...rest }) =>
           keep(rest.signal),
     ],
   ])('%s -> has its own signal, which aborts only if the record is unfinished', (_, toHandler) =>

@@ -56,7 +56,7 @@ describe('new partitions in lanes', () => {
     const successors = listsOf(create(zones(6), { partitions: 24 })).flatMap(([leader, next]) =>
       leader === 1 ? [next] : [],
     )
-    expect(successors.sort()).toEqual([2, 2, 3, 3])
+    expect(successors.sort((a, b) => a! - b!)).toEqual([2, 2, 3, 3])
   })
 
   it('a lane would lack a rack -> racks come first', () => {
