@@ -26,9 +26,11 @@ interface Rule {
 
 /** Stricter than the rules that end the search, so that logs which grew a little since the last balance cause no moves. */
 const WORTH_STARTING: Rule = { gainMin: 0.5, sizeTolerance: 0.05, isDirect: false }
-const DIRECT: Rule = { gainMin: 0.25, sizeTolerance: 0, isDirect: true }
 /** Direct moves come first, because no later move has to make up for them. */
-const SEARCH_RULES: readonly Rule[] = [DIRECT, { gainMin: 0.25, sizeTolerance: 0.02, isDirect: false }]
+const SEARCH_RULES: readonly Rule[] = [
+  { gainMin: 0.25, sizeTolerance: 0, isDirect: true },
+  { gainMin: 0.25, sizeTolerance: 0.02, isDirect: false },
+]
 
 interface Search {
   readonly targets: readonly BrokerState[]
@@ -40,6 +42,8 @@ interface Search {
   readonly meanWeight: number
   readonly meanReplicas: number
 }
+
+type Lane = readonly BrokerState[]
 
 interface Move {
   readonly from: BrokerState
@@ -59,51 +63,74 @@ export function spreadReplicas({ brokers, partitions, topology }: Layout): void 
     meanReplicas: meanOf(brokers, ({ replicas }) => replicas),
   }
   if (partitions.every((partition) => bestMove(search, partition, WORTH_STARTING) === null)) return
-  moveBetweenLanes(search, partitions)
-  for (const rule of SEARCH_RULES) {
-    for (let hasMoved = true; hasMoved; ) {
-      hasMoved = false
-      for (const partition of partitions) {
-        const move = bestMove(search, partition, rule)
-        if (move === null) continue
+  // Single moves would leave every broker replicating with every other. So a partition that fills a lane first moves as a whole, and gives
+  // up single replicas only for what neither that nor the other partitions can even out.
+  const lanesFor = laneLookup(search)
+  const wholeOrSingle = (partition: PartitionState, rule: Rule): readonly Move[] => {
+    const lanes = lanesFor(partition.synchronous.length)
+    const source = lanes.find((lane) => lane.every((broker) => partition.synchronous.includes(broker)))
+    return source ? bestLaneMove(search, partition, rule, { source, lanes }) : single(partition, rule)
+  }
+  const single = (partition: PartitionState, rule: Rule): readonly Move[] => {
+    const move = bestMove(search, partition, rule)
+    return move === null ? [] : [move]
+  }
+  const hasLanes = partitions.some(({ synchronous }) => lanesFor(synchronous.length).length > 0)
+  for (const movesOf of hasLanes ? [wholeOrSingle, single] : [single])
+    for (const rule of SEARCH_RULES) moveWhilePossible(partitions, (partition) => movesOf(partition, rule))
+}
+
+function moveWhilePossible(
+  partitions: readonly PartitionState[],
+  movesOf: (partition: PartitionState) => readonly Move[],
+): void {
+  for (let hasMoved = true; hasMoved; ) {
+    hasMoved = false
+    for (const partition of partitions)
+      for (const move of movesOf(partition)) {
         applyMove(partition, move)
         hasMoved = true
       }
-    }
   }
 }
 
-/**
- * Moves partitions that fill one lane to another, such as a lane of new brokers. Each of their replicas must make a direct move, so this
- * copies no more than single moves would. But those would leave every broker replicating with every other.
- */
-function moveBetweenLanes(search: Search, partitions: readonly PartitionState[]): void {
-  const { targets, topology } = search
+/** Returns a function that gives the lanes of exactly this many brokers. */
+function laneLookup({ targets, topology }: Search): (size: number) => readonly Lane[] {
   const byId = new Map(targets.map((broker) => [broker.id, broker]))
   const ring = buildRing(
     targets.map(({ id }) => ({ brokerId: id })),
     topology,
   )
-  const lanesBySize = new Map<number, readonly (readonly BrokerState[])[]>()
-  const racksIn = (lane: readonly BrokerState[]): number => new Set(lane.map(({ rack }) => rack)).size
-  for (const partition of partitions) {
-    const size = partition.synchronous.length
+  const bySize = new Map<number, readonly Lane[]>()
+  return (size) => {
     const lanes =
-      lanesBySize.get(size) ??
+      bySize.get(size) ??
       lanesOf(ring, size).flatMap((lane) => (lane.length === size ? [lane.map((id) => byId.get(id)!)] : []))
-    lanesBySize.set(size, lanes)
-    const source = lanes.find((lane) => lane.every((broker) => partition.synchronous.includes(broker)))
-    if (source === undefined) continue
-    let best: { readonly lane: readonly BrokerState[]; readonly gain: number } | null = null
-    for (const lane of lanes) {
-      // The lanes spread equally well, unless the topology ignores the racks.
-      if (racksIn(lane) < racksIn(source) || !lane.every((to) => fits(partition, to))) continue
-      const gains = lane.map((to, i) => loadGain(search, partition, DIRECT, { from: source[i]!, to }))
-      const gain = gains.reduce((sum, one) => sum + one.gain, 0)
-      if (gains.every(({ evensOut }) => evensOut) && gain > (best?.gain ?? 0)) best = { lane, gain }
-    }
-    for (const [i, to] of best?.lane.entries() ?? []) applyMove(partition, { from: source[i]!, to })
+    bySize.set(size, lanes)
+    return lanes
   }
+}
+
+/** The moves that take a partition from its lane to the best other one. The rule must allow each, so this copies no more than single moves would. */
+function bestLaneMove(
+  search: Search,
+  partition: PartitionState,
+  rule: Rule,
+  { source, lanes }: { readonly source: Lane; readonly lanes: readonly Lane[] },
+): readonly Move[] {
+  const racksIn = (lane: Lane): number => new Set(lane.map(({ rack }) => rack)).size
+  const gainOf = (moves: readonly Move[]): number => moves.reduce((sum, { gain }) => sum + gain, 0)
+  let best: readonly Move[] = []
+  for (const lane of lanes) {
+    // The lanes spread equally well, unless the topology ignores the racks.
+    if (racksIn(lane) < racksIn(source) || !lane.every((to) => fits(partition, to))) continue
+    const moves = lane.map((to, i) => {
+      const from = source[i]!
+      return { from, to, spreadGain: 0, ...loadGain(search, partition, rule, { from, to }) }
+    })
+    if (moves.every(({ evensOut }) => evensOut) && gainOf(moves) > gainOf(best)) best = moves
+  }
+  return best
 }
 
 /**
@@ -189,7 +216,7 @@ function fits({ synchronous, original }: PartitionState, to: BrokerState): boole
   return !synchronous.includes(to) && !original.observers.includes(to.id)
 }
 
-function applyMove(partition: PartitionState, { from, to }: Pick<Move, 'from' | 'to'>): void {
+function applyMove(partition: PartitionState, { from, to }: Move): void {
   const { bytes } = partition.original
   partition.synchronous[partition.synchronous.indexOf(from)] = to
   for (const [broker, sign] of [

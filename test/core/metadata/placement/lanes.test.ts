@@ -87,6 +87,16 @@ describe('new partitions in lanes', () => {
 })
 
 describe('a balance', () => {
+  it('from 3 brokers to 6, with partitions of any sizes -> every partition stays in a lane', () => {
+    const image = { ...create(zones(3), { partitions: 24 }), brokers: zones(6).brokers }
+    for (let seed = 0; seed < 50; seed++) {
+      const random = seededRandom(seed)
+      const { moves } = planFor(image, new Map(), Infinity, () => (1 + random.below(30)) * 2 ** 20)
+      const copying = moves.filter(({ bytes }) => bytes > 0)
+      expect(setsOf(copying.map(({ replicas }) => replicas)), `seed ${seed}`).toEqual(['4,5,6'])
+    }
+  })
+
   it.each([
     [3, 6, 54],
     [3, 9, 72],

@@ -80,14 +80,19 @@ export function problems(
   )
 }
 
-export function planFor(image: ClusterImage, limits: Limits, spareBytes = Number.POSITIVE_INFINITY) {
+export function planFor(
+  image: ClusterImage,
+  limits: Limits,
+  spareBytes = Number.POSITIVE_INFINITY,
+  bytesOf = () => 1_000,
+) {
   return balancePlan({
     brokers: [...image.brokers.values()].map((broker) => ({
       ...toBalanceBroker({ ...broker, host: broker.host }, null),
       replicasMax: limits.get(broker.brokerId) ?? 10_000,
       spareBytes,
     })),
-    topics: [{ name: 't', partitions: partitionsIn(image).map((one) => ({ ...one, bytes: 1_000 })) }],
+    topics: [{ name: 't', partitions: partitionsIn(image).map((one) => ({ ...one, bytes: bytesOf() })) }],
     ongoingReassignments: [],
   })
 }
