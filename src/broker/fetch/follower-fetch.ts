@@ -31,7 +31,13 @@ import type { ConsumerFetchOptions } from './consumer-fetch.ts'
 import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
-import { dataResult, errorResult, type PartitionData } from './partition-data.ts'
+import {
+  dataResult,
+  errorResult,
+  type PartitionData,
+  type PartitionResponse,
+  toPartitionResponse,
+} from './partition-data.ts'
 import { recycleWhenSent } from './recycle-when-sent.ts'
 import type { ReadPriority } from './response-memory-budget.ts'
 
@@ -255,6 +261,18 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     return fetchOffset < bounds.logEndOffset ? null : { ...position, fetchOffset, isFirstFetchInEpoch: false }
   }
 
+  /** A follower also throttles itself, and cannot know that commits have begun to wait for it. */
+  toResponse(
+    data: PartitionData,
+    { role, replicaId }: FollowerPosition,
+  ): PartitionResponse & { readonly isAwaited?: true } {
+    const response = toPartitionResponse(data)
+    const isOutsideIsr = role !== null && !role.stateMachine.isr.isr.includes(replicaId)
+    return isOutsideIsr && role.stateMachine.awaitsFollower(replicaId)
+      ? { ...response, isAwaited: true }
+      : response
+  }
+
   sendHighWatermarks(
     updates: readonly HighWatermarkUpdate<FollowerPosition>[],
     connection: Connection,
@@ -304,7 +322,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
 
   /** A replica that is joining the ISR is not throttled: produce requests already wait for it. */
   #mayThrottle({ replicaId }: FollowerPosition, { stateMachine }: LeaderRole): boolean {
-    return this.#options.throttle.isOn && !stateMachine.isr.maximalIsr.includes(replicaId)
+    return this.#options.throttle.isOn && !stateMachine.awaitsFollower(replicaId)
   }
 }
 

@@ -88,6 +88,8 @@ export class ReplicaFetcher {
   /** The follower's half of the fetch session. It knows what the leader remembers, and so which partitions a request must list. */
   readonly #sessionReader = new FetchSessionReader<FetchState>({ id: FETCH_SESSION_ID, isSameFetchState })
   readonly #followerRoles = new Map<PartitionKey, FollowerRole>()
+  /** The partitions whose last response said that commits wait for this follower. The throttle must not hold them back. */
+  readonly #awaited = new Set<PartitionKey>()
   readonly #continued = new ContinuedFetches({
     move: (parts) => this.#receiveBuffers.move(parts),
     waitingMaxBytes: () => this.#options.settings.replicaFetchResponseMaxBytes,
@@ -170,6 +172,7 @@ export class ReplicaFetcher {
     this.#followerRoles.delete(partition.key)
     this.#sessionReader.remove(partition.key)
     this.#continued.delete(partition.key)
+    this.#awaited.delete(partition.key)
     this.#unreportedFlushes.delete(partition.key)
   }
 
@@ -306,7 +309,7 @@ export class ReplicaFetcher {
         if (this.#sessionReader.isFetchOffsetSent(key)) return this.#continued.listed(key)
       }
       const role = this.#followerRoles.get(key)!
-      if (!isThrottleOn) return buildFetchState(role, maxBytes)
+      if (!isThrottleOn || this.#awaited.has(key)) return buildFetchState(role, maxBytes)
       const replica = this.#toPartitionReplica(role)
       // Leave out a throttled partition, so that it does not delay the others.
       return throttle.waitMs(replica) > 0
@@ -494,6 +497,8 @@ export class ReplicaFetcher {
       if (matched === null) continue
       const { key, fetchState } = matched
       const { role } = fetchState
+      if (response.isAwaited) this.#awaited.add(key)
+      else if (this.#awaited.size > 0) this.#awaited.delete(key)
       const batches = start === end ? NO_BYTES : payload.subarray(start, end)
       if (batches.length > 0) {
         counters.topic(role.topicId).replicationBytesIn += batches.length

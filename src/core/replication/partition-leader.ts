@@ -286,6 +286,12 @@ export class PartitionLeader {
     return [...this.#isrManager.membersBehind(this), ...missing].map(({ replicaId }) => replicaId)
   }
 
+  /** Whether the high watermark waits for this follower, as it does for one that is about to join the ISR. */
+  awaitsFollower(replicaId: NodeId): boolean {
+    const follower = this.#followerOf(replicaId)
+    return follower !== null && this.#isrManager.isRequiredForCommit(follower, this)
+  }
+
   /** The follower's log start offset; UNKNOWN until it has fetched in this leader epoch and broker epoch. */
   followerLogStartOffset(replicaId: NodeId): Offset {
     return this.#followerOf(replicaId)?.logStartOffset ?? UNKNOWN

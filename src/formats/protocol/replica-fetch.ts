@@ -100,6 +100,8 @@ export const replicaFetch = defineApi({
         /** Tombstones and markers below this offset may be missing. A follower that may need them copies the log again. */
         removedBelow: withOmittedFallback(offsetSchema, 0),
         ...continuesAtField,
+        /** The follower is outside the ISR, but about to join, so commits wait for it. It must not throttle its next fetch. */
+        isAwaited: optional(boolean()),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

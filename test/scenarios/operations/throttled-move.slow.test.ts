@@ -96,6 +96,41 @@ describe('a move of a replica', () => {
     await end()
   })
 
+  it.each([[[LEADER_RATE]], [[FOLLOWER_RATE]], [[LEADER_RATE, FOLLOWER_RATE]]])(
+    'a large partition uses up the limit (%j) -> writes to small ones that move beside it do not wait for the limit',
+    async (names) => {
+      const { virtual, client, send, partitionOf, end } = await start(65)
+      const { admin } = client
+      const source = partitionOf('moved').leader!
+      const replicas = [source, 1 + (source % 3)]
+      const topics = ['a', 'b', 'c', 'd']
+      for (const name of topics) {
+        await virtual.done(admin.createTopic({ name, partitions: 1, replicationFactor: 1 }))
+        await virtual.done(admin.reassignPartitions([{ topic: name, partition: 0, replicas: [source] }]))
+        await virtual.until(() => partitionOf(name).replicas.join() === String(source))
+      }
+      await send('moved', BATCHES)
+      const producer = client.producer()
+      const write = () => Promise.all(topics.map((topic) => producer.send({ topic, value: 'v' })))
+      await virtual.done(write())
+      const set = Object.fromEntries(names.map((name) => [name, '20000']))
+      await virtual.done(admin.brokers.alterConfigs({ broker: null, set }))
+      await virtual.done(admin.reassignPartitions([{ topic: 'moved', partition: 0, replicas }]))
+      await virtual.pass(1_000)
+      await virtual.done(admin.reassignPartitions(topics.map((topic) => ({ topic, partition: 0, replicas }))))
+      let longestMs = 0
+      for (let i = 0; i < 600; i++) {
+        const sentMs = virtual.kernel.nowMs
+        await virtual.done(write())
+        longestMs = Math.max(longestMs, virtual.kernel.nowMs - sentMs)
+        await virtual.pass(100)
+      }
+      expect(longestMs).toBeLessThan(400)
+      await virtual.until(() => topics.every((topic) => partitionOf(topic).isr.length === 2), 120_000)
+      await end()
+    },
+  )
+
   it('without a limit -> takes no time to speak of; with one that is taken away, no more from then on', async () => {
     const { virtual, client, move, isMoved, end } = await start(62)
     const set = { [LEADER_RATE]: '1024', [FOLLOWER_RATE]: '1024' }

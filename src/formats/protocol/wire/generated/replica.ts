@@ -191,6 +191,7 @@ function writeReplicaFetchResponsePartitionsItem(writer: MsgpackWriter, value: R
   let length = 6
   if (value.removedBelow !== 0) length = 7
   if (value.continuesAt !== undefined) length = 8
+  if (value.isAwaited !== undefined) length = 9
   writer.arrayLength(length)
   if (value.error === null) writer.nil()
   else writeReplicaFetchResponsePartitionsItemError(writer, value.error)
@@ -205,6 +206,9 @@ function writeReplicaFetchResponsePartitionsItem(writer: MsgpackWriter, value: R
   if (length === 7) return
   if (value.continuesAt === undefined) writer.nil()
   else writer.integer(value.continuesAt)
+  if (length === 8) return
+  if (value.isAwaited === undefined) writer.nil()
+  else writer.boolean(value.isAwaited)
 }
 function readReplicaFetchResponsePartitionsItem(reader: MsgpackReader): ReplicaFetchResponsePartitionsItem {
   const length = reader.arrayLength(6, Infinity)
@@ -217,8 +221,9 @@ function readReplicaFetchResponsePartitionsItem(reader: MsgpackReader): ReplicaF
     compactedBelow: reader.integer(0, 9007199254740991),
     removedBelow: length <= 6 ? 0 : reader.integer(0, 9007199254740991),
     continuesAt: length <= 7 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
+    isAwaited: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 8) reader.skip(length - 8)
+  if (length > 9) reader.skip(length - 9)
   return value
 }
 
