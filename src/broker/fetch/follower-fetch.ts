@@ -262,10 +262,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   }
 
   /** A follower also throttles itself, and cannot know that commits have begun to wait for it. */
-  toResponse(
-    data: PartitionData,
-    { role, replicaId }: FollowerPosition,
-  ): PartitionResponse & { readonly isAwaited?: true } {
+  toResponse(data: PartitionData, { role, replicaId }: FollowerPosition): PartitionResponse {
     const response = toPartitionResponse(data)
     const isOutsideIsr = role !== null && !role.stateMachine.isr.isr.includes(replicaId)
     return isOutsideIsr && role.stateMachine.awaitsFollower(replicaId)
