@@ -104,8 +104,6 @@ export const writeShareState = defineApi({
         ),
         /** If set in all entries, the request waits up to 5 ms for those of other leaders, to share their append. */
         mayWait: optional(boolean()),
-        /** With a null `state`: asks only for the policy, and whether the state epoch is current. Nothing is appended, so success proves nothing. */
-        isCheck: optional(boolean()),
         /** Sent if the group has a rate limit or a concurrency limit, so that each delivery needs a permit. */
         permits: optional(
           struct({
@@ -134,6 +132,8 @@ export const writeShareState = defineApi({
             failed: countSchema,
           }),
         ),
+        /** With a null `state`: asks only for the policy, and whether the state epoch is current. Nothing is appended, so success proves nothing. */
+        isCheck: optional(boolean()),
       }),
       PEER_REQUEST_ITEMS_MAX,
     ),

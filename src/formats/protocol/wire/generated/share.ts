@@ -100,9 +100,9 @@ type WriteShareStateRequestWritesItem = NonNullable<WriteShareStateRequestWrites
 function writeWriteShareStateRequestWritesItem(writer: MsgpackWriter, value: WriteShareStateRequestWritesItem): void {
   let length = 6
   if (value.mayWait !== undefined) length = 7
-  if (value.isCheck !== undefined) length = 8
-  if (value.permits !== undefined) length = 9
-  if (value.attempts !== undefined) length = 10
+  if (value.permits !== undefined) length = 8
+  if (value.attempts !== undefined) length = 9
+  if (value.isCheck !== undefined) length = 10
   writer.arrayLength(length)
   writer.text(value.groupId)
   writer.text(value.topicId)
@@ -115,14 +115,14 @@ function writeWriteShareStateRequestWritesItem(writer: MsgpackWriter, value: Wri
   if (value.mayWait === undefined) writer.nil()
   else writer.boolean(value.mayWait)
   if (length === 7) return
-  if (value.isCheck === undefined) writer.nil()
-  else writer.boolean(value.isCheck)
-  if (length === 8) return
   if (value.permits === undefined) writer.nil()
   else writeWriteShareStateRequestWritesItemPermits(writer, value.permits)
-  if (length === 9) return
+  if (length === 8) return
   if (value.attempts === undefined) writer.nil()
   else writeWriteShareStateRequestWritesItemAttempts(writer, value.attempts)
+  if (length === 9) return
+  if (value.isCheck === undefined) writer.nil()
+  else writer.boolean(value.isCheck)
 }
 function readWriteShareStateRequestWritesItem(reader: MsgpackReader): WriteShareStateRequestWritesItem {
   const length = reader.arrayLength(6, Infinity)
@@ -134,9 +134,9 @@ function readWriteShareStateRequestWritesItem(reader: MsgpackReader): WriteShare
     sequence: reader.integer(0, 9007199254740991),
     state: reader.takeNil() ? null : readWriteShareStateRequestWritesItemState(reader),
     mayWait: length <= 6 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
-    isCheck: length <= 7 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
-    permits: length <= 8 ? undefined : reader.takeNil() ? undefined : readWriteShareStateRequestWritesItemPermits(reader),
-    attempts: length <= 9 ? undefined : reader.takeNil() ? undefined : readWriteShareStateRequestWritesItemAttempts(reader),
+    permits: length <= 7 ? undefined : reader.takeNil() ? undefined : readWriteShareStateRequestWritesItemPermits(reader),
+    attempts: length <= 8 ? undefined : reader.takeNil() ? undefined : readWriteShareStateRequestWritesItemAttempts(reader),
+    isCheck: length <= 9 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
   if (length > 10) reader.skip(length - 10)
   return value
