@@ -3,8 +3,8 @@
 // gets a replica there, which catches up later. But the partition always starts with a leader, and with enough replicas in sync for a write
 // if that many brokers are up. A *cordoned* broker takes no new replicas.
 //
-// A placement in lanes is tried first, and then Kafka's round-robin placement, both over the active brokers. If each exceeds a broker's limit, or a broker that is down would
-// improve the spread, the replicas are placed one by one.
+// A placement in lanes is tried first, and then Kafka's round-robin placement, both over the active brokers. If each exceeds a broker's
+// limit, or a broker that is down would improve the spread, the replicas are placed one by one.
 import type { Random } from '../../../base/random.ts'
 import { buildRing } from '../../../model/broker-ring.ts'
 import type { NodeId } from '../../../model/ids.ts'
