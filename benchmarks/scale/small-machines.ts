@@ -68,13 +68,20 @@ export class SmallMachines {
     for (const limit of this.#limits) limit.set(isLimited ? CORE_SHARE : null)
     const stop = new AbortController()
     let operations = 0
+    let onCount = (): void => {}
     const count = (more: number): void => {
       operations += more
+      onCount()
     }
     const running = load(stop.signal, count, isWarmUp)
     await Promise.race([running, delay(SETTLE_SHARE * turnMs)])
     const before = { ...this.#usage(), operations }
-    await Promise.race([running, delay(turnMs)])
+    // Brokers without a warm-up can need longer than a short turn for their first response.
+    const counted = new Promise<void>((resolve) => {
+      onCount = resolve
+    })
+    await Promise.race([running, Promise.all([delay(turnMs), counted])])
+    onCount = (): void => {}
     const after = { ...this.#usage(), operations }
     for (const limit of this.#limits) limit.set(null)
     stop.abort()
