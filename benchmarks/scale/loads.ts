@@ -8,10 +8,10 @@ import type { Load } from './small-machines.js'
 const PARTITIONS = 36
 /** Deleted records must leave the disk at once. */
 const CONFIGS = { 'segment.bytes': String(16 * 1024 * 1024), 'file.delete.delay.ms': '0' } as const
-/** Enough to keep nine brokers busy. A warm-up has fewer, because V8 compiles the code of a request only after many requests. */
+/** Enough to keep nine brokers busy. Every other warm-up has fewer, because V8 compiles the code of a request only after many requests. */
 const KEYED_IN_FLIGHT = { turn: 10_000, warmUp: 500 } as const
-/** Divides evenly among 1, 3 and 5 replicas. */
-const READERS = 120
+/** A broker needs about 100 readers to be saturated, and a client lets at most 512 requests wait for one broker. */
+const READERS = 480
 const PAGE_RECORDS = 20
 const HOT_WRITE_INTERVAL_MS = 200
 
@@ -48,12 +48,14 @@ export async function keyedWrites(client: Client, producersCount: number): Promi
   const producers = Array.from({ length: producersCount }, () => client.producer())
   const value = randomBytes(100)
   let keys = 0
+  let warmUps = 0
   return async (signal, count, isWarmUp) => {
+    const callers = KEYED_IN_FLIGHT[isWarmUp && warmUps++ % 2 === 0 ? 'warmUp' : 'turn']
     const call = async (_: unknown, caller: number): Promise<void> => {
       const producer = producers[caller % producersCount]!
       for (; !signal.aborted; count(1)) await producer.send({ topic, key: `key-${keys++}`, value })
     }
-    await Promise.all(Array.from({ length: KEYED_IN_FLIGHT[isWarmUp ? 'warmUp' : 'turn'] }, call))
+    await Promise.all(Array.from({ length: callers }, call))
     await deleteRecords(client, topic)
   }
 }

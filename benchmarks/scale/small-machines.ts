@@ -12,6 +12,8 @@ import { CpuLimit } from './cpu-limit.js'
 export const CORE_SHARE = 0.1
 /** The brokers are spread over this many racks, as over the zones of a cloud. */
 const RACKS = 3
+/** V8 discards code while a broker is idle or when its load changes. So each turn begins without limits, for this share of its length. */
+const LEAD_IN_SHARE = 0.2
 /** The time in which queues and batches adapt to the limit, before a turn counts. */
 const SETTLE_SHARE = 0.1
 
@@ -65,7 +67,6 @@ export class SmallMachines {
    */
   async turn(load: Load, turnMs: number, isWarmUp: boolean): Promise<Turn & { readonly note: string }> {
     const isLimited = this.isLimited && !isWarmUp
-    for (const limit of this.#limits) limit.set(isLimited ? CORE_SHARE : null)
     const stop = new AbortController()
     let operations = 0
     let onCount = (): void => {}
@@ -74,6 +75,8 @@ export class SmallMachines {
       onCount()
     }
     const running = load(stop.signal, count, isWarmUp)
+    await Promise.race([running, delay(isWarmUp ? 0 : LEAD_IN_SHARE * turnMs)])
+    for (const limit of this.#limits) limit.set(isLimited ? CORE_SHARE : null)
     await Promise.race([running, delay(SETTLE_SHARE * turnMs)])
     const before = { ...this.#usage(), operations }
     // Brokers without a warm-up can need longer than a short turn for their first response.
