@@ -26,6 +26,8 @@ const WARM_UPS = {
   long: { turnMs: 5_000, minTurns: 3, limitShare: 1 },
   short: { turnMs: 3_000, minTurns: 1, limitShare: 0.1 },
 } as const
+/** At the low rate of `production`, V8 needs this long to compile a broker's code. Kafka's brokers warm up by measurement. */
+const PRODUCTION_WARM_MS = 90_000
 
 /**
  * The most important heats come first, so that an interrupted run has them. Idle partitions slow a broker down, so outside the
@@ -90,11 +92,13 @@ export class Rounds {
     await this.#attempt(entry, 'starting', () => entry.open())
     const countedMs = this.#turnMs(entry)
     const { turnMs, minTurns, limitShare } = WARM_UPS[countedMs < 1_000 * HEADLINE_SECONDS ? 'short' : 'long']
+    const maxMs = limitShare * this.#plan.warmMaxMs
+    const isSlowToWarm = entry.scenario === 'production' && CONTENDERS[entry.contender].system !== 'kafka'
     await warmUp(
       async () => (await this.#take(entry, 'warming up', Math.min(turnMs, countedMs)))?.compilingShare,
       {
-        minTurns,
-        maxMs: limitShare * this.#plan.warmMaxMs,
+        minTurns: Math.max(minTurns, isSlowToWarm ? Math.min(PRODUCTION_WARM_MS, maxMs) / turnMs : 0),
+        maxMs,
       },
     )
   }
