@@ -12,6 +12,7 @@ const SCENARIO_COUNTS = [
   ['keys', 6],
   ['kafka', 7],
   ['transactions', 3],
+  ['scale', 4],
 ] as const
 
 describe('the saved results', () => {
@@ -64,7 +65,7 @@ describe('the saved results', () => {
     expect(rows.map(({ peer }) => peer?.title).join()).toContain(title)
   })
 
-  it.each(['.', 'peers', 'round-trips', 'queues', 'keys', 'kafka'])(
+  it.each(['.', 'peers', 'round-trips', 'queues', 'keys', 'kafka', 'scale'])(
     '%s/README.md -> no empty table',
     (page) => {
       expect(readFileSync(join(BENCHMARKS_DIRECTORY, page, 'README.md'), 'utf8')).not.toMatch(
