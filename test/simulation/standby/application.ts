@@ -3,6 +3,7 @@ import type { Random } from '../../../src/base/random.ts'
 import type { ProducerRecord } from '../../../src/client/common/records.ts'
 import type { Producer } from '../../../src/client/producer/producer.ts'
 import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
 import { isInternalTopicName } from '../../../src/model/topic-name.ts'
 import {
   randomChance,
@@ -142,7 +143,7 @@ export class Application {
   }
 
   /** Ends the writes, and waits until all work is done. @throws InvariantViolation */
-  async finish(): Promise<void> {
+  async finish(onDamagedRead: () => Promise<void>): Promise<void> {
     const [context, history] = [this.#context, this.#history]
     const { client } = this.#writer
     this.#isWriting = false
@@ -167,13 +168,12 @@ export class Application {
             const { topic, partition, endOffset } = log
             const read = new Map<number, string>()
             for (let from = log.logStartOffset; from < endOffset; ) {
-              const page = await client.read({
-                topic,
-                partition,
-                from,
-                isolation: 'read_committed',
-                ...LIMIT,
-              })
+              const page = await client
+                .read({ topic, partition, from, isolation: 'read_committed', ...LIMIT })
+                .catch(async (error: unknown) => {
+                  if (error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE') await onDamagedRead()
+                  throw error
+                })
               if (page.nextOffset === from) return `reads of ${log.name} end at ${from} of ${endOffset}`
               for (const record of page.records) read.set(record.offset, recordId(record))
               from = page.nextOffset

@@ -69,7 +69,7 @@ export class Operator {
       if (movesBack || randomChance(random, 60)) await this.#bringBack(secondId)
       if (movesBack) await this.#moveTo(ordinary)
     }
-    await application.finish()
+    await application.finish(() => this.#takeOverStoreIfAdvised())
     await this.#checkReplicas()
   }
 
@@ -250,7 +250,7 @@ export class Operator {
     application.isPaused = false
   }
 
-  /** The lost region may have replaced manifests after the point. Only the owner of the store rebuilds those that a standby needs. */
+  /** The lost region may have replaced manifests after the point. Only the owner of the store rebuilds those that a standby or a reader needs. */
   async #takeOverStoreIfAdvised(): Promise<void> {
     const { problems } = await this.#admin.cluster.health(LIMIT)
     if (problems.some(({ code }) => code === 'object-store-not-owned'))
