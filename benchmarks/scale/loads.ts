@@ -8,8 +8,11 @@ import type { Load } from './small-machines.js'
 const PARTITIONS = 36
 /** Deleted records must leave the disk at once. */
 const CONFIGS = { 'segment.bytes': String(16 * 1024 * 1024), 'file.delete.delay.ms': '0' } as const
-/** Enough to keep nine brokers busy. Every other warm-up has fewer, because V8 compiles the code of a request only after many requests. */
-const KEYED_IN_FLIGHT = { turn: 10_000, warmUp: 500 } as const
+/**
+ * A broker has its capacity only with large batches, and the callers are divided among all producers and brokers.
+ * Every other warm-up has fewer, because V8 compiles the code of a request only after many requests.
+ */
+const KEYED_IN_FLIGHT = { turn: 40_000, warmUp: 500 } as const
 /** A broker needs about 100 readers to be saturated, and a client lets at most 512 requests wait for one broker. */
 const READERS = 480
 const PAGE_RECORDS = 20
