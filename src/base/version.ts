@@ -1,2 +1,2 @@
 // Generated from package.json by scripts/write-version.mjs, which the build runs. Change the version there.
-export const VERSION: string = '0.6.0'
+export const VERSION: string = '0.7.0'
