@@ -39,19 +39,14 @@ import { nodeIdFromHostname } from './hostname-ordinal.ts'
 import { findListenerConflict } from './listeners/listener-conflicts.ts'
 import { mayExist } from './security/file-access.ts'
 import { TLS_FILE_SETTINGS } from './security/tls-config.ts'
-import {
-  type UnknownSettingName,
-  unknownEnvVariables,
-  unknownFlags,
-  unknownSettingMessage,
-} from './setting-names.ts'
+import { type UnknownSettingName, unknownEnvVariables, unknownSettingMessage } from './setting-names.ts'
 import { type PeerAddress, parseVoters, readSetting } from './setting-readers.ts'
 
 /** The validated configuration of one node. */
 export interface NodeConfig extends StaticSettings {
   /** Where the cluster secret comes from, for error messages; absent if there is none. */
   readonly secretSource?: string
-  /** Flags and environment variables that match no setting, logged as warnings; absent if there are none. */
+  /** Environment variables that match no setting, logged as warnings; absent if there are none. */
   readonly unknownNames?: readonly UnknownSettingName[]
   /** The roles that `process.roles` gives the node. */
   readonly roles: { readonly broker: boolean; readonly controller: boolean }
@@ -106,7 +101,11 @@ function checkTopicDefault(name: TopicDefaultName, { value, source }: SourcedVal
   throw invalidSettingError(source, `must be ${allowedValues(setting)}, got ${JSON.stringify(given)}`)
 }
 
-function checkSettingNamesInFile(file: ConfigSources['file']): void {
+/** An unknown environment variable only causes a warning, because other programs share the environment. */
+function checkSettingNames({ flags, file }: ConfigSources): void {
+  for (const [name, value] of Object.entries(flags))
+    if (value !== undefined && !isNodeSetting(name))
+      throw invalidSettingError('flags', unknownSettingMessage(name))
   if (file === null) return
   for (const [name, value] of Object.entries(file.values)) {
     // Allow an empty section, such as "ssl:" with all its keys commented out.
@@ -142,7 +141,7 @@ export function readConfig(sources: ConfigSources): NodeConfig {
 /** Validates each setting by itself, but not their combination. */
 export function readSettings(sources: ConfigSources): Omit<NodeConfig, 'roles' | 'rules' | 'peers'> {
   checkSources(sources)
-  checkSettingNamesInFile(sources.file)
+  checkSettingNames(sources)
   const integers: Record<string, number> = {}
   const texts: Record<string, string | null> = {}
   const named = new Set<NodeSettingName>()
@@ -157,7 +156,7 @@ export function readSettings(sources: ConfigSources): Omit<NodeConfig, 'roles' |
     else texts[name] = isTopicDefault(name) ? checkTopicDefault(name, given) : checkText(setting, given)
   }
   if (texts['node.id.from.hostname'] === 'true') integers['node.id'] = nodeIdFromHostname(hostname(), sources)
-  const unknownNames = [...unknownFlags(sources.flags), ...unknownEnvVariables(sources.environment)]
+  const unknownNames = unknownEnvVariables(sources.environment)
   return {
     integers: integers as NodeConfig['integers'],
     texts: texts as NodeConfig['texts'],

@@ -91,13 +91,6 @@ export interface UnknownSettingName {
   readonly meant: string | null
 }
 
-/** Unknown flags only cause a warning, because release 0.1.0 ignored them. */
-export function unknownFlags(flags: object): readonly UnknownSettingName[] {
-  return Object.keys(flags)
-    .filter((name) => !isNodeSetting(name))
-    .map((name) => ({ name, meant: nearestSetting(name) }))
-}
-
 export function unknownEnvVariables(
   environment: Readonly<Record<string, string | number | boolean | null | undefined>>,
 ): readonly UnknownSettingName[] {

@@ -14,10 +14,16 @@ describe('the settings of an embedded node', () => {
     },
   )
 
-  it('an unknown flag and an unknown variable -> the node starts, and warns of each', async () => {
+  it('an unknown flag -> refused, with the setting that may be meant', () => {
+    expect(() => readConfig({ flags: { authoriser: 'on' }, environment: {}, file: null })).toThrow(
+      'flags: unknown setting "authoriser" (did you mean authorizer?)',
+    )
+  })
+
+  it('an unknown variable -> the node starts, and warns of it', async () => {
     const nodes = new Nodes()
     onTestFinished(() => nodes.stop())
-    const flags = { 'log.dir': '/node', 'listener.port': 0, authoriser: 'on' }
+    const flags = { 'log.dir': '/node', 'listener.port': 0 }
     await nodes.start(
       {},
       {
@@ -28,9 +34,6 @@ describe('the settings of an embedded node', () => {
         }),
       },
     )
-    expect(nodes.log.named('variable-unknown')).toMatchObject([
-      { fields: { name: 'authoriser', reason: expect.stringContaining('authorizer may be meant') } },
-      { fields: { name: 'VLTAVA_PEERS' } },
-    ])
+    expect(nodes.log.named('variable-unknown')).toMatchObject([{ fields: { name: 'VLTAVA_PEERS' } }])
   })
 })
