@@ -48,7 +48,7 @@ export interface Schema<T> {
   encode(value: T): Wire
   /** @throws SchemaError */
   decode(wire: unknown, path: string): T
-  /** The default for a field that an older writer does not send. Absent if the field is required. */
+  /** The default for a field that a writer omits. Absent if the field is required. */
   readonly fallback?: { readonly value: T; readonly isOmitted: boolean }
   /** Only for the protocol reference and the codec generator. The build removes it, so nothing else may call it. */
   describe(): SchemaDoc
@@ -179,7 +179,7 @@ export function nullable<T>(inner: Schema<T>): Schema<T | null> {
   }
 }
 
-/** Makes a field optional: readers use `value` if an older client or node omits it. */
+/** Makes a field optional: readers use `value` if the writer omits it. */
 export function withFallback<T>(inner: Schema<T>, value: T): Schema<T> {
   return { ...inner, fallback: { value, isOmitted: false } }
 }

@@ -31,7 +31,7 @@ export function containsCredentials(value: Uint8Array | null): boolean {
   }
 }
 
-/** Re-encodes metadata log entries for the client's API version, since an older client cannot decode newer records. */
+/** Re-encodes metadata log entries for the client's API version, since a client cannot decode the records of a later release. */
 export function downConvert(
   { apiVersion }: Pick<Call<typeof readMetadataLog>, 'apiVersion'>,
   { body }: { readonly body: ResponseOf<typeof readMetadataLog> },

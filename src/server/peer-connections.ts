@@ -1,4 +1,3 @@
-import { openRelay } from '../formats/protocol/relay.ts'
 import type { Connection } from '../io/net/connection.ts'
 import type { HistoryGate } from '../io/net/history-gate.ts'
 import { openConnection } from '../io/net/open-connection.ts'
@@ -144,9 +143,6 @@ export class PeerConnections {
         'CONNECTION_FAILED',
         `Node ${this.#options.nodeId} has no link to node ${nodeId}.`,
       )
-    // Do not relay to a controller of an older release: it cannot detect ISR changes reordered across two connections.
-    if (!open.supports(openRelay))
-      throw new VltavaError('UNSUPPORTED_VERSION', `Node ${nodeId} runs a release without relays.`)
     const { signal } = this.#closeAbortController
     return await this.#options.environment.transport.connect(url, {
       timeoutMs: this.#options.connectTimeoutMs,

@@ -30,7 +30,7 @@ describe('a file with the secret of the cluster', () => {
     }
   })
 
-  // The secrets are those of version 0.1.0, whose nodes must go on understanding this one.
+  // Every release reads these files alike, or the nodes of a rolling upgrade would have different secrets.
   it.each<[string, string | Uint8Array, string, RegExp]>([
     ['quotes', `"${WORD}"\n`, `"${WORD}"`, /stands in quotes/],
     ['two lines of Windows', `${WORD}\r\n${WORD}\r\n`, `${WORD}\r\n${WORD}`, /carriage returns/],

@@ -31,7 +31,7 @@ describe('the Kafka port of a node', () => {
     expect((await nodes.start({ 'kafka.listener.port': -1 }, { defaultKafkaPort: 0 })).kafka).toBeNull()
   })
 
-  it('of a node that is alone -> clients get the advertised address, and without a journal 0.1.0 can still read the metadata', async () => {
+  it('of a node that is alone -> clients get the advertised address', async () => {
     let port = 0
     const frameListeners: FrameListenerFactory = {
       async listen(options) {
@@ -45,14 +45,12 @@ describe('the Kafka port of a node', () => {
       {
         'kafka.advertised.host': '[::1]',
         'kafka.advertised.port': 9,
-        'log.journal.bytes': 0,
-        'auto.finalize': 'never',
       },
       { environment, secret: null },
     )
     const kafka = await KafkaSocket.open(`127.0.0.1:${port}`)
     expect((await kafka.call(metadataApi, 1, {})).brokers).toMatchObject([{ host: '::1', port: 9 }])
-    expect([server.kafka, server.broker!.image.metadataVersion]).toEqual(['[::1]:9', 0])
+    expect(server.kafka).toBe('[::1]:9')
   })
 
   it.each(['0.0.0.0', '::', 'broker:9092', 'PLAINTEXT://broker'])(

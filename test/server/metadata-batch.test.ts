@@ -5,7 +5,7 @@ import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { decodeMetadataBatch, downConvert } from '../../src/server/metadata-batch.ts'
 import { CAUSE } from '../core/metadata/cluster-fixture.ts'
 
-it('the metadata log for a client of 0.1.0 -> causes that it knows; for one of this release -> as it is', () => {
+it('the metadata log for a client of a previous metadata version -> causes that it knows; for one of this release -> as it is', () => {
   const record: MetadataRecord = {
     type: 'broker-cordon-changed',
     brokerId: 1,

@@ -100,18 +100,6 @@ describe('a connection through another node', () => {
     expect(await refusalOf(caller.peers.connectVia(4, 2))).toMatch(/^CONNECTION_FAILED .*no link to node 4/)
   })
 
-  it.each(['carrier', 'onward'] as const)(
-    'the %s link leads to an older release -> refused',
-    async (link) => {
-      const nodes = await threeNodes()
-      nodes[link].setRemoteVersions(new Map())
-      expect(await nodes.refusalOf(nodes.caller.peers.connectVia(3, 2))).toMatch(
-        /^CONNECTION_FAILED .*without relays/,
-      )
-      expect(nodes.carrier.isOpen).toBe(true)
-    },
-  )
-
   it('too many on one connection -> refused until one closes', async () => {
     const { clock, caller, done, refusalOf } = await threeNodes()
     const first = await done(caller.peers.connectVia(3, 2))

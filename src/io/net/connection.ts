@@ -403,7 +403,7 @@ export class Connection {
     )
   }
 
-  /** Reports the throttle time of a one-way request in a response with correlation id 0, which older clients ignore. */
+  /** Reports the throttle time of a one-way request in a response with correlation id 0. */
   sendThrottle({ apiKey, apiVersion }: Frame, throttleMs: number): void {
     const header = { kind: FRAME_KIND.response, apiKey, apiVersion, correlationId: 0, errorCode: 0 }
     this.#send(encodeFrame({ ...header, body: null, throttleMs: Math.max(1, throttleMs) }))
@@ -419,10 +419,6 @@ export class Connection {
     if (!this.#isOpen) return false
     const kind = correlationId === 0 ? FRAME_KIND.oneWay : FRAME_KIND.request
     const apiVersion = this.versionFor(api)
-    if (apiVersion < (api.minVersion?.(body) ?? 0)) {
-      const detail = `${this.remoteAddress} runs an older release, which cannot serve this ${api.name} request. Upgrade all nodes first.`
-      throw new VltavaError('UNSUPPORTED_VERSION', detail)
-    }
     const header = { kind, apiKey: api.key, apiVersion, correlationId, errorCode: 0, body, throttleMs: 0 }
     return this.#encodeAndSend(api.request, header, payload)
   }
@@ -439,12 +435,8 @@ export class Connection {
     if (this.#remoteApiVersions === null) return api.version
     const remote = this.#remoteApiVersions.get(api.key)
     if (remote !== undefined) return Math.min(api.version, remote)
-    const detail = `${this.remoteAddress} does not know the API ${api.name}; it may run an older version.`
+    const detail = `${this.remoteAddress} does not know the API ${api.name}. Upgrade it.`
     throw new VltavaError('UNSUPPORTED_VERSION', detail)
-  }
-
-  supports(api: AnyApi): boolean {
-    return this.#remoteApiVersions?.has(api.key) ?? true
   }
 
   #send(parts: readonly Uint8Array[]): boolean {

@@ -45,7 +45,6 @@ export class ControlMessageHandler implements LivenessSignals {
   #hasRequestedChunks = false
   #pongCount = 0
   #progressReportCount = 0
-  #remoteSupportsPings = false
   #lastSendIdleCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
   /** When the next progress report is due for a partly received message; null between messages. */
   #progressReportDueMs: number | null = null
@@ -71,11 +70,6 @@ export class ControlMessageHandler implements LivenessSignals {
 
   get pongs(): number {
     return this.#pongCount
-  }
-
-  /** True for older brokers, which do not split messages into chunks: their silence may mean that a large one is in transit. */
-  get hidesProgress(): boolean {
-    return !this.#remoteSupportsPings
   }
 
   get progressReportCount(): number {
@@ -108,7 +102,7 @@ export class ControlMessageHandler implements LivenessSignals {
     if (message === null) return null
     this.#incomingChunks = null
     this.#completedMessageBytes += message.length
-    if (this.#remoteSupportsPings && this.#wantsChunks !== this.#hasRequestedChunks) this.ping()
+    if (this.#pongCount > 0 && this.#wantsChunks !== this.#hasRequestedChunks) this.ping()
     return message
   }
 
@@ -116,7 +110,7 @@ export class ControlMessageHandler implements LivenessSignals {
    * Handles a ping (a request), a chunk announcement (one-way), a pong (a response with the ping's correlation id) or a progress report (a
    * response with the id 0). Throws a VltavaError if it is malformed.
    */
-  handle({ kind, correlationId, errorCode, body }: Frame): void {
+  handle({ kind, correlationId, body }: Frame): void {
     if (kind === FRAME_KIND.request) {
       this.#sendsChunks = decodeWire(pingSchema, body).wantsChunks
       this.#remoteNeedsProgressReports ||= this.#sendsChunks
@@ -130,7 +124,6 @@ export class ControlMessageHandler implements LivenessSignals {
       this.#incomingChunks = new ChunkedMessage(decodeWire(chunksFollowSchema, body).messageBytes)
     } else if (correlationId !== 0) {
       this.#pongCount++
-      this.#remoteSupportsPings = errorCode === 0
       this.monitor.pongReceived(correlationId)
     } else if (this.monitor.onUploadProgressReport(decodeWire(progressReportSchema, body).receivedBytes)) {
       this.#progressReportCount++

@@ -30,6 +30,7 @@ import {
   type ProofTranscript,
   WRONG_SECRET_CLOSE_REASON,
 } from './peer-proof.ts'
+import { checkCallerRelease } from './release-check.ts'
 import type { Call, Router } from './router.ts'
 import type { Channel } from './transport.ts'
 
@@ -69,6 +70,7 @@ export interface AcceptorOptions extends PeerIdentity {
 /** A node-to-node handshake in which the connecting node has yet to prove the cluster secret. */
 interface PendingClaim extends ProofTranscript {
   readonly history: PeerHistory
+  readonly software: string
 }
 
 export type Acceptor = (channel: Channel, listenerName?: string | null) => Connection
@@ -143,13 +145,14 @@ function handleHello(context: HandshakeCallContext<typeof hello>): HelloResponse
     { claimantName: `Node ${options.nodeId}`, clusterId },
     { claimantName: caller, clusterId: request.clusterId },
   )
+  if (peer === null) checkCallerRelease(request.software, null)
   const proof = peer === null ? null : handlePeerIdentityClaim(context, peer, clusterId)
   if (proof === null) options.admission?.checkHello(connection, request.logsIn)
   if (proof !== null || request.logsIn) connection.awaitAuthentication()
   else connection.admit()
   if (peer !== null && proof !== null) {
     const history = { nodeId: peer.nodeId, clusterId: request.clusterId, recoveryId: peer.recoveryId ?? null }
-    claims.set(connection, { ...proof.transcript, history })
+    claims.set(connection, { ...proof.transcript, history, software: request.software })
     options.history?.track(connection, history)
   }
   const recoveryId = options.history?.recoveryId
@@ -224,8 +227,10 @@ function verifyClusterSecretProof(
     if (voters) return { voters }
     throw refusal
   }
-  options.history?.onCallerAdmitted(transcript.history)
   const { nodeId, incarnationId } = transcript.dialer
+  // A node is refused for its release only here, so that it has first learnt from the hello whether its cluster was recovered without it.
+  checkCallerRelease(transcript.software, nodeId)
+  options.history?.onCallerAdmitted(transcript.history)
   connection.admitPeer({ nodeId, incarnationId })
   return {}
 }

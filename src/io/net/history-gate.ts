@@ -1,9 +1,7 @@
 // A forced recovery (`vltava cluster recover`) starts a new history of a cluster under the same cluster id. Each node knows the id of the
 // last recovery that it belongs to. This gate keeps the nodes from before a recovery apart from those of the recovered cluster.
 // In the handshake, both nodes state their recovery id. A node that dials a node of a later recovery adopts that id if it has not joined a
-// cluster yet. Otherwise it learns that it is superseded, and stops; if the recovered cluster lists it as a standby, it may rejoin. The
-// gate acts on both ends, so it also refuses a node of an older release, which sends no recovery id.
-import { describeCopy } from '../../formats/protocol/describe-copy.ts'
+// cluster yet. Otherwise it learns that it is superseded, and stops; if the recovered cluster lists it as a standby, it may rejoin.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
@@ -112,9 +110,8 @@ export class HistoryGate {
     if (relation === 'superseded')
       await onSuperseded({ recoveryId: peer.recoveryId!, by, reason: error.message }, askToRejoin)
     // The dialed node is the old one. Finish the handshake, because that node can report the recovery only once this node has proved the
-    // cluster secret. Skip a release without describe-copy, which would not report it, and might admit this node.
-    else if (compareHistories(peer, own()) === 'superseded' && connection.supports(describeCopy))
-      await askToRejoin().catch(() => null)
+    // cluster secret.
+    else if (compareHistories(peer, own()) === 'superseded') await askToRejoin().catch(() => null)
     throw error
   }
 

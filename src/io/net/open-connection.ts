@@ -7,7 +7,6 @@ import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { authenticate, CLIENT_ID_DEFAULT, hello } from '../../formats/protocol/hello.ts'
-import { logIn } from '../../formats/protocol/security/login.ts'
 import { encodeBody } from '../../formats/protocol/wire/codec.ts'
 import { encodeFrame, FRAME_KIND } from '../../formats/protocol/wire/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -23,6 +22,7 @@ import {
   type ProofTranscript,
   WRONG_SECRET_CLOSE_REASON,
 } from './peer-proof.ts'
+import { checkServerRelease } from './release-check.ts'
 import { FIRST_CORRELATION_ID } from './request-table.ts'
 import type { Router } from './router.ts'
 import type { Transport } from './transport.ts'
@@ -73,7 +73,8 @@ export interface OpenedConnection {
 /**
  * Connects and performs the handshake. A peer also exchanges proofs of the cluster secret.
  * @throws VltavaError CONNECTION_FAILED (unreachable, timeout, not a Vltava node); INCONSISTENT_CLUSTER_ID; INVALID_REQUEST
- * (unexpected node id); AUTHENTICATION_FAILED (wrong secret); INVALID_ARGUMENT (bad URL or short secret); errors of `logIn`
+ * (unexpected node id); AUTHENTICATION_FAILED (wrong secret); INVALID_ARGUMENT (bad URL or short secret); UNSUPPORTED_VERSION (the node
+ * is too old); errors of `logIn`
  */
 export async function openConnection(options: OpenOptions): Promise<OpenedConnection> {
   const { transport, url, router, clock, log, asPeer, timeoutMs, signal } = options
@@ -140,13 +141,12 @@ async function performHandshake(
   const remote = `node ${server.nodeId} at ${url}`
   checkClusterId({ claimantName: caller, clusterId }, { claimantName: remote, clusterId: server.clusterId })
   connection.setRemoteVersions(new Map(server.apiVersions.map(({ key, version }) => [key, version])))
-  // Skip authentication on a controller-only node: the client rejects such a node with its own error.
-  if (options.logIn !== undefined && server.isBroker) {
-    const detail = `Node ${server.nodeId} at ${url} runs a release without logins. Upgrade it, or connect without a login.`
-    if (!connection.supports(logIn)) throw new VltavaError('SASL_AUTHENTICATION_FAILED', detail)
-    await options.logIn(connection, remainingMs)
+  if (asPeer === null || claim === null) {
+    checkServerRelease(server, url)
+    // Skip authentication on a controller-only node: the client rejects such a node with its own error.
+    if (server.isBroker) await options.logIn?.(connection, remainingMs)
+    return server
   }
-  if (asPeer === null || claim === null) return server
   const transcript = verifyServerProof({ options, asPeer, claim, server })
   const recoveryId = server.proof?.recoveryId ?? null
   const { mac, secret } = asPeer
@@ -156,6 +156,8 @@ async function performHandshake(
     return (await connection.request(authenticate, asking, { timeoutMs: remainingMs() })).body.voters ?? null
   }
   await asPeer.history?.checkDialed(connection, { ...transcript.acceptor, recoveryId, url }, askToRejoin)
+  // This comes after the check of the history, because a node of any release can prove that this one was superseded.
+  checkServerRelease(server, url)
   // Accept peer requests now: the first ones may arrive in the same read as the authenticate response.
   const { nodeId, incarnationId } = transcript.acceptor
   connection.admitPeer({ nodeId, incarnationId })

@@ -7,8 +7,8 @@ import { tlsFailureCause } from './tls.ts'
 const PEERS_MAX = 100
 
 /**
- * Logs peer handshakes that fail permanently: wrong secret, wrong cluster, duplicate node id. Nodes retry several times a second,
- * so each peer and error code is logged only once.
+ * Logs peer handshakes that fail permanently: wrong secret, wrong cluster, duplicate node id, too old a release. Nodes retry several times
+ * a second, so each peer and error code is logged only once.
  */
 export class PeerFailureLog {
   readonly #log: Log
@@ -42,4 +42,5 @@ const PERMANENT_ERRORS: ReadonlySet<string> = new Set([
   'INVALID_REQUEST',
   'INVALID_ARGUMENT',
   'TLS_FAILED',
+  'UNSUPPORTED_VERSION',
 ])

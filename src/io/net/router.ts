@@ -281,7 +281,7 @@ function checkCall(frame: Frame, route: Route | undefined): asserts route is Rou
     const api = API_BY_KEY.get(frame.apiKey)
     const detail =
       api === undefined
-        ? `API ${frame.apiKey} is not known here; this node may run an older version.`
+        ? `API ${frame.apiKey} is not known here. If a later release has it, upgrade this node.`
         : `This node does not serve ${api.name}; a node with the role ${api.servedBy} does.`
     throw new VltavaError('UNSUPPORTED_VERSION', detail)
   }

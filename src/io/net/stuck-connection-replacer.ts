@@ -18,7 +18,7 @@ const CHECK_JITTER_MS = 50
 const PING_TIMEOUT_MIN_MS = 500
 /**
  * The factor by which a replacement connection's ping timeout grows until it is idle. On a slow network a ping queues behind a
- * large message, whose progress an older node or a proxy may hide; that message would otherwise be aborted again and again.
+ * large message, whose progress a proxy may hide; that message would otherwise be aborted again and again.
  */
 const PING_TIMEOUT_GROWTH_FACTOR = 4
 /** A timer that fires this late means that the process was paused, so measured delays are invalid. */
@@ -157,14 +157,13 @@ class ConnectionLivenessChecker {
 
   /**
    * Pings a connection that expects a response and has shown no activity since the last check. If it stays silent for the ping timeout,
-   * this dials a replacement. A transport that `hidesProgress` is not checked, because its silence may be a large message in transit.
+   * this dials a replacement.
    */
   #checkLiveness(): void {
     const { connection, clock, liveness } = this.#options
     const nowMs = clock.monotonicMs()
     const lateMs = nowMs - this.#checkDueMs
     this.#checkTimer = this.#scheduleCheck()
-    if (liveness.hidesProgress === true) return
     const { sentBytes: sentBytesWhenLastActive, pongs } = liveness
     const activityCount = this.#activityCount
     if (lateMs >= PROCESS_PAUSE_THRESHOLD_MS) this.#excludeProcessPause(lateMs)

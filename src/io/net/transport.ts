@@ -41,8 +41,6 @@ export interface LivenessSignals {
   readonly receivedBytes: number
   readonly sentBytes: number
   readonly pongs: number
-  /** True while `receivedBytes` excludes incomplete messages, so that silence does not imply a dead connection. */
-  readonly hidesProgress?: boolean
   /** Sends a ping. The ping and its pong both queue behind earlier messages. */
   ping(): void
 }

@@ -30,11 +30,7 @@ export function missingListenerWarnings(
       listener.protocol === 'kafka'
         ? 'cannot use the partitions there'
         : 'are given the inter-broker address instead'
-    // Even this broker's own listeners are missing from the metadata while a node cannot read the record.
-    const fix =
-      own.listeners === null
-        ? 'Named listeners are shared once all nodes are upgraded; vltava quorum describe lists the older ones.'
-        : `Add ${listener.name} to ${SETTINGS_BY_PROTOCOL[listener.protocol].list} on every broker.`
+    const fix = `Add ${listener.name} to ${SETTINGS_BY_PROTOCOL[listener.protocol].list} on every broker.`
     return [`${who} no ${describeListener(listener)}, so its clients ${effect}. ${fix}`]
   })
 }

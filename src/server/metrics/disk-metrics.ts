@@ -44,7 +44,7 @@ export const DISK_METRICS: readonly MetricDefinition[] = [
   },
   {
     name: 'vltava_compaction_held_back_partitions',
-    help: 'Partitions whose expired tombstones or transaction markers stay, because that replica has not compacted past them. The reason "behind" is routine; "unavailable" is a replica that is down, unreachable or not upgraded.',
+    help: 'Partitions whose expired tombstones or transaction markers stay, because that replica has not compacted past them. The reason "behind" is routine; "unavailable" is a replica that is down or unreachable.',
     type: 'gauge',
     labels: ['replica', 'reason'],
     samples: ({ broker }) =>

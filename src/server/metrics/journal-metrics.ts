@@ -15,11 +15,7 @@ function counter(name: string, help: string, field: keyof JournalStats): MetricD
 }
 
 export const JOURNAL_METRICS: readonly MetricDefinition[] = [
-  gauge(
-    'active',
-    '1 while small appends use the journal; 0 if it is off, waits for an upgrade, or lacks disk space.',
-    'isActive',
-  ),
+  gauge('active', '1 while small appends use the journal; 0 if it is off or lacks disk space.', 'isActive'),
   gauge('size_bytes', 'The capacity of the journal.', 'sizeBytes'),
   gauge('used_bytes', 'The part of the journal that no checkpoint has freed yet.', 'usedBytes'),
   counter('writes', 'Writes to the journal, each shared by the small appends of one round.', 'rounds'),

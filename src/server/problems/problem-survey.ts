@@ -114,7 +114,7 @@ function measurements(
 }
 
 /**
- * Asks the voters that are no brokers for their problems. It ignores one that is silent or too old, which the check of the quorum reports.
+ * Asks the voters that are no brokers for their problems. It ignores one that is silent, which the check of the quorum reports.
  */
 async function queryControllers(
   { image, services }: BrokerNode,

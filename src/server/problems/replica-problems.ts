@@ -184,7 +184,7 @@ function adviceFor(topic: TopicImage): string {
   if (isRequested(topic))
     return 'The cluster was smaller for a time, or the change was cancelled. Add the replicas.'
   return (
-    'The cluster was smaller when they were made, or an earlier release made them and did not record why. Add replicas. ' +
+    'The cluster was smaller when they were made, or the metadata does not record why they have so few. Add replicas. ' +
     'If fewer are intended, give that number to the same command, which records it.'
   )
 }

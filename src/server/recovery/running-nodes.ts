@@ -55,7 +55,8 @@ export async function findRunningNodes(
       )
       return { nodeId, recoveryCount: helloResponse.recoveryCount ?? null, copy }
     } catch (error) {
-      if (!(error instanceof VltavaError)) throw error
+      // A node that is too old to be asked must be stopped, which its refusal says.
+      if (!(error instanceof VltavaError) || error.code === 'UNSUPPORTED_VERSION') throw error
       // A server that demands a certificate is running all the same.
       const isTlsFailure = error.code === 'TLS_FAILED' || tlsFailureCause(error) !== null
       const isAbsent = !isTlsFailure && ['CONNECTION_FAILED', 'INCONSISTENT_CLUSTER_ID'].includes(error.code)
@@ -69,7 +70,6 @@ async function askForCopy(open: Open, prepareLogIn: Asker['prepareLogIn']): Prom
   let opened: OpenedConnection | undefined
   try {
     opened = await open(await prepareLogIn?.())
-    if (!opened.connection.supports(describeCopy)) return 'it runs an older release'
     return (await opened.connection.request(describeCopy, {}, { timeoutMs: TIMEOUT_MS })).body
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error

@@ -29,7 +29,7 @@ export const FAULT_NAMES = [
 
 export type FaultName = (typeof FAULT_NAMES)[number]
 
-/** Older names for two of the faults. `vltava chaos run` prints these, and accepts both spellings. */
+/** Short names for two of the faults. `vltava chaos run` prints these, and accepts both spellings. */
 export const FAULT_ALIASES = { break: 'reset', 'slow-link': 'slow' } as const
 
 export type FaultAlias = (typeof FAULT_ALIASES)[keyof typeof FAULT_ALIASES]

@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { describeConfigs } from '../../../src/formats/protocol/configs.ts'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { produce } from '../../../src/formats/protocol/produce.ts'
 import { createTopic } from '../../../src/formats/protocol/topics.ts'
@@ -231,19 +230,6 @@ describe('connection', () => {
     await expect(answer).rejects.toMatchObject({ code: 'MESSAGE_TOO_LARGE', definite: true })
     expect(() => connection.notify(produce, produceBody, payload)).toThrow(VltavaError)
     expect([connection.isOpen, connection.requestsInFlight, channel.sent.length]).toEqual([true, 0, 0])
-  })
-
-  it('versions: a request that the older version cannot express -> is not sent, and the error says why', async () => {
-    connection.setRemoteVersions(new Map([[describeConfigs.key, 0]]))
-    const refused = connection.request(
-      describeConfigs,
-      { resource: 'group', name: 'g' },
-      { timeoutMs: 1_000 },
-    )
-    await expect(refused).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION', definite: true })
-    await expect(refused).rejects.toThrow('runs an older release')
-    connection.notify(describeConfigs, { resource: 'topic', name: 't' })
-    expect(channel.takeFrames().map(({ apiVersion }) => apiVersion)).toEqual([0])
   })
 
   it('versions: what the other end does not know is not asked, older versions are spoken', async () => {

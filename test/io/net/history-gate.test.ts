@@ -1,5 +1,5 @@
-import { describe, expect, it, vi } from 'vitest'
-import { Connection } from '../../../src/io/net/connection.ts'
+import { describe, expect, it } from 'vitest'
+import type { Connection } from '../../../src/io/net/connection.ts'
 import { HistoryGate } from '../../../src/io/net/history-gate.ts'
 import { MemoryNetwork } from '../../../src/io/net/memory-transport.ts'
 import { openConnection } from '../../../src/io/net/open-connection.ts'
@@ -11,7 +11,6 @@ import { CLUSTER, OTHER_SECRET, openOptions, peerCredentials, SECRET, testNode }
 const HISTORIES = {
   empty: { clusterId: null, recoveryId: null },
   old: { clusterId: CLUSTER, recoveryId: null },
-  'old release': { clusterId: CLUSTER, recoveryId: null },
   recovered: { clusterId: CLUSTER, recoveryId: '1-000000000000000a' },
   rival: { clusterId: CLUSTER, recoveryId: '1-000000000000000b' },
   'recovered twice': { clusterId: CLUSTER, recoveryId: '2-000000000000000c' },
@@ -31,14 +30,19 @@ class World {
       adopt: (recoveryId) => Promise.resolve(void Object.assign(state, { recoveryId })),
       onSuperseded: () => void Object.assign(state, { hasStopped: true }),
     })
-    const history = kind === 'old release' ? {} : { history: gate }
     const { clusterId } = state
-    const { onChannel, connections } = testNode({ clock: this.#clock, nodeId, clusterId, secret, ...history })
+    const { onChannel, connections } = testNode({
+      clock: this.#clock,
+      nodeId,
+      clusterId,
+      secret,
+      history: gate,
+    })
     await this.#network.listen({ host: `node-${nodeId}`, port: 1, onChannel })
-    const dial = async (expectedNodeId: number): Promise<Connection | Error> => {
+    const dial = async (expectedNodeId: number, software = 'vltava test'): Promise<Connection | Error> => {
       const base = { clock: this.#clock, transport: this.#network, url: `ws://node-${expectedNodeId}:1` }
-      const asPeer = peerCredentials({ nodeId, expectedNodeId, ...history })
-      const opened = openConnection(openOptions(base, { clusterId, asPeer })).then(
+      const asPeer = peerCredentials({ nodeId, expectedNodeId, history: gate })
+      const opened = openConnection(openOptions(base, { clusterId, asPeer, software })).then(
         ({ connection }) => connection,
         (error: Error) => error,
       )
@@ -51,7 +55,6 @@ class World {
 
 describe('the handshake after a forced recovery', () => {
   it.each<[Kind, Kind, string]>([
-    ['old', 'old release', 'connected'],
     ['recovered', 'recovered', 'connected'],
     ['recovered', 'empty', 'connected'],
     ['empty', 'recovered', 'connected'],
@@ -59,20 +62,13 @@ describe('the handshake after a forced recovery', () => {
     ['old', 'recovered', 'stops'],
     ['recovered', 'recovered twice', 'stops'],
     ['recovered', 'old', 'refused'],
-    ['recovered', 'old release', 'refused'],
-    ['old release', 'recovered', 'refused'],
     ['recovered', 'rival', 'refused'],
     ['joining', 'old', 'refused'],
     ['old', 'joining', 'refused'],
   ])('%s dials %s -> %s', async (dialerKind, acceptorKind, expected) => {
     const world = new World()
     const [dialer, acceptor] = [await world.node(1, dialerKind), await world.node(2, acceptorKind)]
-    // A release without the gate lacks the newer APIs too.
-    const supports = vi
-      .spyOn(Connection.prototype, 'supports')
-      .mockReturnValue(acceptorKind !== 'old release')
     const result = await dialer.dial(2)
-    supports.mockRestore()
     const isRefused = result instanceof Error
     expect(dialer.state.hasStopped ? 'stops' : isRefused ? 'refused' : 'connected').toBe(expected)
     expect(acceptor.connections[0]!.identity === null).toBe(isRefused)
@@ -88,9 +84,17 @@ describe('the handshake after a forced recovery', () => {
     expect(old.state.hasStopped).toBe(false)
   })
 
+  it('an old node whose release is too old dials a recovered one -> it still learns of the recovery, and stops', async () => {
+    const world = new World()
+    const old = await world.node(1, 'old')
+    await world.node(2, 'recovered')
+    await old.dial(2, 'vltava/0.5.0')
+    expect(old.state.hasStopped).toBe(true)
+  })
+
   it('an empty node meets an old one first, then the survivor -> it drops the old one in both directions', async () => {
     const world = new World()
-    const [empty, old] = [await world.node(1, 'empty'), await world.node(2, 'old release')]
+    const [empty, old] = [await world.node(1, 'empty'), await world.node(2, 'old')]
     await world.node(3, 'recovered')
     const connections = [await empty.dial(2), await old.dial(1), await empty.dial(3)] as Connection[]
     expect(connections.map(({ isOpen }) => isOpen)).toEqual([false, false, true])

@@ -15,7 +15,6 @@ const TIMEOUT_MS = 2_000
 const STEP_MS = 100
 const RESPONSE = { kind: FRAME_KIND.response, apiKey: listOffsets.key, body: [[]] }
 const CONTROL = { kind: FRAME_KIND.response, apiKey: CONTROL_MESSAGE_API_KEY }
-const UNSUPPORTED_VERSION = 35
 
 function setUp(platform: 'Node' | 'a browser' = 'Node') {
   const clock = new TestClock()
@@ -67,7 +66,6 @@ describe('the deadline of a request on a link', () => {
 
   it.each([
     ['the pong', { ...CONTROL, body: [0] }],
-    ['the refusal of the ping by an older node', { ...CONTROL, errorCode: UNSUPPORTED_VERSION, body: '' }],
     ['the response to a later request', RESPONSE],
   ])('never answered while other responses flow -> fails when %s overtakes it', async (_what, frame) => {
     const { request, during, download, channel, clock, lastId } = setUp()
@@ -143,19 +141,6 @@ describe('chunks', () => {
       }
       await browser.clock.rest()
       expect(payload.equals(waiting.value.payload)).toBe(true)
-    },
-  )
-
-  it.each([
-    [0, false],
-    [UNSUPPORTED_VERSION, true],
-  ])(
-    'a broker answers the first ping with code %i -> a browser is blind to progress: %s',
-    (errorCode, isBlind) => {
-      const { connection, channel, lastId } = setUp('a browser')
-      connection.handshakeCompleted()
-      channel.deliver({ ...CONTROL, errorCode, correlationId: lastId(), body: [0] })
-      expect(connection.liveness!.hidesProgress).toBe(isBlind)
     },
   )
 })

@@ -26,7 +26,7 @@ class Uplink {
   isOpen = true
   requestsInFlight = 0
   responseCount = 1
-  /** The other end is an older node, which reports no progress. */
+  /** No progress is reported, as behind a proxy that buffers whole messages. */
   readonly progressReportCount = 0
 
   constructor(clock: TestClock) {

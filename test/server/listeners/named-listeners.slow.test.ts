@@ -10,7 +10,6 @@ import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { SUBPROTOCOL } from '../../../src/io/net/transport.ts'
 import { KAFKA_ERRORS } from '../../../src/kafka/serving/kafka-errors.ts'
 import { formatKafkaAddress } from '../../../src/model/kafka-address.ts'
-import { JOURNAL_METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import type { ConfigSource } from '../../../src/server/config-sources.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { batchOf, record } from '../../formats/record/batches.ts'
@@ -148,16 +147,10 @@ describe('a broker with the settings of a single listener beside one with two', 
 })
 
 describe('the metadata', () => {
-  it('a cluster without named listeners -> nothing that the previous release cannot read', async () => {
-    const [one] = await startPair({ 'auto.finalize': 'never' })
-    expect(one.broker!.image.metadataVersion).toBeLessThanOrEqual(JOURNAL_METADATA_VERSION)
-  })
-
-  it('a single node with named listeners -> nothing either, and each client gets its own listener', async () => {
-    const server = await fixture.start({ ...TWO_LISTENERS, 'auto.finalize': 'never' }, { secret: null })
+  it('a single node with named listeners -> each client gets its own listener', async () => {
+    const server = await fixture.start(TWO_LISTENERS, { secret: null })
     const { address } = listenerOf(server, 'native', 'EXTERNAL')
     expect(await brokerUrls(address)).toEqual([address])
-    expect(server.broker!.image.metadataVersion).toBeLessThanOrEqual(JOURNAL_METADATA_VERSION)
   })
 })
 

@@ -25,7 +25,7 @@ export class TlsDialer {
       secureContext: this.#cachedContext.context,
       // RFC 6066 does not allow an IP address in SNI.
       ...(nodeNet().isIP(name) === 0 && credentials?.servername !== '' ? { servername: name } : {}),
-      // NODE_TLS_REJECT_UNAUTHORIZED=0 affects only clients without TLS options, as in release 0.1.0.
+      // NODE_TLS_REJECT_UNAUTHORIZED=0 affects only clients without TLS options.
       ...(credentials === undefined ? {} : { rejectUnauthorized: credentials.skipsVerification !== true }),
     })
     return { socket, tcp }

@@ -46,11 +46,6 @@ export class Relays {
   transportTo(nodeId: NodeId, carrier: Connection): Transport {
     return {
       connect: async (url, { timeoutMs }) => {
-        if (!carrier.supports(openRelay))
-          throw new VltavaError(
-            'CONNECTION_FAILED',
-            `${carrier.remoteAddress} runs a release without relays.`,
-          )
         const relayId = this.#nextRelayId++
         const channel = this.#add(carrier, relayId, url)
         try {
