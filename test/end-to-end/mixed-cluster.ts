@@ -116,16 +116,24 @@ export class MixedCluster {
     return `${how}: ${this.logOf(id).slice(-3).join('\n')}`
   }
 
-  async whenReady(id: number): Promise<void> {
-    const { port } = this.#node(id)
-    await until(
-      `node ${id} is ready`,
-      async () => {
-        const answer = await fetch(`http://127.0.0.1:${port}/readyz`).catch(() => null)
-        return answer?.status === 200 ? true : null
-      },
-      STEP_WAIT,
-    )
+  whenReady(id: number): Promise<void> {
+    return this.#whenOk(id, '/readyz')
+  }
+
+  whenListening(id: number): Promise<void> {
+    return this.#whenOk(id, '/healthz')
+  }
+
+  async #whenOk(id: number, path: string): Promise<void> {
+    const url = `http://127.0.0.1:${this.#node(id).port}${path}`
+    const isOk = async () => (await fetch(url).catch(() => null))?.status === 200 || null
+    await until(`${path} of node ${id} succeeds`, isOk, STEP_WAIT)
+  }
+
+  /** @returns the first line of the node's log that has the text */
+  whenLogged(id: number, text: string): Promise<string> {
+    const find = async () => this.logOf(id).find((line) => line.includes(text)) ?? null
+    return until(`node ${id} has logged ${text}`, find, STEP_WAIT)
   }
 
   /** The output of a command of a release; it must succeed. */

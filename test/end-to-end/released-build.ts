@@ -5,8 +5,8 @@ import { isAbsolute, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 
-/** The commit of 0.5.0. */
-export const LAST_RELEASE = '7b530254d002c2bf6ceff015d3641d43b0983e4a'
+/** The commit of 0.6.0. */
+export const LAST_RELEASE = 'bae08e2e949e871587e9cf807b6af2e4e612d8e3'
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
 /** Inside of the checkout, so that the packages of this one are found. */

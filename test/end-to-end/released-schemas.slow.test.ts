@@ -10,6 +10,9 @@ import { buildRelease, hasCommit, LAST_RELEASE } from './released-build.ts'
 
 const SOURCE = fileURLToPath(new URL('../../src', import.meta.url))
 
+/** The `enable-` requests. A node of the last release sends them only below the metadata version to which every cluster is migrated. */
+const REMOVED_APIS = /^API (153|156|215)\./
+
 /** Bundles the modules that define schemas, so that it can also reach the constants that they do not export. */
 async function loadConstants(source: string, bundle: string): Promise<[string, Record<string, unknown>][]> {
   const files = readdirSync(source, { recursive: true, encoding: 'utf8' })
@@ -64,6 +67,7 @@ it.skipIf(!hasCommit(LAST_RELEASE))('every schema of the last release: has only 
   const problems = [...released].flatMap(([name, doc]) => {
     const now = present.get(name)
     if (now !== undefined) return [...breakingChanges(doc, now, name)]
+    if (REMOVED_APIS.test(name)) return []
     const isRenamed = added.some(([, other]) => [...breakingChanges(doc, other, name)].length === 0)
     return isRenamed && !name.startsWith('API') ? [] : [`${name}: removed`]
   })
