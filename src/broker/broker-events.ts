@@ -2,7 +2,6 @@
 // image is *fetched* when it arrives from the controller, and *published* when clients may see it. In between, the partitions
 // get a short time to take the roles that the image gives them.
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'
-import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import type { WholeBroker } from './add-features.ts'
 import type { BrokerEvents } from './wiring.ts'
 
@@ -17,7 +16,7 @@ export function handleEvents(broker: WholeBroker, isReady: () => boolean): Broke
     onRolesChanged,
     onImageFetched({ after, deletedTopics }) {
       directory.raiseMetadataVersion(after.metadataVersion)
-      if (after.metadataVersion >= JOURNAL_METADATA_VERSION) directory.enableJournal().catch(() => {})
+      directory.enableJournal().catch(() => {})
       for (const topicId of deletedTopics) {
         registry.recordTopicDeletion(topicId)
         counters.forget(topicId)

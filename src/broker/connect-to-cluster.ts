@@ -73,6 +73,7 @@ export function connectToCluster(options: BrokerNodeOptions, late: LateBinding):
     tasks: tasks.child(),
     prober,
     previousRun,
+    image: () => metadataFollower.image,
     registry: () => late.get().registry,
     appliedMetadata: () => options.metadataCheckpoint.position ?? undefined,
     standbyReport: () => late.get().standby.keeper.report,

@@ -14,7 +14,6 @@ import {
 } from '../core/metadata/decisions/decide-broker-removal.ts'
 import { decideChangeTopic } from '../core/metadata/decisions/decide-change-topic.ts'
 import {
-  decideEnableShareGroups,
   decideOffsetsTopic,
   decideTimersTopic,
   decideTransactionsTopic,
@@ -26,7 +25,6 @@ import {
   type PlacementContext,
 } from '../core/metadata/decisions/decide-create-topic.ts'
 import { decideDeleteTopic } from '../core/metadata/decisions/decide-delete-topic.ts'
-import { decideEnableFeature } from '../core/metadata/decisions/decide-feature-gate.ts'
 import { decideKeyCheckReport } from '../core/metadata/decisions/decide-key-check.ts'
 import { decideReassign } from '../core/metadata/decisions/decide-reassign.ts'
 import { decideReplicaRole } from '../core/metadata/decisions/decide-replica-role.ts'
@@ -44,10 +42,6 @@ import { wireErrorOrNone } from '../formats/protocol/error-schema.ts'
 import type { createOffsetsTopic } from '../formats/protocol/groups/group-admin.ts'
 import type { reportKeyCheck } from '../formats/protocol/keys/report-key-check.ts'
 import type { readMetadataLog } from '../formats/protocol/metadata-log.ts'
-import type {
-  enableJobControls,
-  enableShareGroups,
-} from '../formats/protocol/queues/share-group-peer-apis.ts'
 import type { alterPartitionReassignments, listPartitionReassignments } from '../formats/protocol/reassign.ts'
 import type { changeReplicaRole } from '../formats/protocol/replica-role.ts'
 import type { createTimersTopic } from '../formats/protocol/timers/timers.ts'
@@ -57,7 +51,6 @@ import type { electUncleanLeaders, planUncleanElections } from '../formats/proto
 import type { Call } from '../io/net/router.ts'
 import { VltavaError } from '../model/errors.ts'
 import { CONFIG_REFUSAL_LINES_MAX, PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
-import type { FeatureGate } from '../model/metadata-format-changes.ts'
 import type { Controller, DecideCommand } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
 import { withoutCredentials } from './credential-secrecy.ts'
@@ -113,19 +106,8 @@ export class AdminHandlers {
     return this.#run(body, (context) => decideTransactionsTopic(this.#placementContext(context), body))
   }
 
-  enableFeature(
-    gate: FeatureGate,
-    { body }: Call<typeof enableJobControls>,
-  ): Reply<typeof enableJobControls> {
-    return this.#run(body, (context) => decideEnableFeature(context, gate))
-  }
-
   reportKeyCheck({ body }: Call<typeof reportKeyCheck>): Reply<typeof reportKeyCheck> {
     return this.#run(body, (context) => decideKeyCheckReport(context, body))
-  }
-
-  enableShareGroups({ body }: Call<typeof enableShareGroups>): Reply<typeof enableShareGroups> {
-    return this.#run(body, decideEnableShareGroups)
   }
 
   createTimersTopic({ body }: Call<typeof createTimersTopic>): Reply<typeof createTimersTopic> {

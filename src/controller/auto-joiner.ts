@@ -16,7 +16,7 @@ import {
 } from '../core/metadata/decisions/decide-auto-join.ts'
 import { hasVote } from '../core/metadata/vote-changes.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { DirectoryId, NodeId } from '../model/ids.ts'
+import type { DirectoryId } from '../model/ids.ts'
 import { QUORUM_MEMBERS_MAX } from '../model/limits.ts'
 import type { Controller } from './controller.ts'
 import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
@@ -88,10 +88,7 @@ export class AutoJoiner {
 
   /** The controllers that have no vote in the committed metadata, each with the reason. */
   nonVoters(): readonly NonVoter[] {
-    const { controller } = this.#options
-    const nodesBelowVersion = (version: number): readonly NodeId[] =>
-      controller.nodesBelowMetadataVersion(version)
-    return nonVotersOf({ image: controller.image, nodesBelowVersion }, this.observe())
+    return nonVotersOf(this.#options.controller.image, this.observe())
   }
 
   #isSilent(directoryId: DirectoryId): boolean {

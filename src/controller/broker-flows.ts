@@ -6,10 +6,8 @@ import {
   type AlterPartitionResult,
   decideAlterPartition,
 } from '../core/metadata/decisions/decide-alter-partition.ts'
-import { enableJournalRecords } from '../core/metadata/decisions/decide-enable-journal.ts'
 import { autoFinalizeRecords } from '../core/metadata/decisions/decide-finalize.ts'
 import { decideHeartbeat } from '../core/metadata/decisions/decide-heartbeat.ts'
-import { comparesLogsOnSuspicion } from '../core/metadata/decisions/decide-log-comparison.ts'
 import { decideProducerIds } from '../core/metadata/decisions/decide-producer-ids.ts'
 import { decideRegisterBroker } from '../core/metadata/decisions/decide-register-broker.ts'
 import { checkMetadataVersion } from '../core/metadata/readable-records.ts'
@@ -79,10 +77,9 @@ export class BrokerHandlers {
   }
 
   /**
-   * Renews the broker's session, and commits what its report changes, such as its fencing. The same batch enables the journal or finalizes
-   * an upgrade, if that is due. A standby gets the controller's clock, by which its next report is dated.
-   * `logConflicts` names partitions whose leader lacks records of another replica. The controller can then stop the partition and compare
-   * the logs. `comparesLogs` tells the broker whether it does so on a leader's mere suspicion, which requires that every node supports it.
+   * Renews the broker's session, and commits what its report changes, such as its fencing. The same batch finalizes an upgrade, if
+   * that is due. A standby gets the controller's clock, by which its next report is dated. `logConflicts` names partitions whose leader
+   * lacks records of another replica. The controller can then stop the partition and compare the logs.
    */
   async brokerHeartbeat({ body, connection }: Call<typeof brokerHeartbeat>): Reply<typeof brokerHeartbeat> {
     const { controller } = this.#options
@@ -103,14 +100,9 @@ export class BrokerHandlers {
       const { records } =
         sessions === null || decision.records.length > 0 ? decision : sessions.leaderHandover.decide(context)
       return {
-        records: [
-          ...records,
-          ...(body.wantsJournal ? enableJournalRecords(context) : []),
-          ...autoFinalizeRecords(context, this.#options.autoFinalize),
-        ],
-        response: body.logConflicts
-          ? { ...decision.response, comparesLogs: comparesLogsOnSuspicion(context) }
-          : decision.response,
+        records: [...records, ...autoFinalizeRecords(context, this.#options.autoFinalize)],
+        // A broker of 0.6.0 makes no follower wait for a comparison unless `comparesLogs` is set.
+        response: body.logConflicts ? { ...decision.response, comparesLogs: true } : decision.response,
       }
     }
     // The defaults are proposed first, so that a broker that this heartbeat unfences never serves without them.

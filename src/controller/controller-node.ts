@@ -11,7 +11,6 @@ import { deferred } from '../base/async/deferred.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'
 import type { AuthorizerConfig } from '../core/metadata/security/access-decision.ts'
-import { hasVote } from '../core/metadata/vote-changes.ts'
 import { alterPartition } from '../formats/protocol/alter-partition.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'
 import {
@@ -24,11 +23,9 @@ import { cordonBroker, unregisterBroker } from '../formats/protocol/broker-remov
 import { alterConfigs } from '../formats/protocol/configs.ts'
 import { electLeaders } from '../formats/protocol/elect-leaders.ts'
 import { createOffsetsTopic } from '../formats/protocol/groups/group-admin.ts'
-import { enableKeyIndex } from '../formats/protocol/keys/enable-key-index.ts'
 import { reportKeyCheck } from '../formats/protocol/keys/report-key-check.ts'
 import { readMetadataLog } from '../formats/protocol/metadata-log.ts'
 import { allocateProducerIds } from '../formats/protocol/produce.ts'
-import { enableJobControls, enableShareGroups } from '../formats/protocol/queues/share-group-peer-apis.ts'
 import { findController, quorumProbe, raftMessage } from '../formats/protocol/quorum.ts'
 import {
   addVoter,
@@ -99,7 +96,6 @@ export class ControllerNode {
   readonly #clusterFormed = deferred<ClusterId>()
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #voter: Voter | null = null
-  #formationWrite: Promise<void> = Promise.resolve()
   #storedLogOpened: Promise<void> = Promise.resolve()
   #isDirectoryLoaded = false
   #hadClusterIdAtStart = false
@@ -226,7 +222,6 @@ export class ControllerNode {
     await this.#formationTasks.stop()
     await this.#voter?.stop()
     this.tasks.cancel()
-    await this.#formationWrite
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
@@ -258,10 +253,7 @@ export class ControllerNode {
     router.handle(fetchSnapshot, (call) => brokers().fetchSnapshot(call))
     router.handle(createTopic, (call) => admin().createTopic(call))
     router.handle(createOffsetsTopic, (call) => admin().createOffsetsTopic(call))
-    router.handle(enableShareGroups, (call) => admin().enableShareGroups(call))
-    router.handle(enableJobControls, (call) => admin().enableFeature('job-controls-enabled', call))
     router.handle(reportKeyCheck, (call) => admin().reportKeyCheck(call))
-    router.handle(enableKeyIndex, (call) => admin().enableFeature('key-index-enabled', call))
     router.handle(createTransactionsTopic, (call) => admin().createTransactionsTopic(call))
     router.handle(createTimersTopic, (call) => admin().createTimersTopic(call))
     router.handle(createPartitions, (call) => admin().createPartitions(call))
@@ -366,25 +358,9 @@ export class ControllerNode {
     voter.controller.onImage(restrictDirectoryIfUsersExist(this.#options, metadataPathOf(directory)))
     voter.controller.onImage((image) => {
       directory.raiseMetadataVersion(image.metadataVersion)
-      this.#endNewcomerStatusIfDue(image)
       for (const listener of [...this.#imageListeners]) listener(image)
     })
     return voter
-  }
-
-  /**
-   * Durably ends the newcomer status if this node has a vote for which the metadata has no entry in `voteChanges`, as when an earlier
-   * release gave it. If an operator later removed that vote without an entry too, the node would look new, and get a vote again by itself.
-   */
-  #endNewcomerStatusIfDue(image: ClusterImage): void {
-    const { nodeId, log } = this.#options
-    if (this.#stopped || this.#formation.membership?.isNewcomer !== true || image.voteChanges.has(nodeId))
-      return
-    if (!hasVote(image, { nodeId, directoryId: this.voterDirectoryId })) return
-    // After a failure, the next start tries again.
-    this.#formationWrite = this.#formation
-      .endNewcomerStatus()
-      .catch((error: unknown) => log.warn('formation-not-updated', { error }))
   }
 }
 

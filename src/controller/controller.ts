@@ -22,7 +22,6 @@ import type { Decision, DecisionContext } from '../core/metadata/decisions/decis
 import { applyBatch } from '../core/metadata/image-apply.ts'
 import { type MetadataRecord, metadataBatchSchema } from '../core/metadata/metadata-records.ts'
 import {
-  downgradeRecords,
   inFinalizedFormats,
   nodesBelowMetadataVersion,
   type QuorumMember,
@@ -30,6 +29,7 @@ import {
 import { SpeculativeImage } from '../core/metadata/speculative-image.ts'
 import type { Entry, Snapshot, VoterKey } from '../core/raft/types.ts'
 import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
+import { migrationRecords } from '../migrations/metadata-version.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
@@ -212,6 +212,8 @@ export class Controller implements StateMachine {
    *
    * A refusal, or a response without records, also waits until the speculative image is committed. It may depend on proposed records, and
    * those could still be lost.
+   *
+   * If the stored metadata needs a migration, that is proposed first, as an entry of its own. So no command ever sees unmigrated metadata.
    * @throws VltavaError NOT_CONTROLLER if this node is not the active controller, or stops being it; REQUEST_TIMED_OUT if the commit takes
    * too long. If the records had been proposed by then, they may still take effect.
    */
@@ -219,14 +221,13 @@ export class Controller implements StateMachine {
     const active = this.#activeTermState
     if (active === null) throw this.notControllerError()
     const { speculativeImage, pendingCommands } = active
+    const migration = migrationRecords(speculativeImage.image)
+    if (migration.length > 0) this.#propose(active, { records: migration, response: null })
     let outcome: Decision<Response> | VltavaError
     try {
       const context = this.#decisionContext(speculativeImage)
       const decision = decide(context)
-      // During an upgrade, the records are rewritten in older formats: first for the release to which a rollback is still possible, and
-      // then for the nodes that run an older release. A record that has no such format makes the command fail.
-      const records = inFinalizedFormats(context.image, decision.records)
-      outcome = { ...decision, records: downgradeRecords(records, context.nodesBelowVersion) }
+      outcome = { ...decision, records: inFinalizedFormats(context.image, decision.records) }
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
       outcome = thrown
@@ -238,7 +239,7 @@ export class Controller implements StateMachine {
       offset <= this.#image.metadataOffset
         ? null
         : pendingCommands.waitForCommit({ offset, hasProposedRecords, timeoutMs })
-    if (hasProposedRecords) this.#driver().flush()
+    if (hasProposedRecords || migration.length > 0) this.#driver().flush()
     if (committed !== null) await committed
     if (outcome instanceof VltavaError) throw outcome
     return outcome.response
@@ -304,8 +305,8 @@ export class Controller implements StateMachine {
     const { voterSet, followers } = this.#driver()
     const ids = new Set([...voterSet.ids, ...followers.map(({ id }) => id)])
     ids.delete(own)
-    // A new cluster has no earlier release to roll back to, so by default it starts with the newest metadata version. A voter that is known
-    // to be older prevents that, but a voter that has not connected yet is assumed to be current.
+    // A new cluster has nothing to roll back to, so by default it starts with the newest metadata version. A voter that is known to lack
+    // that version prevents this, but a voter that has not connected yet is assumed to have it.
     const assumed = this.#imageWithUncommitted.clusterId === null ? METADATA_VERSION : null
     return [...ids].map((nodeId) => ({ nodeId, metadataVersion: peers.metadataVersionOf(nodeId) ?? assumed }))
   }

@@ -31,7 +31,7 @@ export interface QuorumMembership {
   readonly voterDirectoryId?: DirectoryId
   /**
    * Whether the directory joined as a learner under a release with auto-join, and has had no vote that the metadata does not record. Absent
-   * means false.
+   * means false, as in the files of releases up to 0.3.0.
    *
    * Auto-join must not give back a vote that an operator has removed. If this is true, any such removal is recorded in the metadata, so
    * auto-join can tell whether it may give the directory a vote.
@@ -71,9 +71,7 @@ export class FormationFile {
   }
 
   async write(membership: QuorumMembership): Promise<void> {
-    const { formation, isVoter, voterDirectoryId, isNewcomer } = membership
-    // An earlier release ignores voterDirectoryId, and would vote under the directory's own id. Storing false keeps it out of the quorum.
-    const takesPart = membership.takesPart && voterDirectoryId === undefined
+    const { formation, isVoter, takesPart, voterDirectoryId, isNewcomer } = membership
     const { clusterId, voters } = formation
     const orderedVoters = voters.map(({ nodeId, directoryId }) => ({ nodeId, directoryId }))
     await this.#file.write({
@@ -104,6 +102,7 @@ export class FormationFile {
       }
       if (fields.voterDirectoryId === undefined) return membership
       const voterDirectoryId = directoryIdSchema.decode(fields.voterDirectoryId, 'voterDirectoryId')
+      // Releases up to 0.6.0 stored `takesPart: false` beside this id.
       return { ...membership, takesPart: true, voterDirectoryId }
     } catch (error) {
       if (!(error instanceof SchemaError)) throw error

@@ -100,20 +100,6 @@ export class ClusterFormation {
     return membership
   }
 
-  /**
-   * Stores that this directory is no longer a newcomer. The metadata normally has a `vote-changed` record for each vote that is given or
-   * taken away. A newcomer is a directory that cannot have lost a vote without such a record, so auto-join may give it a vote unless a
-   * record says that an operator removed it.
-   *
-   * Call this when the directory has got its vote without a record, as happens while nodes of an earlier release are in the cluster. An
-   * operator could then also remove the vote without a record, and auto-join must not undo that.
-   */
-  async endNewcomerStatus(): Promise<void> {
-    if (this.#membership?.isNewcomer !== true) return
-    this.#membership = { ...this.#membership, isNewcomer: false }
-    await this.#file.write(this.#membership)
-  }
-
   /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
   async run(): Promise<QuorumMembership | null> {
     const { environment, callers } = this.#options

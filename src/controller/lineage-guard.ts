@@ -124,13 +124,12 @@ export class LineageGuard {
     return run?.followerTerm === message.term && run.incarnationId === receiver ? undefined : this.summary
   }
 
-  /** Whether Raft may see the message. Earlier releases send no summary; Raft then compares only the terms of committed entries. */
+  /** Whether Raft may see the message. */
   admits(message: Message, sender: IncarnationId, summary: LogSummary | undefined): boolean {
     const { type, from, term } = message
     const run = this.#runOf(from, sender)
     if (type === 'append-response' || type === 'snapshot-response') run.followerTerm = term
     if (summary !== undefined) this.#summaries.set(from, summary)
-    else if (isVoteRequest(message)) this.#summaries.delete(from)
     if (summary !== undefined && isVoteRequest(message)) this.#checkCandidate(from, summary)
     if (!isLeaderMessage(message) || term < this.#options.driver.term || run.leaderTerm === term) return true
     // This is the first message of a leader in its term, so compare the histories. A summary is taken when its message is sent. If it has a

@@ -90,11 +90,10 @@ async function queryBroker(
       }
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
-      if (thrown.code === 'UNSUPPORTED_VERSION') return { brokerEpoch, isTooOld: true, logs }
     }
     pending = pending.filter((query) => !logs.has(keyOf(query)))
     if (pending.length === 0 || leftMs() <= POLL_MS) break
     await tasks.sleep(POLL_MS)
   }
-  return { brokerEpoch, isTooOld: false, logs }
+  return { brokerEpoch, logs }
 }

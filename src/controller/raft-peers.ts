@@ -3,7 +3,6 @@
 // A learner is a controller that follows the Raft log without a vote.
 import type { Timer } from '../base/clock.ts'
 import { type Message, raftMessageSchema } from '../core/raft/messages.ts'
-import type { AnyApi } from '../formats/protocol/api.ts'
 import { raftMessage } from '../formats/protocol/quorum.ts'
 import { backoffMs } from '../io/net/backoff.ts'
 import type { Connection } from '../io/net/connection.ts'
@@ -99,11 +98,6 @@ export class RaftPeers {
 
   metadataVersionOf(nodeId: NodeId): number | null {
     return this.#peerConnections.get(nodeId)?.metadataVersion ?? null
-  }
-
-  /** Whether the node is connected, and runs a release without the API. */
-  lacksApi(nodeId: NodeId, api: AnyApi): boolean {
-    return this.#peerConnections.get(nodeId)?.connection?.supports(api) === false
   }
 
   /** Stops reconnecting. Open connections stay open, since `connectPeer` shares them with other components. */

@@ -36,7 +36,6 @@ import { untrustedRanges } from '../model/object-storage/log-damage.ts'
 import { describeRanges, type OffsetRange } from '../model/object-storage/offset-ranges.ts'
 import type { Controller } from './controller.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
-import type { ReplicaAdjuster } from './replica-adjuster.ts'
 
 const REQUEST_TIMEOUT = { timeoutMs: 10_000 } as const
 const BACKOFF: Backoff = { baseMs: 100, maxMs: 30_000 }
@@ -47,7 +46,6 @@ export interface ReplicaRemovalsOptions {
   readonly environment: ControllerEnvironment
   readonly tasks: TaskScope
   readonly controller: Controller
-  readonly replicaAdjuster: Pick<ReplicaAdjuster, 'isKnownDamaged'>
 }
 
 /** A partition whose reassignment waits only for the check. */
@@ -186,14 +184,9 @@ export class ReplicaRemovals {
     const partition = partitionOf(image, request)!
     // A new replica need not read its records again, because it verified them as it copied them.
     const readsRecords = !addingReplicas(partition).includes(keptId)
-    const kept: KeptLog | null = await this.#poll(keptId, check, (connection) =>
+    const kept: KeptLog = await this.#poll(keptId, check, (connection) =>
       connection.request(verifyReplica, { ...request, readsRecords }, REQUEST_TIMEOUT),
     )
-    // The broker's release cannot verify a log, so only damage that is already known counts.
-    if (kept === null)
-      return this.#options.replicaAdjuster.isKnownDamaged(keptId, request)
-        ? `The log is damaged on broker ${keptId}.`
-        : null
     if (kept.damaged.length === 0 && !partition.remoteLog?.range.manifest) return null
     for (const brokerId of removingReplicas(partition)) {
       const found = isBrokerUnfenced(image.brokers.get(brokerId))
@@ -208,23 +201,18 @@ export class ReplicaRemovals {
     return null
   }
 
-  /** Repeats a request until the broker has its result. Resolves to null if the broker's release lacks the request. */
+  /** Repeats a request until the broker has its result. */
   async #poll<Result>(
     brokerId: NodeId,
     { image, request }: Check,
     send: (connection: Connection) => Promise<{ readonly body: { readonly result: Result | null } }>,
-  ): Promise<Result | null> {
+  ): Promise<Result> {
     const { controller } = this.#options
     while (!this.#tasks.isStopped && isRemovalCheckCurrent(controller.image, image, request)) {
       const connection = controller.sessions?.connectionOf(image.brokers.get(brokerId)!.incarnationId)
       if (!connection) break
-      try {
-        const { result } = (await send(connection)).body
-        if (result !== null) return result
-      } catch (error) {
-        if (error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION') return null
-        throw error
-      }
+      const { result } = (await send(connection)).body
+      if (result !== null) return result
     }
     throw new VltavaError('CONNECTION_LOST', `The check of broker ${brokerId} was interrupted.`)
   }

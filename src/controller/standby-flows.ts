@@ -61,13 +61,12 @@ export function addStandbyHandlers(router: Pick<Router, 'handle'>, options: Stan
  * runs within a command, and so on the active controller, which has sessions.
  */
 function moveFacts({ voter, clock }: StandbyHandlerOptions, image: ClusterImage): MoveFacts {
-  const { controller, autoJoiner, replicaAdjuster, peers } = voter()
+  const { controller, autoJoiner, replicaAdjuster } = voter()
   const { standbyReports, health } = controller.sessions!
   return {
     ...replicaAdjuster.facts(image),
     quorum: autoJoiner.observe(),
     standbys: standbyReports.describe(image, clock.monotonicMs()),
     hasReported: (brokerId) => health.hasReported(brokerId),
-    isOutdated: (nodeId) => peers.lacksApi(nodeId, moveCluster),
   }
 }

@@ -114,7 +114,7 @@ export class Voter {
       brokersExpectedToRegister(image, { uptimeMs: this.#uptimeMs, isNewCluster })
     const replicaAdjuster = new ReplicaAdjuster({ ...parts, clock })
     this.replicaAdjuster = replicaAdjuster
-    this.#replicaRemovals = new ReplicaRemovals({ ...parts, environment, replicaAdjuster })
+    this.#replicaRemovals = new ReplicaRemovals({ ...parts, environment })
     this.adminHandlers = new AdminHandlers({
       ...parts,
       replicaRemovals: this.#replicaRemovals,
@@ -213,7 +213,7 @@ export class Voter {
     const { position } = this.#options.checkpoint
     const lineage = extendLineage(this.controller.lineage, storedLog.entries, environment.cpu)
     // The checkpoint gives the initial commit index, but only if the log still has that entry. The log may have been replaced since, by a
-    // forced recovery or under an earlier release.
+    // forced recovery or by a release up to 0.4.0, which did not maintain the checkpoint.
     const isInLog =
       position !== null && position.term > lineage.base.term && !lacksPosition(lineage, position)
     return new RaftNode({

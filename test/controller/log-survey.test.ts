@@ -9,21 +9,20 @@ import { clusterOf, incarnation, partition, TOPIC, withTopic } from '../core/met
 import { logOf } from '../core/metadata/survey-fixture.ts'
 
 describe('a survey of logs', () => {
-  it('replicas that are late, fail, never finish, or lack the request -> each has its state at the timeout', async () => {
+  it('replicas that are late, fail, never finish, or are not connected -> each has its state at the timeout', async () => {
     const clock = new ManualClock()
-    const replicas = [1, 2, 3, 4, 5]
+    const replicas = [1, 2, 3, 4]
     const image = withTopic(clusterOf(replicas), [{ replicas, isr: [] }])
     const target = { topic: image.topics.get(TOPIC)!, partition: partition(image) }
     const readyAtMs = clock.monotonicMs() + 500
     const respond = (brokerId: number) => {
       const isLate = clock.monotonicMs() < readyAtMs
       if (brokerId === 2 && isLate) return Promise.reject(new VltavaError('CONNECTION_LOST'))
-      if (brokerId === 4) return Promise.reject(new VltavaError('UNSUPPORTED_VERSION'))
       const isPending = isLate || brokerId === 3
       return Promise.resolve({ body: { partitions: [{ isPending, log: isPending ? null : logOf('0:1') }] } })
     }
     const connections = new Map(
-      [1, 2, 3, 4].map((id) => [incarnation(id), { request: () => respond(id) } as unknown as Connection]),
+      [1, 2, 3].map((id) => [incarnation(id), { request: () => respond(id) } as unknown as Connection]),
     )
     const sessions = { connectionOf: (id: string) => connections.get(id) ?? null, isAlive: () => true }
     const tasks = new TaskScope({ clock, process: { fail: () => {} } })
@@ -33,6 +32,6 @@ describe('a survey of logs', () => {
       clock.advance(50)
     }
     const states = replicaLogs(image, target, await survey).map(({ state }) => state)
-    expect(states).toEqual(['reported', 'reported', 'silent', 'too-old', 'silent'])
+    expect(states).toEqual(['reported', 'reported', 'silent', 'silent'])
   })
 })

@@ -4,13 +4,13 @@ import { StaticDefaultsAdopter } from '../../src/controller/defaults/static-defa
 import type { Decision, DecisionContext } from '../../src/core/metadata/decisions/decision.ts'
 import { clusterOf, contextOf, decided, epochOf } from '../core/metadata/cluster-fixture.ts'
 
-function twoBrokers(outdated: number[] = []) {
+function twoBrokers() {
   const warnings: unknown[] = []
   const controller = {
     image: clusterOf([1, 2]),
     activeTerm: 1,
     async run<Response>(decide: (context: DecisionContext) => Decision<Response>): Promise<Response> {
-      const decision = decide({ ...contextOf(this.image), nodesBelowVersion: () => outdated })
+      const decision = decide(contextOf(this.image))
       this.image = decided(this.image, decision)
       return decision.response
     },
@@ -46,15 +46,5 @@ describe('static topic defaults in heartbeats', () => {
     expect(adopted()).toEqual(['1'])
     for (const brokerId of [1, 2]) await heartbeat(brokerId, null)
     expect(adopted()).toEqual([])
-  })
-
-  it('an older controller node -> the heartbeat succeeds, and the default waits for the upgrade', async () => {
-    const outdated = [9]
-    const { heartbeat, warnings, adopted } = twoBrokers(outdated)
-    for (const brokerId of [1, 2]) await heartbeat(brokerId, '1')
-    expect([adopted(), warnings.at(-1)]).toEqual([[], expect.stringContaining('first: 9')])
-    outdated.pop()
-    await heartbeat(1, '1')
-    expect(adopted()).toEqual(['1'])
   })
 })

@@ -22,6 +22,7 @@ const BELOW_SHELLS = [
   ...FOUNDATION,
   ...FORMATS,
   ...CORES,
+  'migrations',
   ...ADAPTERS,
   'security',
   'io/object-storage',
@@ -49,6 +50,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['core/object-storage', ['base', 'base/schema', 'model', 'formats/record', 'core/log']],
   ['core/history-checker', ['base', 'model']],
   ['core/security', ['base', 'base/schema', 'model']],
+  ['migrations', ['model', 'core/metadata']],
   // The purity line: from here on, base/async may be imported as well.
   ['io/storage', ['base', 'base/async', 'model', 'formats/record', 'core/log', 'core/keys']],
   ['io/net', ['base', 'base/async', 'base/schema', 'model', 'formats/protocol', 'io/platform']],
@@ -284,6 +286,7 @@ const BELOW_PURITY_LINE: ReadonlySet<string> = new Set([
   ...FOUNDATION,
   ...FORMATS,
   ...CORES,
+  'migrations',
   'formats/compression',
   'formats/kafka-wire',
 ])

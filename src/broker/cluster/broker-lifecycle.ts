@@ -7,9 +7,11 @@ import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { untilNextTickMs } from '../../base/ticks.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { TruncationReport } from '../../core/metadata/decisions/decide-heartbeat.ts'
 import { brokerHeartbeat, registerBroker } from '../../formats/protocol/broker-lifecycle.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
+import { awaitsMigration } from '../../migrations/metadata-version.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, DirectoryId, MetadataOffset, TopicPartition } from '../../model/ids.ts'
@@ -68,13 +70,11 @@ interface LogStatusSource {
   readonly logsTruncatedByRecovery: readonly TruncationReport[]
   /**
    * A conflict is a case in which a leader lacks records of another replica that may be committed. Heartbeats report the conflicts, and the
-   * controller then compares the logs. The heartbeat's response sets `controllerComparesLogs`. While that is false, a leader makes no
-   * follower wait for a comparison, because the wait would never end.
+   * controller then compares the logs.
    */
   readonly conflicts: {
     readonly reports: readonly LogConflict[]
     readonly hasUnconfirmedLogs: boolean
-    controllerComparesLogs: boolean
   }
   /** Applies the metadata image that was held back until this broker registered. */
   applyDeferredImage(): void
@@ -89,7 +89,9 @@ export interface BrokerLifecycleOptions {
   readonly previousRun: PreviousRun
   readonly appliedMetadata?: () => MetadataPosition | undefined
   readonly standbyReport?: () => StandbyReport | undefined
-  readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason' | 'wantsJournal'>
+  readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason'>
+  /** The latest metadata that the broker has fetched. */
+  readonly image: () => ClusterImage
   readonly registry: () => LogStatusSource
   readonly prober: Pick<PeerProber, 'unreachablePeers'>
 }
@@ -102,6 +104,7 @@ export class BrokerLifecycle {
   /** Whether the last heartbeat response said that this broker no longer leads any partition. */
   #mayShutDown = false
   #isHeartbeatDue = false
+  #hasLoggedMigrationWait = false
   /** The controller's clock in the last heartbeat response. Only a standby gets it, and uses it to date its reports. */
   #controllerTime: ControllerTime | undefined
   #lastHeartbeatResponseAtMs = Number.NEGATIVE_INFINITY
@@ -230,6 +233,21 @@ export class BrokerLifecycle {
     return time && { term: time.term, elapsedMs: time.elapsedMs + Math.floor(sinceMs) }
   }
 
+  /** Whether the broker must stay fenced until the cluster's metadata is migrated. It tells the operator once. */
+  #awaitsMigration(brokerEpoch: BrokerEpoch): boolean {
+    const image = this.#options.image()
+    if (!awaitsMigration(image)) return false
+    // An image from before this registration says nothing, because the migration may follow in the log.
+    if (image.metadataOffset >= brokerEpoch && !this.#hasLoggedMigrationWait) {
+      this.#hasLoggedMigrationWait = true
+      this.#options.environment.log.error('upgrade-not-finalized', {
+        reason: `the cluster's metadata has version ${image.metadataVersion}, because release 0.6.0 was never finalized`,
+        advice: 'run "vltava cluster finalize"; this broker then starts to serve by itself',
+      })
+    }
+    return true
+  }
+
   async #heartbeat(run: TaskRun): Promise<void> {
     const { environment, settings, controllerChannel, tasks, directory, prober } = this.#options
     const registry = this.#options.registry()
@@ -244,7 +262,7 @@ export class BrokerLifecycle {
         {
           brokerEpoch,
           metadataOffset: registry.appliedOffset,
-          wantUnfenced: offlineLogs !== null && !this.#wantsShutdown,
+          wantUnfenced: offlineLogs !== null && !this.#wantsShutdown && !this.#awaitsMigration(brokerEpoch),
           wantShutdown: this.#wantsShutdown,
           offlineLogs: this.#isFenced ? (offlineLogs ?? []) : [],
           droppedTails: this.#isFenced && offlineLogs !== null ? registry.logsTruncatedByRecovery : [],
@@ -254,7 +272,7 @@ export class BrokerLifecycle {
           diskFull: directory.readOnlyReason !== null,
           kafkaAddress: this.#options.identity.kafkaAddress ?? null,
           replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
-          wantsJournal: directory.wantsJournal,
+          wantsJournal: false,
           listeners: this.#options.identity.listeners ?? null,
           topicDefaults: settings.topicDefaults.length === 0 ? null : settings.topicDefaults,
           internalTopicFactors: internalTopicFactorsOf(settings),
@@ -280,7 +298,6 @@ export class BrokerLifecycle {
       this.#controllerTime = response.controllerTime
       this.#isFenced = response.fenced
       this.#mayShutDown = response.mayShutDown
-      if (logConflicts.length > 0) conflicts.controllerComparesLogs = response.comparesLogs === true
       run.recordSuccess()
     } catch (thrown) {
       run.recordFailure(thrown)

@@ -58,9 +58,9 @@ export class StaticDefaultsAdopter {
       )
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
-      const isTooLarge = thrown.code === 'INVALID_CONFIG' || thrown.code === 'INVALID_REQUEST'
-      if (isTooLarge) this.#tooLargeAtOffset = metadataOffset
-      if (isTooLarge || thrown.code === 'UNSUPPORTED_VERSION') this.#logProblem(thrown.message)
+      if (thrown.code !== 'INVALID_CONFIG' && thrown.code !== 'INVALID_REQUEST') return
+      this.#tooLargeAtOffset = metadataOffset
+      this.#logProblem(thrown.message)
     }
   }
 

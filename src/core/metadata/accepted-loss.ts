@@ -1,6 +1,6 @@
 // A replica may discard committed records only after a recorded decision has accepted their loss: an unclean election or a forced recovery
 // (ADR 92). A partition's `acceptedLoss` remembers the last such decision, and which replicas have rejoined the ISR since. Each node
-// derives it from the causes of the partition changes, so an election by a controller of an older release counts too.
+// derives it from the causes of the partition changes, so the elections that releases up to 0.4.0 stored count too.
 import type { LeaderEpoch, NodeId } from '../../model/ids.ts'
 import type { AcceptedLoss, PartitionImage } from './cluster-image.ts'
 import type { Cause } from './metadata-records.ts'

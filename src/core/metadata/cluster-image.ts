@@ -67,9 +67,9 @@ export interface BrokerImage {
   readonly cordoned: boolean
   /** The highest metadata version that the broker supports (model/metadata-format-changes.ts). */
   readonly metadataVersion: number
-  /** host:port of the broker's Kafka listener; null if it has none, or if some node is too old to read this field. */
+  /** host:port of the broker's Kafka listener; null if it has none. */
   readonly kafkaAddress: string | null
-  /** The addresses of the broker's named listeners; null if it has none, or if some node is too old to read them. */
+  /** The addresses of the broker's named listeners; null if it has none. */
   readonly listeners: AdvertisedListeners | null
   /** Derived from `ClusterImage.standbys`; absent for an ordinary broker. */
   readonly isStandby?: true | undefined
@@ -128,7 +128,7 @@ export interface PartitionImage {
   /** Absent until the first upload or a restore, and never afterwards. Its changes do not bump the partition epoch. */
   readonly remoteLog?: RemoteLog | undefined
   /**
-   * Absent if no loss was ever accepted. A snapshot of an older release does not record this, so loading one assumes an accepted loss in
+   * Absent if no loss was ever accepted. A snapshot of releases up to 0.4.0 does not record this, so loading one assumes an accepted loss in
    * the partition's leader epoch at that time.
    */
   readonly acceptedLoss?: AcceptedLoss | undefined
@@ -190,7 +190,7 @@ export interface ClusterImage extends AccessImage, RemoteStorageImage {
   readonly clusterId: ClusterId | null
   readonly voters: readonly VoterImage[]
   /**
-   * The latest change of each controller's vote, oldest first, at most NODES_MAX. Earlier releases changed the voters without an entry
+   * The latest change of each controller's vote, oldest first, at most NODES_MAX. Releases up to 0.3.0 changed the voters without an entry
    * here.
    */
   readonly voteChanges: ReadonlyMap<NodeId, VoteChange>

@@ -49,9 +49,7 @@ export function applyBatch(
   return draft.finish(metadataOffset)
 }
 
-/**
- * Also raises the metadata version to the one that the record needs. For the `*-enabled` records, that is their only effect on the image.
- */
+/** Also raises the metadata version to the one that the record needs. For the records without fields, that is their only effect. */
 export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
   draft.metadataVersion = Math.max(draft.metadataVersion, metadataVersionNeeded(record))
   applyByType(draft, record, metadataOffset)

@@ -218,7 +218,7 @@ export const metadataRecordSchema = union({
     rack: rackSchema,
     /** The highest metadata version that the broker supports (model/metadata-format-changes.ts). */
     metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
-    /** The broker's broker.host; absent if it is unknown. Releases before 0.6.0 ignore it. */
+    /** The broker's broker.host; absent if it is unknown. */
     host: hostSchema,
   }),
   'broker-fencing-changed': struct({
@@ -227,14 +227,14 @@ export const metadataRecordSchema = union({
     fenced: boolean(),
     shuttingDown: boolean(),
     cause: causeSchema,
-    /** The broker's metadata version, if it registered with a controller too old to store it; otherwise null. */
+    /** Now always null. Stored records have the version of a broker that had registered with a controller of 0.1.0. */
     metadataVersion: withOmittedFallback(nullable(metadataVersionSchema), null),
   }),
   'topic-created': struct({
     topicId: topicIdSchema,
     name: text(TOPIC_NAME_MAX_CHARACTERS),
     configs: configsSchema,
-    /** The replication factor, if the owner chose it. Older nodes may ignore it: the choice is then unknown. */
+    /** The replication factor, if the owner chose it. Releases up to 0.3.0 did not store it, so their choice is unknown. */
     requestedReplicationFactor: optional(replicationFactorSchema),
   }),
   /** Deletes the topic with its partitions. Brokers delete the data after this record is committed. */
@@ -315,17 +315,14 @@ export const metadataRecordSchema = union({
   }),
   /** Allocates a block of producer ids to a broker. The block number is the metadata offset of this batch. */
   'producer-ids-allocated': struct({ brokerId: nodeIdSchema }),
-  /**
-   * Written when `__consumer_offsets` is created. Locks out older nodes, which could lead its partitions but not coordinate
-   * consumer groups.
-   */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'groups-enabled': struct({}),
   /** The broker's advertised Kafka listener, valid until its next registration. */
   'kafka-address-changed': struct({
     brokerId: nodeIdSchema,
     /** host:port; null if the broker has no Kafka listener. */
     kafkaAddress: kafkaAddressSchema,
-    /** The broker's broker.host; absent if it stays as it is. It is in this record so that releases before 0.6.0 can ignore it. */
+    /** The broker's broker.host; absent if it stays as it is. */
     host: hostSchema,
   }),
   /** Replaces all credentials of a user. An empty list deletes the user. */
@@ -336,7 +333,7 @@ export const metadataRecordSchema = union({
   'acl-removed': aclRecordSchema,
   /** Replaces all quotas of an entity. */
   'quota-changed': quotaRecordSchema,
-  /** Written once all nodes support the write-ahead journal. Brokers then use it, and older releases refuse their directories. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'journal-enabled': struct({}),
   /** The addresses of the broker's named listeners. They stay valid across registrations. */
   'listeners-changed': struct({
@@ -344,7 +341,7 @@ export const metadataRecordSchema = union({
     /** null if the broker has no named listener. */
     listeners: advertisedListenersSchema,
   }),
-  /** Written before the first topic whose name or configs older nodes would mishandle. Locks those nodes out. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'kafka-topics-enabled': struct({}),
   /** Replaces all configs of a group. */
   'group-configs-changed': struct({
@@ -352,20 +349,20 @@ export const metadataRecordSchema = union({
     configs: configsSchema,
     cause: causeSchema,
   }),
-  /** Written before the first ACL with a CIDR range, which older nodes would ignore. Locks those nodes out. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'acl-ranges-enabled': struct({}),
-  /** Written with every change of a topic default. Locks out older nodes, which would ignore the defaults. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'topic-defaults-enabled': struct({}),
   /** Replaces the topic defaults on which the configurations of all brokers agree. Dynamic defaults take precedence. */
   'static-topic-defaults-changed': struct({
     configs: configsSchema,
     cause: causeSchema,
   }),
-  /** Written when `__transaction_state` is created. Locks out older nodes, which would reject transaction markers. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'transactions-enabled': struct({}),
-  /** Written before the first share group is stored. Locks out older nodes, which would skip its records. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'share-groups-enabled': struct({}),
-  /** Written when `__vltava_timers` is created. Locks out older nodes, which would store timers unchecked and never publish them. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'timers-enabled': struct({}),
   /** Commits the part of a partition that is in the object store. */
   'remote-log-changed': struct({
@@ -398,7 +395,7 @@ export const metadataRecordSchema = union({
   'producer-id-base-raised': producerIdBaseRecordSchema,
   /** Binds the cluster to its object store. */
   'object-store-changed': objectStoreRecordSchema,
-  /** Written before the first tiered topic. Locks out older nodes, which would take the local log for the whole log. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'tiering-enabled': struct({}),
   /** The last forced recovery. It occurs only in snapshots, because a recovery replaces the log with one. */
   'cluster-recovered': recoveryRecordSchema,
@@ -422,11 +419,11 @@ export const metadataRecordSchema = union({
   }),
   /** Calls for a check of all objects, or notes the end of one. */
   'store-check-changed': storeCheckRecordSchema,
-  /** Locks out older nodes, which would drop the restored progress of a topic that does not exist yet, and not download history. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'restores-extended': struct({}),
-  /** Locks out older nodes, which would delete unfinished jobs, drop schedules, and ignore the pause, order and limits of queues. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'job-controls-enabled': struct({}),
-  /** Locks out older nodes, which would accept a key in any partition of an indexed topic, and add partitions to it. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'key-index-enabled': struct({}),
   /** Allows every format up to this version, and so ends the possibility of a rollback. */
   'upgrade-finalized': struct({
@@ -441,7 +438,7 @@ export const metadataRecordSchema = union({
   }),
   /** Replaces the list of the standbys, which copy every partition without being among its replicas. */
   'standbys-changed': standbysRecordSchema,
-  /** Names the version that locks out older nodes, which would skip the patches of a queue's state and deliver cancelled jobs. */
+  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
   'queue-patches-enabled': struct({}),
 })
 

@@ -1,6 +1,5 @@
-// Metadata version gating for rolling upgrades. Decisions always produce the newest record format; this module downgrades records
-// to what the oldest node can read, or rejects the change and names the nodes to upgrade. Until an upgrade is finalized, it does
-// the same for the release to which the operator may roll back.
+// Keeps the metadata readable for the release to which the operator may roll back. Decisions always produce the newest record format.
+// Until an upgrade is finalized, this module rewrites their records in the previous format, or refuses the change.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
@@ -14,8 +13,8 @@ type RecordType = MetadataRecord['type']
 type RecordWithCause = Extract<MetadataRecord, { readonly cause: Cause }>
 
 /**
- * What one metadata version added: a record type, a record field, or a new kind of `cause`, the reason that is stored with a change. Older
- * nodes get the kind `before` instead. A field needs the new version unless its value is `without`.
+ * What one metadata version added: a record type, a record field, or a new kind of `cause`, the reason that is stored with a change. A
+ * reader below that version gets the kind `before` instead. A field needs the new version unless its value is `without`.
  */
 export type FormatChange =
   | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
@@ -81,21 +80,6 @@ function versionForTypeAndFields(
   return version
 }
 
-/** Downgrades records so that every node can read them. Throws UNSUPPORTED_VERSION if one has no older format. */
-export function downgradeRecords(
-  records: readonly MetadataRecord[],
-  below: NodesBelowVersion,
-  formats = FORMAT_VERSION_INDEX,
-): readonly MetadataRecord[] {
-  if (records.every((record) => metadataVersionNeeded(record, formats) === 0)) return records
-  return records.map((record) => {
-    const version = versionForTypeAndFields(record, formats)
-    const outdated = version === 0 ? [] : below(version)
-    if (outdated.length > 0) throw unsupportedVersionError(record, outdated)
-    return 'cause' in record ? downgradeCause(record, below, formats) : record
-  })
-}
-
 /**
  * The newest metadata version that may be written without finalizing an upgrade. The versions up to LAST_AUTOMATIC_METADATA_VERSION need no
  * finalization. A later one does, and the image's version shows whether that has happened.
@@ -104,7 +88,7 @@ export function finalizedVersion({ metadataVersion }: Pick<ClusterImage, 'metada
   return Math.max(metadataVersion, LAST_AUTOMATIC_METADATA_VERSION)
 }
 
-/** Downgrades records so that a rollback stays possible. Throws UNSUPPORTED_VERSION if one has no older format. */
+/** Downgrades records so that a rollback stays possible. Throws UNSUPPORTED_VERSION if one has no previous format. */
 export function inFinalizedFormats(
   image: Pick<ClusterImage, 'metadataVersion'>,
   records: readonly MetadataRecord[],
@@ -132,21 +116,19 @@ export function recordsForVersion(
   records: readonly MetadataRecord[],
   formats = FORMAT_VERSION_INDEX,
 ): readonly MetadataRecord[] {
-  // The id 0 is a placeholder for the reader: `downgradeCause` only checks whether the list is empty.
-  const below: NodesBelowVersion = (wanted) => (wanted > version ? [0] : [])
   return records
     .filter(({ type }) => (formats.versionByRecordType.get(type) ?? 0) <= version)
-    .map((record) => ('cause' in record ? downgradeCause(record, below, formats) : record))
+    .map((record) => ('cause' in record ? downgradeCause(record, version, formats) : record))
 }
 
 function downgradeCause(
   record: RecordWithCause,
-  below: NodesBelowVersion,
+  version: number,
   { addedCauseKinds }: FormatVersionIndex,
 ): MetadataRecord {
   let { kind } = record.cause
   for (let change = addedCauseKinds.get(kind); change !== undefined; change = addedCauseKinds.get(kind)) {
-    if (below(change.version).length === 0) break
+    if (change.version <= version) break
     kind = change.fallbackKind
   }
   if (kind === record.cause.kind) return record
@@ -159,7 +141,7 @@ export interface QuorumMember {
   readonly metadataVersion: number | null
 }
 
-/** Returns no nodes once the log contains that version, since older brokers and quorum members are rejected from then on. */
+/** Returns no nodes once the log contains that version, since a node that cannot read it is refused from then on. */
 export function nodesBelowMetadataVersion(
   image: ClusterImage,
   version: number,
@@ -187,14 +169,5 @@ export function checkMetadataVersion(
     'UNSUPPORTED_VERSION',
     `Node ${nodeId} runs a release that reads metadata up to version ${metadataVersion}; this cluster has written version ` +
       `${image.metadataVersion}. Start node ${nodeId} with the release of the other nodes.`,
-  )
-}
-
-function unsupportedVersionError({ type }: MetadataRecord, outdated: readonly NodeId[]): VltavaError {
-  const nodes = `${outdated.length === 1 ? 'Node' : 'Nodes'} ${outdated.join(', ')}`
-  return new VltavaError(
-    'UNSUPPORTED_VERSION',
-    `${nodes} cannot read the metadata of this change (${type}): upgrade them first. One that is gone for good holds back no ` +
-      'change once it is no broker of the cluster (vltava broker unregister) and no voter (vltava quorum remove-voter).',
   )
 }

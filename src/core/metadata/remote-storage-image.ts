@@ -56,7 +56,7 @@ export function applyRemoteStorageRecord(
 }
 
 /**
- * The state as records for a snapshot. Yields nothing for a cluster that never used a store, so that older nodes can read its snapshots.
+ * The state as records for a snapshot. Yields nothing for a cluster that never used a store.
  */
 export function* remoteStorageRecordsOf(image: RemoteStorageImage): Generator<StateRecord> {
   for (const backupId of image.removedBackups) yield { type: 'backup-removed', backupId }

@@ -17,8 +17,6 @@ import type { TopicAndPartitionImage } from './partition-change.ts'
 
 export interface BrokerLogReports {
   readonly brokerEpoch: BrokerEpoch
-  /** Whether the broker's release is too old to report its logs. */
-  readonly isTooOld: boolean
   /** `log` is null if it is too corrupt to open. */
   readonly logs: ReadonlyMap<
     PartitionKey,
@@ -80,7 +78,6 @@ function logsOf(
       return { ...unknown, state: isRunning(broker.incarnationId) ? 'starting' : 'down' }
     const response = reports.get(brokerId)
     if (response?.brokerEpoch !== broker.brokerEpoch) return { ...unknown, state: 'silent' }
-    if (response.isTooOld) return { ...unknown, state: 'too-old' }
     const report = response.logs.get(key)
     if (report?.leaderEpoch !== partition.leaderEpoch) return { ...unknown, state: 'silent' }
     return { ...unknown, state: report.log === null ? 'unreadable' : 'reported', log: report.log }
@@ -93,7 +90,7 @@ export function isReported(replica: ReplicaLog): replica is ReportedLog {
 
 /** Whether the broker can be elected, although its log may be unknown. */
 export function canLead({ state }: ReplicaLog): boolean {
-  return state === 'reported' || state === 'silent' || state === 'too-old'
+  return state === 'reported' || state === 'silent'
 }
 
 /** -1 for an empty log. */

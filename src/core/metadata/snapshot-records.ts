@@ -132,7 +132,7 @@ export const snapshotRecordSchema = union({
     metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
     /** False in the snapshots of releases that do not write `acceptedLoss`. */
     tracksAcceptedLoss: withOmittedFallback(boolean(), false),
-    /** Of the log that the snapshot replaces. Earlier releases and a forced recovery write none. */
+    /** Of the log that the snapshot replaces. Releases up to 0.4.0 and a forced recovery write none. */
     lineage: optional(lineageSchema),
   }),
   broker: struct(brokerFields),

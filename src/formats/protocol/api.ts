@@ -20,8 +20,6 @@ export interface Api<Request, Response> {
   readonly effect: 'read' | 'change'
   /** The highest supported version, from 0. Each request carries the version that it uses. */
   readonly version: number
-  /** The lowest version that can express a request. Default 0. A request is not sent to a node that lacks its version. */
-  minVersion?(request: NoInfer<Request>): number
   readonly caller: Caller
   /**
    * The role that handles the API; `node` means any. With `controller through any broker`, a broker forwards the request to the

@@ -130,7 +130,7 @@ export const brokerHeartbeat = defineApi({
       }),
       REPORTED_TRUNCATED_LOGS_MAX,
     ),
-    /** The highest metadata version that the broker supports; an older controller may not have stored it at registration. */
+    /** The highest metadata version that the broker supports. A controller of 0.6.0 stores it with the broker. */
     metadataVersion: withFallback(metadataVersionSchema, 0),
     /** The brokers that this broker cannot reach. Empty unless it is probing its peers. */
     unreachable: withFallback(list(nodeIdSchema, NODES_MAX), []),
@@ -140,13 +140,13 @@ export const brokerHeartbeat = defineApi({
     kafkaAddress: kafkaAddressSchema,
     /** How many replicas fit into the broker's memory. The controller assigns it no more than that. */
     replicasMax: withOmittedFallback(integer(0, Number.MAX_SAFE_INTEGER), REPLICAS_PER_BROKER_MAX),
-    /** The broker is configured to use a journal, which the controller enables once all nodes support it. */
+    /** Has no effect. It only keeps the positions of the later fields. */
     wantsJournal: withOmittedFallback(boolean(), false),
     /** The addresses of the broker's named listeners; null if it has none. */
     listeners: advertisedListenersSchema,
     /** The topic defaults in the broker's configuration, by their broker names; null if it has none. */
     topicDefaults: withOmittedFallback(nullable(configListSchema), null),
-    /** The replication factors of the internal topics in the broker's configuration; absent from older releases. */
+    /** The replication factors of the internal topics in the broker's configuration. */
     internalTopicFactors: optional(internalTopicFactorsSchema),
     /** Sent while the broker is fenced: whether it has eligible logs that no other replica has confirmed since an unclean start. */
     uncleanStart: optional(boolean()),
@@ -156,7 +156,7 @@ export const brokerHeartbeat = defineApi({
     standby: optional(standbyReportSchema),
     /** Sent by a standby: the last `controllerTime` that it got, plus the time since then. */
     sentAfter: optional(controllerTimeSchema),
-    /** The broker's broker.host, which an older controller may not have stored at registration; absent if it is unknown. */
+    /** The broker's broker.host, which a controller of 0.6.0 may not have stored at registration; absent if it is unknown. */
     host: hostSchema,
     /** As in `register-broker`. A controller on an old disk must report the conflict, and not that the broker is unknown. */
     applied: optional(metadataPositionSchema),
@@ -164,7 +164,7 @@ export const brokerHeartbeat = defineApi({
   response: struct({
     fenced: boolean(),
     mayShutDown: boolean(),
-    /** Sent in response to `logConflicts`: whether the controller also acts on those that a leader reports. */
+    /** Always true in response to `logConflicts`. Without it, a broker of 0.6.0 would not wait for a comparison of logs. */
     comparesLogs: optional(boolean()),
     /**
      * The controller's clock, sent in response to `standby`. The standby echoes it in `sentAfter`, so that a report which was delayed on

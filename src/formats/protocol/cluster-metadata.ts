@@ -82,7 +82,7 @@ const topicMetadataSchema = struct({
   partitions: list(partitionMetadataSchema, PARTITIONS_PER_TOPIC_MAX),
   /** Absent unless the owner chose the replication factor, or it is being changed. */
   replication: optional(topicReplicationSchema),
-  /** Whether retention deletes records by age or size. Absent up to 0.4.0. */
+  /** Whether retention deletes records by age or size. */
   expiresRecords: optional(boolean()),
   /** Present while the topic waits for the key index, or after that was refused. */
   keyCheck: optional(keyCheckSchema),
@@ -118,7 +118,7 @@ export const clusterMetadata = defineApi({
         isController: boolean(),
         /** The broker's broker.rack; null if it has none. */
         rack: rackSchema,
-        /** A cordoned broker is assigned no new replicas. True for a standby, so that older tools plan none for it. */
+        /** A cordoned broker is assigned no new replicas. True for a standby, so that no tool plans any for it. */
         cordoned: withOmittedFallback(boolean(), false),
         /** The listener that the client used; null if it has no name. */
         listener: withOmittedFallback(

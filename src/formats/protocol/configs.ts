@@ -15,14 +15,11 @@ import { defineApi } from './api.ts'
 
 const resource = oneOf(['topic', 'broker', 'group'])
 
-const minVersion = (request: { readonly resource: string }): number => (request.resource === 'group' ? 1 : 0)
-
 export const alterConfigs = defineApi({
   key: 33,
   name: 'alter-configs',
   effect: 'change',
   version: 1,
-  minVersion,
   caller: 'client',
   servedBy: 'controller through any broker',
   respondsAfterApply: true,
@@ -63,7 +60,6 @@ export const describeConfigs = defineApi({
   name: 'describe-configs',
   effect: 'read',
   version: 1,
-  minVersion,
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,

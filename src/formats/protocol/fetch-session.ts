@@ -21,7 +21,7 @@ const partitionsSchema = list(
   PARTITIONS_PER_REQUEST_MAX,
 )
 
-/** Fields of every fetch request. Clients written for 0.1.0 may leave them out. */
+/** Fields of every fetch request. A client that uses no session may leave them out. */
 export const sessionRequestFields = {
   /** null for a sessionless fetch of only the listed partitions. */
   session: withFallback(

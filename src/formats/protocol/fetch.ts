@@ -58,15 +58,11 @@ export type OpenTransactionReport = Infer<typeof openTransactionSchema>
 
 const filterKeysSchema = optional(list(bytes(0, LOOKUP_KEY_MAX_BYTES), FILTER_KEYS_MAX))
 
-/** A request with `keys` needs version 1, because an older broker would ignore the keys and return every record (KEY-16). */
-const minVersion = (request: { readonly keys?: unknown }): number => (request.keys === undefined ? 0 : 1)
-
 export const fetch = defineApi({
   key: 1,
   name: 'fetch',
   effect: 'read',
   version: 1,
-  minVersion,
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
@@ -151,7 +147,6 @@ export const read = defineApi({
   name: 'read',
   effect: 'read',
   version: 1,
-  minVersion,
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,

@@ -48,7 +48,7 @@ export const hello = defineApi({
   oneWay: false,
   doc: 'Opens a connection: exchanges versions, cluster and node ids. A peer also sends its claimed identity.',
   request: struct({
-    /** Software and version of the caller, for logs. */
+    /** Software and version of the caller. A node refuses a release of Vltava that is too old. */
     software: text(100),
     /** null if the caller does not know its cluster id: a client, or a node before the cluster is formed. */
     clusterId: nullable(clusterIdSchema),
@@ -75,7 +75,7 @@ export const hello = defineApi({
       }),
     ),
     apiVersions: list(struct({ key: integer(0, 1_000), version: integer(0, 1_000) }), 200),
-    /** The number of forced recoveries in the server's history. Absent up to 0.4.0. */
+    /** The number of forced recoveries in the server's history. */
     recoveryCount: optional(integer(0, Number.MAX_SAFE_INTEGER)),
   }),
   errors: [
@@ -84,6 +84,7 @@ export const hello = defineApi({
     'SASL_AUTHENTICATION_FAILED',
     'INVALID_REQUEST',
     'SERVER_BUSY',
+    'UNSUPPORTED_VERSION',
   ],
 })
 
@@ -106,5 +107,5 @@ export const authenticate = defineApi({
     /** The voters of the recovered cluster, in response to `asksToRejoin`. */
     voters: optional(list(struct({ nodeId: nodeIdSchema, url: text(500) }), QUORUM_MEMBERS_MAX)),
   }),
-  errors: ['AUTHENTICATION_FAILED', 'INVALID_REQUEST', 'INCONSISTENT_CLUSTER_ID'],
+  errors: ['AUTHENTICATION_FAILED', 'INVALID_REQUEST', 'INCONSISTENT_CLUSTER_ID', 'UNSUPPORTED_VERSION'],
 })

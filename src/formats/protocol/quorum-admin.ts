@@ -56,11 +56,11 @@ export const describeQuorum = defineApi({
       }),
       QUORUM_MEMBERS_MAX,
     ),
-    /** The metadata version that a node must support to join; release 0.1.0 supports version 0. */
+    /** The metadata version that a node must support to join. */
     metadataVersion: withFallback(metadataVersionSchema, 0),
-    /** Nodes on an older release, which block a metadata version upgrade. null if a 0.1.0 broker forwarded the response. */
+    /** The nodes that cannot read the formats of the active controller's release, and so keep the upgrade from being finalized. */
     heldBackBy: withFallback(nullable(list(nodeIdSchema, NODES_MAX + QUORUM_MEMBERS_MAX)), null),
-    /** The controllers without a committed vote, running or expected. null if an earlier release responded or forwarded. */
+    /** The controllers without a committed vote, running or expected. */
     nonVoters: withFallback(
       nullable(
         list(
@@ -76,7 +76,7 @@ export const describeQuorum = defineApi({
       ),
       null,
     ),
-    /** Whether every format of the active controller's release may be used. null if an earlier release responded or forwarded. */
+    /** Whether every format of the active controller's release may be used. */
     isFinalized: withFallback(nullable(boolean()), null),
   }),
   errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'SERVER_BUSY'],
@@ -91,7 +91,7 @@ export const finalizeUpgrade = defineApi({
   servedBy: 'controller through any broker',
   respondsAfterApply: true,
   oneWay: false,
-  doc: 'Allows every format of the release that all nodes run. Earlier releases cannot start in the cluster afterwards.',
+  doc: 'Allows every format of the release that all nodes run. That rules out a rollback to a release that lacks one of them.',
   request: struct({ timeoutMs }),
   response: struct({
     metadataOffset: metadataOffsetSchema,

@@ -66,7 +66,7 @@ export const raftMessage = defineApi({
     directoryId: directoryIdSchema,
     /** The sender's URL, if this message announces the sender to the quorum; otherwise null. */
     url: nullable(text(500)),
-    /** Whether the sender's directory is new to the quorum. Earlier releases do not send it, and their learners stay learners. */
+    /** Whether the sender's directory is new to the quorum. Only such a learner gets a vote by itself. */
     isNewcomer: withOmittedFallback(boolean(), false),
     /** The metadata log of a candidate, or of a leader that the receiver has not accepted yet. */
     summary: optional(logSummarySchema),

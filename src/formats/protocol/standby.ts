@@ -24,7 +24,7 @@ export const changeStandby = defineApi({
     /** `add` does nothing for a node that is a standby already. */
     change: oneOf(['add', 'remove', 'promote']),
     timeoutMs,
-    /** Further nodes that `add` makes standbys, all or none. Release 0.5.0 ignores them. */
+    /** Further nodes that `add` makes standbys, all or none. */
     otherNodeIds: optional(list(nodeIdSchema, STANDBYS_MAX)),
   }),
   response: struct({ metadataOffset: metadataOffsetSchema }),

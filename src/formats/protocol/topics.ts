@@ -111,8 +111,8 @@ export const deleteTopic = defineApi({
 
 const replicaLists = nullable(list(list(int32, REPLICAS_MAX), PARTITIONS_PER_TOPIC_MAX))
 
-// A broker sends this request to the active controller for a Kafka client. Its options are not part of the create and delete APIs, because
-// an older controller would ignore `validateOnly` there and apply the change.
+// A broker sends this request to the active controller for a Kafka client. It has options that the create and delete APIs lack, such as
+// `validateOnly`.
 export const changeTopic = defineApi({
   key: 48,
   name: 'change-topic',

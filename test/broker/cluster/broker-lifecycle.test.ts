@@ -4,12 +4,14 @@ import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { BrokerLifecycle } from '../../../src/broker/cluster/broker-lifecycle.ts'
 import { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../../src/broker/common/broker-environment.ts'
-import type { AnyApi } from '../../../src/formats/protocol/api.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
+import type { AnyApi, RequestOf } from '../../../src/formats/protocol/api.ts'
 import { brokerHeartbeat, registerBroker } from '../../../src/formats/protocol/broker-lifecycle.ts'
 import { findController } from '../../../src/formats/protocol/quorum.ts'
 import type { Connection } from '../../../src/io/net/connection.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
+import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
@@ -20,10 +22,16 @@ class Controllers {
   readonly clock = new ManualClock()
   readonly silent = new Set<NodeId>()
   active: NodeId = 1
+  image: ClusterImage = {
+    ...EMPTY_IMAGE,
+    clusterId: 'c',
+    metadataOffset: 1,
+    metadataVersion: METADATA_VERSION,
+  }
 
   connect(nodeId: NodeId): Promise<Connection> {
-    const request = (api: AnyApi, _: unknown, { timeoutMs }: { readonly timeoutMs: number }) =>
-      this.silent.has(nodeId) ? this.#timeOut(timeoutMs) : Promise.resolve({ body: this.#answer(api) })
+    const request = (api: AnyApi, body: unknown, { timeoutMs }: { readonly timeoutMs: number }) =>
+      this.silent.has(nodeId) ? this.#timeOut(timeoutMs) : Promise.resolve({ body: this.#answer(api, body) })
     return Promise.resolve({ request, onClose: () => () => {} } as unknown as Connection)
   }
 
@@ -33,11 +41,14 @@ class Controllers {
     })
   }
 
-  #answer(api: AnyApi): unknown {
+  #answer(api: AnyApi, body: unknown): unknown {
     if (api === findController) return { controllerId: this.active, term: this.active }
     if (api === registerBroker) return { brokerEpoch: 1 }
     expect(api).toBe(brokerHeartbeat)
-    return { fenced: false, mayShutDown: this.active !== 1 }
+    return {
+      fenced: !(body as RequestOf<typeof brokerHeartbeat>).wantUnfenced,
+      mayShutDown: this.active !== 1,
+    }
   }
 
   async pass(ms: number): Promise<void> {
@@ -81,13 +92,14 @@ function lifecycleAt(
       cleanShutdown: true,
       mayBeRolledBack: false,
     },
-    directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null, wantsJournal: false },
+    directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null },
+    image: () => controllers.image,
     registry: () => ({
       areStartupLogsOpen: true,
       appliedOffset: 1,
       offlineLogs: [],
       damagedLogs: [],
-      conflicts: { reports: [], hasUnconfirmedLogs: false, controllerComparesLogs: true },
+      conflicts: { reports: [], hasUnconfirmedLogs: false },
       logsTruncatedByRecovery: [],
       applyDeferredImage: () => {},
     }),
@@ -110,4 +122,25 @@ it('a broker stops, the active controller is silent, and heartbeats may wait lon
   expect(log.named('controlled-shutdown').map(({ fields }) => fields)).toEqual([{ moved: true }])
   const running = tasks.stop()
   await Promise.all([leaving, running])
+})
+
+it('the metadata awaits its migration -> the broker stays fenced, names the remedy once, and serves afterwards', async () => {
+  const controllers = new Controllers()
+  const migrated = controllers.image
+  controllers.image = { ...migrated, metadataVersion: 39, metadataOffset: 0 }
+  const log = new RecordingLog()
+  const tasks = new TaskScope({ clock: controllers.clock, process: new MemoryProcess() })
+  const lifecycle = lifecycleAt(controllers, { log, tasks })
+  const stateAfterHeartbeats = async () => {
+    await controllers.pass(1_100)
+    return [lifecycle.isFenced, log.named('upgrade-not-finalized').length]
+  }
+  lifecycle.start()
+  // The broker has not fetched its own registration yet, so the migration may still follow.
+  expect(await stateAfterHeartbeats()).toEqual([true, 0])
+  controllers.image = { ...migrated, metadataVersion: 39 }
+  expect(await stateAfterHeartbeats()).toEqual([true, 1])
+  controllers.image = migrated
+  expect(await stateAfterHeartbeats()).toEqual([false, 1])
+  await tasks.stop()
 })

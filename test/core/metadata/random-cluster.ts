@@ -211,7 +211,6 @@ function decideBeat(
     brokerEpoch: image.brokers.get(command.brokerId)?.brokerEpoch ?? 0,
     metadataOffset: image.metadataOffset,
     appliedByOthers: Number.POSITIVE_INFINITY,
-    metadataVersion: METADATA_VERSION,
     offlineLogs:
       offline === undefined
         ? []

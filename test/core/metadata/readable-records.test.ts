@@ -4,9 +4,7 @@ import type { Cause, MetadataRecord } from '../../../src/core/metadata/metadata-
 import {
   buildFormatVersionIndex,
   checkMetadataVersion,
-  downgradeRecords,
   metadataVersionNeeded,
-  type NodesBelowVersion,
   nodesBelowMetadataVersion,
   recordsForVersion,
 } from '../../../src/core/metadata/readable-records.ts'
@@ -30,44 +28,18 @@ function fencing(kind: Cause['kind'], shuttingDown = false): MetadataRecord {
   return { type: 'broker-fencing-changed', ...state, cause: { ...CAUSE, kind } }
 }
 
-function readable(records: readonly MetadataRecord[], below: NodesBelowVersion): readonly MetadataRecord[] {
-  return downgradeRecords(records, below, FORMS)
-}
-
-/** Node 1 reads everything, node 2 up to a version. */
-function secondReads(version: number): NodesBelowVersion {
-  return (wanted) => (wanted > version ? [2] : [])
-}
-
-describe('records for nodes of different releases', () => {
+describe('records for a reader of a previous version', () => {
   it.each([
     [0, 'unclean-restart'],
     [1, 'tail-dropped'],
     [2, 'tail-dropped'],
     [3, 'longest-log'],
-  ] as const)('a cause that is new, one node reads version %d -> %s is written', (version, kind) => {
-    const records = readable([fencing('longest-log'), fencing('operator')], secondReads(version))
+  ] as const)('a cause that is new, the reader has version %d -> %s is written', (version, kind) => {
+    const records = recordsForVersion(version, [fencing('longest-log'), fencing('operator')], FORMS)
     expect(records).toEqual([fencing(kind), fencing('operator')])
   })
 
-  it('a record that is new -> refused with the nodes to upgrade, until they are', () => {
-    expect(() => readable([cordon()], secondReads(1))).toThrow(
-      expect.objectContaining({
-        code: 'UNSUPPORTED_VERSION',
-        definite: true,
-        message: expect.stringMatching(/^Node 2 cannot read .*broker-cordon-changed/),
-      }),
-    )
-    expect(readable([cordon()], secondReads(2))).toEqual([cordon()])
-  })
-
-  it('a field that is new -> refused where it says something, written where it is as without it', () => {
-    expect(readable([fencing('operator')], secondReads(3))).toEqual([fencing('operator')])
-    expect(() => readable([fencing('operator', true)], secondReads(3))).toThrow('Node 2')
-    expect(readable([fencing('operator', true)], secondReads(4))).toHaveLength(1)
-  })
-
-  it('for a reader of an older release -> what it does not know is left out or older', () => {
+  it('a record type that is new -> left out', () => {
     const records = [cordon('operator'), fencing('longest-log', true)]
     const shown = (version: number) => recordsForVersion(version, records, FORMS)
     expect(shown(0)).toEqual([fencing('unclean-restart', true)])
@@ -109,7 +81,7 @@ describe('the nodes that cannot read a version', () => {
 })
 
 describe('the forms of this release', () => {
-  it('each cause has an older one that 0.1.0 or an earlier line knows', () => {
+  it('each cause has an older one that version 0 or an earlier line knows', () => {
     const later = new Set<string>()
     for (const form of [...METADATA_FORMAT_CHANGES].reverse()) {
       if (!('cause' in form)) continue

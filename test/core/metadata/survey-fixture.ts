@@ -21,7 +21,7 @@ export function logOf(ends: string, fields: Partial<LogReport> = {}): LogReport 
 }
 
 /** A broker without an entry is silent if it is unfenced, and down otherwise. */
-export type Responses = Readonly<Record<number, LogReport | 'unreadable' | 'too-old' | 'starting'>>
+export type Responses = Readonly<Record<number, LogReport | 'unreadable' | 'starting'>>
 
 /** The survey of partition 0 of TOPIC. */
 export function surveyOf(image: ClusterImage, responses: Responses): LogSurvey {
@@ -30,10 +30,7 @@ export function surveyOf(image: ClusterImage, responses: Responses): LogSurvey {
   const reports = entries.map(([brokerId, response]) => {
     const log = typeof response === 'string' ? null : response
     const logs = new Map([[partitionKey(TOPIC, 0), { leaderEpoch, log }]])
-    return [
-      brokerId,
-      { brokerEpoch: epochOf(image, brokerId), isTooOld: response === 'too-old', logs },
-    ] as const
+    return [brokerId, { brokerEpoch: epochOf(image, brokerId), logs }] as const
   })
   const running = entries.map(([brokerId]) => image.brokers.get(brokerId)!.incarnationId)
   return { reports: new Map(reports), isRunning: (incarnationId) => running.includes(incarnationId) }

@@ -3,8 +3,8 @@ import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { createTopic } from '../../../src/formats/protocol/topics.ts'
 import { decodeRequestBody, pack } from '../../../src/formats/protocol/wire/codec.ts'
 
-/** The documents of 0.1.0 let a client end an array before appended fields. */
-describe('requests of clients written for 0.1.0', () => {
+/** The protocol lets a client end an array before appended fields. */
+describe('requests without their appended fields', () => {
   it('fetch without a session, forgotten partitions and the last epoch -> taken', () => {
     const topicId = 'AAAAAAAAAAAAAAAAAAAAAA'
     const body = pack([500, 1, 1000, [[topicId, 0, 3, 7, 900]]])

@@ -139,7 +139,7 @@ describe('a rolled-back disk', () => {
     expect(topic.replicaOn(second)).toMatchObject({ highWatermark: 2, log: { logEndOffset: 3 } })
   })
 
-  it('goes on leading, as under an older controller -> a reassignment sets the conflicting log aside', async () => {
+  it('goes on leading, because no conflict is reported -> a reassignment sets the conflicting log aside', async () => {
     const { virtual, admin, old, second, up } = await forkedCluster()
     second.start()
     await virtual.until(() => Boolean(second.server?.broker))

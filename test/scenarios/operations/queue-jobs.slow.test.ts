@@ -13,7 +13,6 @@ import {
   text,
   VltavaError,
 } from '../../../src/index.ts'
-import { Connection } from '../../../src/io/net/connection.ts'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
@@ -432,20 +431,5 @@ describe('calls on jobs and on the policy', () => {
         (await done(client.admin.groups.describeConfigs(name))).filter(({ isDefault }) => !isDefault),
       ).toEqual([])
     }
-  })
-
-  it('brokers without these APIs and fields -> each call asks for the upgrade', async () => {
-    await start()
-    await createQueue()
-    const request = Reflect.get(Connection.prototype, 'request')
-    vi.spyOn(Connection.prototype, 'supports').mockImplementation(({ name }) => !name.includes('queue-job'))
-    vi.spyOn(Connection.prototype, 'request').mockImplementation(async function (this: Connection, ...args) {
-      const response = await request.apply(this, args)
-      if (args[0].name === 'describe-queue')
-        Object.assign(response.body as object, { isPaused: undefined, isPinned: undefined })
-      return response
-    })
-    for (const call of callsOf('q'))
-      expect(await refusal(call())).toMatch(/UNSUPPORTED_VERSION .*Finish the upgrade/)
   })
 })

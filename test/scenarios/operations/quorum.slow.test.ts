@@ -86,7 +86,7 @@ describe('a cluster whose controllers change', () => {
         ({ directoryId, isVoter }) => directoryId === directoryOf(victim) && isVoter,
       ),
     )
-    // A script for an earlier release, which replaced the vote by hand.
+    // A script that replaces the vote by hand.
     await quorum.removeVoter({ nodeId: victim, directoryId: lost })
     expect((await quorum.addVoter({ nodeId: victim })).toSorted((a, b) => a - b)).toEqual([1, 2, 3])
     await until('it knows', async () => cluster.server(victim).controller!.isVoter === true)

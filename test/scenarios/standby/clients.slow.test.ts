@@ -244,12 +244,6 @@ describe('a client in the main region', () => {
 })
 
 describe('standbys.list', () => {
-  it('a release without standbys -> none', async () => {
-    const regions = await Regions.start({ ordinary: 1, startsStandbys: false })
-    refuse('describe-standbys', new VltavaError('UNSUPPORTED_VERSION'))
-    expect(await regions.done(regions.client.admin.standbys.list())).toEqual([])
-  })
-
   it.each([3_600_000, -3_600_000])(
     "SBY-08: the link is cut, and the standby's clock is off by %i ms -> the age grows on both sides",
     async (wallAheadMs) => {

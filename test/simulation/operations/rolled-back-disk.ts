@@ -72,7 +72,7 @@ async function startAsOnlyBroker(
   for (const id of controllers) startWithRoles(id, 'controller')
   await untilControllerIsActive(context)
   await startVictim()
-  // After a clean stop, the followers' high watermarks must suffice. So the marker drops the suspicion, as that of 0.4.0 does.
+  // After a clean stop, the followers' high watermarks must suffice. So the marker drops the suspicion.
   if (!isCrash)
     Object.defineProperty(fleet.node(victim).server!.broker!, 'hasUnconfirmedLogs', { value: false })
   if (!isCrash || randomChance(random, 50)) await fleet.stop(victim).then(startVictim)

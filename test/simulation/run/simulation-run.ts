@@ -550,7 +550,7 @@ class SimulationRun {
       settings: {
         ...this.#plan.settings,
         ...QUICK_SCRUB,
-        // Like an upgraded cluster, which enables the features of earlier releases at their first use.
+        // A cluster that is formed without being finalized gets its metadata version from the migration, as an upgraded one does.
         'auto.finalize': isFinalizedSeed(this.#options.seed) ? 'new-cluster' : 'never',
         ...accessSettings(this.#plan),
         ...storeSettings(this.#plan),

@@ -6,7 +6,6 @@
 
 import type { NodeId, TopicId, TopicPartition } from '../../../model/ids.ts'
 import { REPLICAS_MAX } from '../../../model/limits.ts'
-import { REPLICATION_FACTOR_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { type Topology, topologyOf } from '../../../model/replica-spread.ts'
 import { isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
@@ -70,8 +69,7 @@ export function needsAdjustment(image: ClusterImage, topic: TopicImage, facts: A
 export function decideAdjustReplicas(context: DecisionContext, facts: AdjustmentFacts): Decision<null> {
   const { image } = context
   const topics = [...image.topics.values()].filter((topic) => needsAdjustment(image, topic, facts))
-  if (topics.length === 0 || context.nodesBelowVersion(REPLICATION_FACTOR_METADATA_VERSION).length > 0)
-    return { records: [], response: null }
+  if (topics.length === 0) return { records: [], response: null }
   const step = new Step(context, facts)
   // Separate budgets keep a change that takes hours from delaying the copies of the committed offsets.
   const automatic = topics.filter((topic) => growsAutomatically(topic))

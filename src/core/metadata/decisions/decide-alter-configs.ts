@@ -23,8 +23,8 @@ import {
   toConfigList,
 } from '../settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
+import { checkTopicRules } from '../settings/topic-rules.ts'
 import { deferKeyIndex } from './decide-key-check.ts'
-import { topicRuleRecords } from './decide-topic-rules.ts'
 import {
   causeOf,
   type Decision,
@@ -64,7 +64,7 @@ export function decideAlterTopicConfigs(
   })
   const resolve = configResolver(topicDefaultsOf(context.image))
   const eventual = { name: topic.name, overrides: eventualOverrides }
-  const gates = topicRuleRecords(context, {
+  checkTopicRules(context.image, {
     ...topic,
     before: topic,
     after: { ...eventual, configs: resolve(eventual) },
@@ -75,7 +75,6 @@ export function decideAlterTopicConfigs(
   const configs = resolve({ name: topic.name, overrides })
   const cause = causeOf(context, 'configs-changed', `an operator changed ${detail}`)
   return decisionOf(context, [
-    ...gates,
     ...keyCheck,
     ...(isTiered(topic.configs) && !isTiered(configs) ? dropObjects(topic) : []),
     { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(overrides), cause },

@@ -2,16 +2,13 @@ import { VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import type { TopicName } from '../../../model/ids.ts'
 import { GROUPS_WITH_CONFIGS_MAX } from '../../../model/limits.ts'
-import { RATE_BURST_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { QUEUE_PINNED_CONFIG } from '../../../model/queues/queue-config.ts'
-import { isRateOfOlderReleases } from '../../../model/queues/rate-limit.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { checkGroupConfigValue, type GroupConfigBounds } from '../settings/group-configs.ts'
 import { queueDeadLettersRefusal } from '../settings/key-index-rules.ts'
-import { JOB_CONTROL_CONFIGS, newDeadLetterTopic, PINNED_OPTIONS } from '../settings/share-group-configs.ts'
+import { newDeadLetterTopic, PINNED_OPTIONS } from '../settings/share-group-configs.ts'
 import { toConfigList } from '../settings/topic-configs.ts'
 import { type ConfigChange, changedConfigs, describeChanges } from './decide-alter-configs.ts'
-import { featureGateRecords, requireMetadataVersion } from './decide-feature-gate.ts'
 import {
   causeOf,
   type Decision,
@@ -28,7 +25,7 @@ export interface AlterGroupConfigs {
 
 /**
  * The controller's decision on a change of the configs of a group or queue. It validates the values, and returns the metadata records that
- * store them. A config that older releases would ignore or misread first needs a metadata version that locks those out.
+ * store them.
  *
  * As in Kafka, the group need not exist, and its configs outlive it: only its coordinator knows whether it exists.
  */
@@ -57,23 +54,9 @@ export function decideAlterGroupConfigs(
       'POLICY_VIOLATION',
       `At most ${GROUPS_WITH_CONFIGS_MAX} groups may have configs. Delete the configs of groups that are no longer used.`,
     )
-  const rate = after.get('share.rate.limit')
-  if (rate !== undefined && !isRateOfOlderReleases(rate))
-    requireMetadataVersion(
-      context,
-      RATE_BURST_METADATA_VERSION,
-      `The rate limit "${rate}"`,
-      'Until then, use the form 100/1s, without a burst.',
-    )
-  const jobControl = Object.keys(JOB_CONTROL_CONFIGS).find((name) => after.has(name))
-  const enabling =
-    jobControl === undefined
-      ? []
-      : featureGateRecords(context, 'job-controls-enabled', `The group config ${jobControl}`)
   if (validateOnly) return decisionOf(context, [])
   const cause = causeOf(context, 'configs-changed', `an operator changed for group ${groupId}: ${detail}`)
   return decisionOf(context, [
-    ...enabling,
     { type: 'group-configs-changed', groupId, configs: toConfigList(after), cause },
   ])
 }

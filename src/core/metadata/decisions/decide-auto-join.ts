@@ -6,7 +6,6 @@
 // where the previous one stopped. The image's `voteChanges` has the last change of each node's vote.
 import type { DirectoryId, NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
-import { AUTO_JOIN_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { NonVoterState } from '../../../model/non-voter-states.ts'
 import {
   type ClusterImage,
@@ -44,22 +43,19 @@ export interface NonVoter {
   readonly isFromBeforeRecovery?: boolean
 }
 
-type QuorumContext = Pick<DecisionContext, 'image' | 'nodesBelowVersion'>
-
 /**
  * The controllers that follow without a vote, and those that are expected but absent, except standbys. Sorted by node id.
  * An absent node is `removed` if an operator took its vote, `missing` if its lost directory was removed and the new one has not joined, and
  * otherwise `not-started`.
  */
-export function nonVotersOf(context: QuorumContext, observation: QuorumObservation): readonly NonVoter[] {
-  const { image } = context
-  const learners = learnerStates(context, observation)
+export function nonVotersOf(image: ClusterImage, observation: QuorumObservation): readonly NonVoter[] {
+  const learners = learnerStates(image, observation)
   const states = new Map(learners.map(({ learner, state }) => [learner.nodeId, state]))
   const replaced = [...image.voteChanges.values()]
     .filter(({ change }) => change === 'replaced')
     .map(({ nodeId }) => nodeId)
   for (const nodeId of [...replaced, ...observation.configured]) {
-    if (states.has(nodeId) || voterWithId(context, nodeId) !== undefined) continue
+    if (states.has(nodeId) || voterWithId(image, nodeId) !== undefined) continue
     if (isStandbyNode(image, nodeId)) continue
     const isRemoved = isRemovedByOperator(image, { nodeId, isNewcomer: true }, observation.initialVoters)
     states.set(nodeId, isRemoved ? 'removed' : replaced.includes(nodeId) ? 'missing' : 'not-started')
@@ -92,8 +88,8 @@ export function decideAutoJoin(
 ): Decision<VoteChange | null> {
   const { image } = context
   const idle = { records: [], response: null }
-  if (image.clusterId === null || !canRecordVoteChanges(context)) return idle
-  const learners = learnerStates(context, observation)
+  if (image.clusterId === null) return idle
+  const learners = learnerStates(image, observation)
   const responsive = observation.controllers.filter((one) => one.isCaughtUp && hasVote(image, one)).length
   const spareVoters = responsive - (Math.floor(image.voters.length / 2) + 1)
   if (spareVoters < 0) return idle
@@ -101,20 +97,20 @@ export function decideAutoJoin(
   const ready = learners
     .filter(({ learner, state }) => state === 'joining' && learner.isCaughtUp)
     .map(({ learner }) => learner)
-  const additions = ready.filter(({ nodeId }) => voterWithId(context, nodeId) === undefined)
+  const additions = ready.filter(({ nodeId }) => voterWithId(image, nodeId) === undefined)
   // Going from an odd to an even number enlarges the majority. Without a spare voter, the quorum would then depend on one more
   // node, so a second learner must be ready to follow at once.
   const isSafeToAdd = image.voters.length % 2 === 0 || spareVoters > 0 || additions.length > 1
   if (additions[0] !== undefined && isSafeToAdd) return addLearner(context, additions[0])
 
   for (const learner of ready) {
-    const lost = voterWithId(context, learner.nodeId)
+    const lost = voterWithId(image, learner.nodeId)
     if (lost !== undefined && observation.isSilent(lost.directoryId))
       return removeLostDirectory(context, lost, learner)
   }
 
-  // An earlier release may have left a learner without a vote on purpose, and only the learner's own directory shows that. Record it as a
-  // removal, because that disk may be replaced one day.
+  // Releases up to 0.3.0 may have left a learner without a vote on purpose, and only the learner's own directory shows that.
+  // Record it as a removal, because that disk may be replaced one day.
   const unrecorded = learners.find(
     ({ learner: { nodeId }, state }) =>
       state === 'removed' && !image.voteChanges.has(nodeId) && !observation.initialVoters.includes(nodeId),
@@ -125,29 +121,19 @@ export function decideAutoJoin(
 }
 
 /**
- * Whether every node can read `vote-changed` records. Auto-join waits for this too, because an active controller of an earlier release
- * would remove a voter without such a record.
- */
-export function canRecordVoteChanges({ nodesBelowVersion }: QuorumContext): boolean {
-  return nodesBelowVersion(AUTO_JOIN_METADATA_VERSION).length === 0
-}
-
-/**
  * Says why each learner has no vote. Only one that is `joining` gets a vote. `removed` is an operator's choice. `other-address` means that
  * the learner has the id of a voter, but may be another node. The state `standby` is unrelated to standby nodes: it means that the quorum
  * is full, or would have exactly two voters, which tolerate no failure either.
  */
 function learnerStates(
-  context: QuorumContext,
+  image: ClusterImage,
   { controllers, configured, initialVoters }: QuorumObservation,
 ): readonly { readonly learner: ObservedController; readonly state: NonVoterState }[] {
-  const { image } = context
   const learners = controllers.filter((one) => !hasVote(image, one) && !isStandbyNode(image, one.nodeId))
   const candidates = learners.filter((one) => !isRemovedByOperator(image, one, initialVoters))
   const stateOf = (learner: ObservedController): NonVoterState => {
     if (!candidates.includes(learner)) return 'removed'
-    if (!canRecordVoteChanges(context)) return 'awaits-upgrade'
-    const voter = voterWithId(context, learner.nodeId)
+    const voter = voterWithId(image, learner.nodeId)
     if (voter === undefined) {
       const wouldMakeTwo = image.voters.length === 1 && candidates.length === 1
       return wouldMakeTwo || image.voters.length >= VOTERS_MAX ? 'standby' : 'joining'
@@ -159,7 +145,7 @@ function learnerStates(
   return learners.map((learner) => ({ learner, state: stateOf(learner) }))
 }
 
-function voterWithId({ image }: QuorumContext, nodeId: NodeId): VoterImage | undefined {
+function voterWithId(image: ClusterImage, nodeId: NodeId): VoterImage | undefined {
   return image.voters.find((voter) => voter.nodeId === nodeId)
 }
 

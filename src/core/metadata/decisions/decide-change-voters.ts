@@ -7,9 +7,9 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
-import { isStandbyNode, type VoteChange, type VoterImage } from '../cluster-image.ts'
+import { isStandbyNode, type VoterImage } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import { canRecordVoteChanges, nonVotersOf, type QuorumObservation } from './decide-auto-join.ts'
+import { nonVotersOf, type QuorumObservation } from './decide-auto-join.ts'
 import { causeOf, type Decision, type DecisionContext, decisionOf, type VoterChange } from './decision.ts'
 
 export interface VotersChanged {
@@ -65,7 +65,7 @@ export function decideAddVoter(
   return withVoters(context, {
     voters: [...voters, { nodeId, directoryId, url: running?.url ?? null }],
     voterChange: { kind: 'add', nodeId, directoryId },
-    records: voteChangeRecords(context, { nodeId, change: 'added', formerDirectoryId: null }),
+    records: [{ type: 'vote-changed', nodeId, change: 'added', formerDirectoryId: null }],
   })
 }
 
@@ -80,13 +80,15 @@ export function decideRemoveVoter(
   // by now, the command succeeds without a change.
   const isReplacedDirectory =
     directoryId !== null && voteChanges.get(nodeId)?.formerDirectoryId === directoryId
-  const records = voteChangeRecords(context, { nodeId, change: 'removed', formerDirectoryId: null })
+  const records: MetadataRecord[] = [
+    { type: 'vote-changed', nodeId, change: 'removed', formerDirectoryId: null },
+  ]
   if (voter === undefined) {
     const running = observation.controllers.find((one) => one.nodeId === nodeId)
     // The node has no vote now. If auto-join would give it one, record the removal, which prevents that.
     const isMeant = directoryId === null || isReplacedDirectory || directoryId === running?.directoryId
     const wouldJoin = (stateOf(context, nodeId, observation) ?? 'removed') !== 'removed'
-    if (isMeant && wouldJoin && records.length > 0) return withSameVoters(context, records)
+    if (isMeant && wouldJoin) return withSameVoters(context, records)
     throw new VltavaError('VOTER_NOT_FOUND', `Node ${nodeId} is no voter of the controller quorum.`)
   }
   if (directoryId !== null && directoryId !== voter.directoryId) {
@@ -114,15 +116,7 @@ function stateOf(
   nodeId: NodeId,
   observation: QuorumObservation,
 ): string | undefined {
-  return nonVotersOf(context, observation).find((one) => one.nodeId === nodeId)?.state
-}
-
-/**
- * Omits the record while an older node cannot read it, because the commands must work during an upgrade too. `isRemovedByOperator`
- * recognizes a removal that has no record.
- */
-function voteChangeRecords(context: DecisionContext, change: VoteChange): readonly MetadataRecord[] {
-  return canRecordVoteChanges(context) ? [{ type: 'vote-changed', ...change }] : []
+  return nonVotersOf(context.image, observation).find((one) => one.nodeId === nodeId)?.state
 }
 
 function withSameVoters(

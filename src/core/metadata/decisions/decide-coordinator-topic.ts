@@ -1,13 +1,10 @@
-// Creates the compacted internal topics in which coordinators store groups, transactions and timers. Each creation comes with a gate: a
-// record that raises the metadata version, and so locks out the nodes whose release lacks the feature.
+// Creates the compacted internal topics in which coordinators store groups, transactions and timers.
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
 import type { TopicName } from '../../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
-import { SHARE_GROUPS_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
-import type { MetadataRecord } from '../metadata-records.ts'
 import { type CreateTopic, createWithoutNameCheck, type PlacementContext } from './decide-create-topic.ts'
-import { type Decision, type DecisionContext, decisionOf, type MetadataChangeResponse } from './decision.ts'
+import { type Decision, decisionOf, type MetadataChangeResponse } from './decision.ts'
 
 /** Small segments, because a new coordinator must replay the whole active segment, which is never compacted. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
@@ -29,40 +26,31 @@ export function decideOffsetsTopic(
   context: PlacementContext,
   size: TopicSize,
 ): Decision<MetadataChangeResponse> {
-  return decideCoordinatorTopic(context, OFFSETS_TOPIC, size, { type: 'groups-enabled' })
+  return decideCoordinatorTopic(context, OFFSETS_TOPIC, size)
 }
 
 export function decideTransactionsTopic(
   context: PlacementContext,
   size: TopicSize,
 ): Decision<MetadataChangeResponse> {
-  return decideCoordinatorTopic(context, TRANSACTIONS_TOPIC, size, { type: 'transactions-enabled' })
-}
-
-/**
- * Writes only the gate of share groups. They need no topic, because they live in `__consumer_offsets`, which may be older than they are.
- */
-export function decideEnableShareGroups(context: DecisionContext): Decision<MetadataChangeResponse> {
-  const isEnabled = context.image.metadataVersion >= SHARE_GROUPS_METADATA_VERSION
-  return decisionOf(context, isEnabled ? [] : [{ type: 'share-groups-enabled' }])
+  return decideCoordinatorTopic(context, TRANSACTIONS_TOPIC, size)
 }
 
 export function decideTimersTopic(
   context: PlacementContext,
   size: TopicSize,
 ): Decision<MetadataChangeResponse> {
-  return decideCoordinatorTopic(context, TIMERS_TOPIC, size, { type: 'timers-enabled' }, TIMER_CONFIGS)
+  return decideCoordinatorTopic(context, TIMERS_TOPIC, size, TIMER_CONFIGS)
 }
 
 /**
- * Returns the gate and the records that create the topic, or no records if the topic exists. No cluster default applies to the topic, so it
- * is uncompressed and has no unclean elections.
+ * Returns the records that create the topic, or none if it exists. No cluster default applies to the topic, so it is uncompressed and has
+ * no unclean elections.
  */
 function decideCoordinatorTopic(
   context: PlacementContext,
   name: TopicName,
   { partitions, replicationFactor }: TopicSize,
-  gate: MetadataRecord,
   numericConfigs: Readonly<Record<string, number>> = COORDINATOR_CONFIGS,
 ): Decision<MetadataChangeResponse> {
   if (context.image.topicIds.has(name)) return decisionOf(context, [])
@@ -72,11 +60,5 @@ function decideCoordinatorTopic(
   ]
   // A coordinator cannot work without its topic, so it is exempt from the memory-based replica limit.
   const unlimited = { ...context, replicasMax: undefined }
-  const { records, response } = createWithoutNameCheck(unlimited, {
-    name,
-    partitions,
-    replicationFactor,
-    configs,
-  })
-  return { records: [gate, ...records], response }
+  return createWithoutNameCheck(unlimited, { name, partitions, replicationFactor, configs })
 }

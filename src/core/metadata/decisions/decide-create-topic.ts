@@ -28,7 +28,7 @@ import {
   defaultsForTopic,
   topicDefaultsOf,
 } from '../settings/topic-defaults.ts'
-import { overridesOfNewTopic, topicRuleRecords } from './decide-topic-rules.ts'
+import { checkTopicRules } from '../settings/topic-rules.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 const TOPIC_ID_BYTES = 16
@@ -63,12 +63,12 @@ export interface PlacementContext extends DecisionContext {
 
 export function decideCreateTopic(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
   checkTopicName(request.name)
-  const { records, response } = createWithoutNameCheck(context, request)
+  const decision = createWithoutNameCheck(context, request)
   const { name } = request
   const overrides = checkTopicConfigs(request.configs)
   const configs = configResolver(topicDefaultsOf(context.image))({ name, overrides })
-  const gates = topicRuleRecords(context, { name, before: null, after: { overrides, configs } })
-  return { records: [...gates, ...records], response }
+  checkTopicRules(context.image, { name, before: null, after: { overrides, configs } })
+  return decision
 }
 
 /** For internal topics, whose names `decideCreateTopic` rejects. */
@@ -89,7 +89,7 @@ export function createWithoutNameCheck(
     )
   }
   const observersCount = request.observers ?? 0
-  const configs = overridesOfNewTopic(image, checkTopicConfigs(request.configs))
+  const configs = checkTopicConfigs(request.configs)
   const defaults = defaultsForTopic(topicDefaultsOf(image), name)
   // A chosen factor is recorded as the owner's request. That of an internal topic is not: it comes from a broker setting, which stays in
   // force and may be raised later.

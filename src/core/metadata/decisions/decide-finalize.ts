@@ -11,7 +11,7 @@ export interface Finalized extends MetadataChangeResponse {
   readonly metadataVersion: number
 }
 
-/** @throws VltavaError UNSUPPORTED_VERSION while a node runs an earlier release */
+/** @throws VltavaError UNSUPPORTED_VERSION while a node cannot read the formats of this release */
 export function decideFinalize(context: DecisionContext): Decision<Finalized> {
   const outdated = context.nodesBelowVersion(METADATA_VERSION)
   if (outdated.length > 0) {

@@ -12,7 +12,7 @@ export interface InitialClusterConfig {
 
 /**
  * @param autoFinalize the setting `auto.finalize`. Unless it is `never`, the cluster starts at this release's metadata version, provided
- * that no node runs an older release.
+ * that every voter can read it.
  */
 export function decideFormCluster(
   context: DecisionContext,

@@ -17,7 +17,7 @@ import {
 } from '../../../model/ids.ts'
 import { type AdvertisedListeners, isSameListeners } from '../../../model/listeners/advertised-listeners.ts'
 import type { LogConflict } from '../../../model/log-conflict.ts'
-import { type BrokerImage, type ClusterImage, isInIsrOrElr, type PartitionImage } from '../cluster-image.ts'
+import { type BrokerImage, isInIsrOrElr, type PartitionImage } from '../cluster-image.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import {
   brokerEligibilityWithOverride,
@@ -25,9 +25,8 @@ import {
   partitionsOf,
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
-import { metadataVersionNeeded } from '../readable-records.ts'
 import { type TruncatedLogEnd, withTruncatedLogEnd } from '../truncated-log-ends.ts'
-import { awaitsComparison, comparesLogsOnSuspicion, suspendLeaders } from './decide-log-comparison.ts'
+import { awaitsComparison, suspendLeaders } from './decide-log-comparison.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** A partition whose log tail was truncated by crash recovery, with its new log end. */
@@ -48,7 +47,6 @@ export interface Heartbeat {
   readonly droppedTails: readonly TruncationReport[]
   /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
   readonly appliedByOthers: MetadataOffset
-  readonly metadataVersion: number
   /** host:port of the broker's Kafka listener, if any. */
   readonly kafkaAddress?: string | null
   readonly host?: string | undefined
@@ -75,10 +73,7 @@ export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat):
     !broker.shuttingDown &&
     heartbeat.metadataOffset >= broker.brokerEpoch
   const serves = unfencesBroker || !broker.fenced
-  const records = addressRecords(context, broker, heartbeat)
-  if (heartbeat.metadataVersion !== broker.metadataVersion) {
-    records.push(metadataVersionRecord(context, broker, heartbeat))
-  }
+  const records = addressRecords(broker, heartbeat)
   if (unfencesBroker)
     records.push(fencingRecord(broker, { fenced: false, cause: brokerCaughtUpCause(context, broker) }))
   // Ignore the failed logs that a fenced broker reports: it reports them all again when it asks to be unfenced.
@@ -107,7 +102,6 @@ function fencingRecord(
   change: {
     readonly fenced?: boolean
     readonly shuttingDown?: boolean
-    readonly metadataVersion?: number
     readonly cause: Cause
   },
 ): MetadataRecord {
@@ -118,66 +112,23 @@ function fencingRecord(
     fenced: change.fenced ?? broker.fenced,
     shuttingDown: change.shuttingDown ?? broker.shuttingDown,
     cause: change.cause,
-    metadataVersion: change.metadataVersion ?? null,
+    metadataVersion: null,
   }
 }
 
-/** Records the metadata version of a broker that registered with an older controller, which did not store it. */
-function metadataVersionRecord(
-  context: DecisionContext,
-  broker: BrokerImage,
-  { metadataVersion }: Heartbeat,
-): MetadataRecord {
-  const detail = `broker ${broker.brokerId} reads metadata up to version ${metadataVersion}`
-  return fencingRecord(broker, {
-    metadataVersion,
-    cause: causeOf(context, 'broker-registered', detail),
-  })
-}
-
-/** Every heartbeat carries the listeners' addresses, so recording them can wait until all nodes can read the record (ADR 32). */
+/** Records the addresses and the host that a heartbeat reports, where the metadata has others. */
 function addressRecords(
-  context: DecisionContext,
   broker: BrokerImage,
   { kafkaAddress = null, listeners = null, host }: Heartbeat,
 ): MetadataRecord[] {
   const { brokerId } = broker
   const records: MetadataRecord[] = []
-  const hasNewAddress = kafkaAddress !== broker.kafkaAddress
   const hasNewHost = host !== undefined && host !== broker.host && HOST_PATTERN.regex.test(host)
-  if (hasNewHost && (hasNewAddress || mayRepeatHosts(context.image)))
-    records.push(...hostRecords(context, { ...broker, kafkaAddress, host }))
-  else if (hasNewAddress) records.push({ type: 'kafka-address-changed', brokerId, kafkaAddress })
+  if (hasNewHost || kafkaAddress !== broker.kafkaAddress)
+    records.push({ type: 'kafka-address-changed', brokerId, kafkaAddress, ...(hasNewHost && { host }) })
   if (!isSameListeners(listeners, broker.listeners))
     records.push({ type: 'listeners-changed', brokerId, listeners })
-  return records.filter((record) => context.nodesBelowVersion(metadataVersionNeeded(record)).length === 0)
-}
-
-/**
- * Whether a broker's host can be recorded although its Kafka address is unchanged. Both travel in a `kafka-address-changed` record. Writing
- * that record only for a host must not raise the metadata version, because that would rule out a rollback to 0.1.0.
- */
-export function mayRepeatHosts({ metadataVersion }: ClusterImage): boolean {
-  return (
-    metadataVersion >=
-    metadataVersionNeeded({ type: 'kafka-address-changed', brokerId: 0, kafkaAddress: null })
-  )
-}
-
-/**
- * Releases before 0.6.0 drop the hosts: a controller from a registration, and every node from the snapshots that it writes. A broker
- * whose host is missing may therefore lack those of the others too, so all known hosts are written again.
- */
-function hostRecords({ image }: DecisionContext, reporter: BrokerImage): MetadataRecord[] {
-  return [...image.brokers.values()]
-    .map((broker) => (broker.brokerId === reporter.brokerId ? reporter : broker))
-    .filter(({ host }) => host !== undefined)
-    .map(({ brokerId, kafkaAddress, host }) => ({
-      type: 'kafka-address-changed',
-      brokerId,
-      kafkaAddress,
-      host,
-    }))
+  return records
 }
 
 function brokerCaughtUpCause(context: DecisionContext, broker: BrokerImage): Cause {
@@ -272,7 +223,7 @@ function partitionChanges(
 
 /**
  * Whether the election of a returning broker must wait until the replicas' logs are compared. It must if a comparison is pending already.
- * It also must at the first unfencing after an unclean start, provided that another replica runs, and that every node supports comparisons.
+ * It also must at the first unfencing after an unclean start, provided that another replica runs.
  */
 function needsComparison(context: DecisionContext, partition: PartitionImage, heartbeat: Heartbeat): boolean {
   const { image } = context
@@ -283,7 +234,7 @@ function needsComparison(context: DecisionContext, partition: PartitionImage, he
     const other = image.brokers.get(id)
     return id !== brokerId && other !== undefined && isIncarnationRunning?.(other.incarnationId) === true
   }
-  return partition.replicas.some(isWitness) && comparesLogsOnSuspicion(context)
+  return partition.replicas.some(isWitness)
 }
 
 /**

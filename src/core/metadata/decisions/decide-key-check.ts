@@ -6,11 +6,9 @@
 import type { LeaderEpoch, PartitionIndex, TopicId } from '../../../model/ids.ts'
 import { isKeyCheckRunning, type KeyCheck } from '../../../model/key-check.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
-import { KEY_CHECK_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { TopicImage } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { type ConfigMap, toConfigList } from '../settings/topic-configs.ts'
-import { requireMetadataVersion } from './decide-feature-gate.ts'
 import {
   causeOf,
   type Decision,
@@ -35,7 +33,6 @@ export interface KeyCheckReport extends Omit<KeyCheck, 'partitionsLeft'> {
 /**
  * Turns a request for `key.index=true` into a check. Any other value cancels the check, or dismisses its refusal. `requested` is the
  * topic's own configs after the change, and `namesKeyIndex` says whether the request mentions `key.index` at all.
- * @throws VltavaError UNSUPPORTED_VERSION
  */
 export function deferKeyIndex(
   context: DecisionContext,
@@ -49,7 +46,6 @@ export function deferKeyIndex(
     return isRunning ? { ...unchanged, eventualOverrides: withKeyIndex(requested) } : unchanged
   if (!hasKeyIndex(requested))
     return { ...unchanged, records: topic.keyCheck ? [checkRecord(topic, null)] : [] }
-  requireMetadataVersion(context, KEY_CHECK_METADATA_VERSION, `Adding ${KEY_INDEX} to an existing topic`)
   return {
     overrides: new Map([...requested].filter(([name]) => name !== KEY_INDEX)),
     eventualOverrides: requested,

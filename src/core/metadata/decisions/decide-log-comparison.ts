@@ -10,7 +10,6 @@
 // leader lacks such records.
 import { type LeaderEpoch, type NodeId, type Offset, partitionKey } from '../../../model/ids.ts'
 import type { LogConflict } from '../../../model/log-conflict.ts'
-import { LOG_COMPARISON_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { LogReport } from '../../../model/unclean-election.ts'
 import { type ClusterImage, type PartitionImage, partitionOf } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
@@ -38,14 +37,6 @@ import { causeOf, type DecisionContext } from './decision.ts'
 
 /** With this, a change of a partition elects no leader. */
 const NOBODY: BrokerEligibility = { serves: () => false, mayLead: () => false }
-
-/**
- * Whether a mere suspicion may start a comparison, which requires that every node supports comparisons. An older controller that took over
- * would leave the partition offline, and only a proven conflict is worth that risk.
- */
-export function comparesLogsOnSuspicion({ nodesBelowVersion }: DecisionContext): boolean {
-  return nodesBelowVersion(LOG_COMPARISON_METADATA_VERSION).length === 0
-}
 
 export function awaitsComparison(image: ClusterImage, partition: PartitionImage): boolean {
   return partition.leader === null && intactElrLeader(image, partition, []) !== null
@@ -75,7 +66,7 @@ export function suspendLeaders(
     const key = partitionKey(topicId, conflict.partition)
     if (partition?.leaderEpoch !== leaderEpoch || partition.leader === null || changed.has(key)) return []
     const isProven = replicaId === report.brokerId
-    if (!isProven && !(mayLead(replicaId) && comparesLogsOnSuspicion(context))) return []
+    if (!isProven && !mayLead(replicaId)) return []
     changed.add(key)
     const records = isProven ? 'committed records' : 'records from before an unclean stop'
     const detail = `broker ${replicaId} has ${records} that leader ${partition.leader} lacks, so the logs are compared`

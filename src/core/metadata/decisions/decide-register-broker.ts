@@ -14,7 +14,6 @@ import {
 import type { MetadataRecord } from '../metadata-records.ts'
 import { brokerEligibilityWithOverride, changePartition, partitionsOf } from '../partition-change.ts'
 import { checkMetadataVersion } from '../readable-records.ts'
-import { mayRepeatHosts } from './decide-heartbeat.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface RegisterBroker
@@ -76,11 +75,6 @@ export function decideRegisterBroker(
     registered?.directoryId === directoryId && isRegisteredBeforeRecovery(context.image, registered)
   const trust = isRecovered ? 'all' : assessWhichLogsAreIntact(registered, request)
   const detail = `broker ${brokerId} registered: ${trust === 'none' ? possibleDataLossReason(registered, request) : 'it continues'}`
-  // `host` names the broker's machine. A registered broker without one has just been upgraded, and its older release dropped the hosts of
-  // all brokers from its copy of the metadata. So the registration leaves the host out. The broker's first heartbeat then records it, and
-  // writes the other brokers' hosts again too. `mayRepeatHosts` says whether the metadata version allows that.
-  const isUpgraded =
-    registered !== undefined && registered.host === undefined && mayRepeatHosts(context.image)
   const records: MetadataRecord[] = [
     {
       type: 'broker-registered',
@@ -92,7 +86,7 @@ export function decideRegisterBroker(
       cause: causeOf(context, 'broker-registered', detail),
       rack,
       metadataVersion,
-      ...(host !== undefined && !isUpgraded && { host }),
+      ...(host !== undefined && { host }),
     },
   ]
   if (trust !== 'all') records.push(...removeFromIsrs(context, { brokerId, trust, detail }))

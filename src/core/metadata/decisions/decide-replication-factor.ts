@@ -2,7 +2,6 @@
 import { operand } from '../../../base/printable.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { REPLICAS_MAX } from '../../../model/limits.ts'
-import { REPLICATION_FACTOR_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { checkExistingTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
 import { type ClusterImage, mayTakeReplicas, type TopicImage, topicNamed } from '../cluster-image.ts'
@@ -13,7 +12,6 @@ import {
   reachableReplicationFactor,
   settledReplicationFactor,
 } from '../replication-factor.ts'
-import { requireMetadataVersion } from './decide-feature-gate.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 export interface AlterReplicationFactor {
@@ -42,12 +40,6 @@ export function decideReplicationFactor(
   const replicationFactor = requested ?? defaultFactor(image, topic, internalFactors)
   if (replicationFactor < 1 || replicationFactor > REPLICAS_MAX)
     throw invalid(`The replication factor must be 1 to ${REPLICAS_MAX}, got ${replicationFactor}.`)
-  requireMetadataVersion(
-    context,
-    REPLICATION_FACTOR_METADATA_VERSION,
-    'A change of the replication factor',
-    'Start those that have never connected. Until then, list the replicas with vltava partition reassign.',
-  )
   checkBrokers(context, topic, replicationFactor)
   checkMinIsr(topic, replicationFactor)
   const target = partitionsLeft(topic, replicationFactor) === 0 ? null : replicationFactor

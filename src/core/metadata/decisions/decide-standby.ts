@@ -2,7 +2,6 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { IncarnationId, NodeId } from '../../../model/ids.ts'
 import { REPLICAS_MAX, STANDBYS_MAX } from '../../../model/limits.ts'
-import { STANDBY_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import {
   type ClusterImage,
   isBrokerActive,
@@ -14,7 +13,6 @@ import { type MetadataRecord, REMOVED_STANDBYS_MAX } from '../metadata-records.t
 import { partitionsOf, type TopicAndPartitionImage, unconditionalChangeRecord } from '../partition-change.ts'
 import { checkReplicasPerBrokerLimit, type LimitRefusal } from '../placement/replica-limit.ts'
 import { type IncarnationLiveness, stillRunningMessage } from './decide-broker-removal.ts'
-import { requireMetadataVersion } from './decide-feature-gate.ts'
 import { startReassignment } from './decide-reassign.ts'
 import {
   causeOf,
@@ -63,7 +61,6 @@ export function addStandbyRecords(context: DecisionContext, wanted: readonly Nod
   const standbys = image.standbys ?? NO_STANDBYS
   const added = [...new Set(wanted)].filter((id) => !isStandbyNode(image, id))
   if (added.length === 0) return []
-  requireMetadataVersion(context, STANDBY_METADATA_VERSION, 'A standby')
   const nodeIds = [...standbys.nodeIds, ...added].sort((a, b) => a - b)
   if (nodeIds.length > STANDBYS_MAX)
     throw refusal(

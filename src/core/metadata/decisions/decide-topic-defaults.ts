@@ -6,7 +6,6 @@ import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import { PARTITIONS_PER_DEFAULT_CHANGE_MAX } from '../../../model/limits.ts'
 import { isStandbyNode } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import { metadataVersionNeeded } from '../readable-records.ts'
 import { canonicalValue } from '../settings/topic-config-values.ts'
 import { type ConfigEntry, type ConfigMap, toConfigList } from '../settings/topic-configs.ts'
 import {
@@ -24,29 +23,18 @@ import {
   type TopicDefaults,
   topicDefaultsOf,
 } from '../settings/topic-defaults.ts'
+import { checkTopicRules } from '../settings/topic-rules.ts'
 import { describeChanges, reconfigurePartitions } from './decide-alter-configs.ts'
-import { requireMetadataVersion } from './decide-feature-gate.ts'
-import { topicRuleRecords } from './decide-topic-rules.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
-
-/** The record that keeps older nodes out, which would ignore the defaults and delete records by their own retention. */
-const GATE: MetadataRecord = { type: 'topic-defaults-enabled' }
 
 /**
  * The records that must accompany a change of the defaults.
- * @throws VltavaError UNSUPPORTED_VERSION while an older node is in the cluster; INVALID_CONFIG if one batch cannot hold them,
- *   or if they would make a topic break a rule
+ * @throws VltavaError INVALID_CONFIG if one batch cannot hold them, or if they would make a topic break a rule
  */
 export function recordsForNewDefaults(
   context: DecisionContext,
   defaults: TopicDefaults,
 ): readonly MetadataRecord[] {
-  requireMetadataVersion(
-    context,
-    metadataVersionNeeded(GATE),
-    'A topic default',
-    'Start those that have never connected. Until then, set the config on each topic.',
-  )
   const resolve = configResolver(defaults)
   // Every partition record repeats the cause, so it is kept short.
   const cause = causeOf(context, 'configs-changed', 'a topic default changed')
@@ -55,10 +43,8 @@ export function recordsForNewDefaults(
     const configs = resolve(before)
     if (isSameConfigs(configs, before.configs)) continue
     const after = { ...before, configs }
-    changes.push(
-      ...topicRuleRecords(context, { ...before, before, after }),
-      ...reconfigurePartitions({ before, after, cause }),
-    )
+    checkTopicRules(context.image, { ...before, before, after })
+    changes.push(...reconfigurePartitions({ before, after, cause }))
     if (changes.length > PARTITIONS_PER_DEFAULT_CHANGE_MAX)
       throw new VltavaError(
         'INVALID_CONFIG',
@@ -66,7 +52,7 @@ export function recordsForNewDefaults(
           'Set the new value on the largest topics first, then change the default, then delete those overrides.',
       )
   }
-  return [GATE, ...changes]
+  return changes
 }
 
 /** The defaults in the configuration of one run of a broker, which its heartbeats carry. */

@@ -258,16 +258,13 @@ function chooseReplica(
   const candidates = logs.filter(canLead)
   if (candidates.every(({ isObserver }) => isObserver)) return refusal(target, onlyObserversProblem(logs))
   // A running broker whose log is unknown may have the most records, so refuse instead of guessing.
-  const unknown = logs.find(
-    ({ state }) =>
-      state === 'starting' || state === 'silent' || (state === 'too-old' && candidates.length > 1),
-  )
+  const unknown = logs.find(({ state }) => state === 'starting' || state === 'silent')
   if (unknown === undefined) return mostRecentLog(logs.filter(isReported), target.partition) ?? candidates[0]!
-  const problem =
-    unknown.state === 'too-old'
-      ? 'runs a release that cannot report its log. Upgrade it'
-      : `${unknown.state === 'starting' ? 'is starting' : 'has not reported its log'}, and may have the most. Try again`
-  return refusal(target, `broker ${unknown.brokerId} ${problem}, or name the replica to elect.`)
+  const problem = unknown.state === 'starting' ? 'is starting' : 'has not reported its log'
+  return refusal(
+    target,
+    `broker ${unknown.brokerId} ${problem}, and may have the most. Try again, or name the replica to elect.`,
+  )
 }
 
 function onlyObserversProblem(logs: readonly ReplicaLog[]): string {
@@ -302,10 +299,8 @@ function changeForTheWorse(shown: ElectionPlan, now: ElectionPlan): string | nul
       return `broker ${brokerId} has returned`
     }
   }
-  // Skip the standbys if the accepted plan lists none. It may come from an older client that drops that field, and whose user has named the
-  // replica to elect. Every standby's loss would then look new.
-  for (const { brokerId, lostRecords } of shown.standbys === undefined ? [] : (now.standbys ?? [])) {
-    const before = shown.standbys!.find((other) => other.brokerId === brokerId)
+  for (const { brokerId, lostRecords } of now.standbys ?? []) {
+    const before = shown.standbys?.find((other) => other.brokerId === brokerId)
     if ((lostRecords ?? 0) > (before?.lostRecords ?? 0))
       return `standby ${brokerId} has reported ${lostRecords} records that broker ${now.leader} lacks`
   }

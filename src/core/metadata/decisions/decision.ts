@@ -16,10 +16,7 @@ export interface DecisionContext {
   readonly observerId: NodeId
   /** Wall-clock time, used only for the `cause` field of records. */
   readonly wallMs: number
-  /**
-   * Lists the nodes that do not support a metadata version, for commands that must check this themselves. readable-records.ts
-   * downgrades the records of all other commands.
-   */
+  /** Lists the nodes that do not support a metadata version, and so keep an upgrade from being finalized. */
   readonly nodesBelowVersion: NodesBelowVersion
   /** Each broker's memory-based replica limit, if it has reported one in a heartbeat. */
   readonly replicasMax?: ReadonlyMap<NodeId, number> | undefined

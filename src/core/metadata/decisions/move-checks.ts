@@ -1,11 +1,10 @@
 // The conditions for a move of the whole cluster to other nodes, the targets (ADR 116). Every step of the move checks them before it
-// changes anything. INVALID_REQUEST and UNSUPPORTED_VERSION need an operator. The causes of the other errors may pass by themselves, so the
-// client repeats the step for a while.
+// changes anything. INVALID_REQUEST needs an operator. The causes of the other errors may pass by themselves, so the client repeats
+// the step for a while.
 import { operand } from '../../../base/printable.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId, TopicPartition } from '../../../model/ids.ts'
 import { STANDBYS_MAX, VOTERS_MAX } from '../../../model/limits.ts'
-import { STANDBY_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
 import { pointAgeText, STANDBY_STALE_MS } from '../../../model/standby/standby-text.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
@@ -21,7 +20,6 @@ import { partitionsOf } from '../partition-change.ts'
 import { replicaLimit } from '../placement/replica-limit.ts'
 import { removingReplicas } from '../reassignment.ts'
 import type { QuorumObservation } from './decide-auto-join.ts'
-import { requireMetadataVersion } from './decide-feature-gate.ts'
 import type { DecisionContext } from './decision.ts'
 
 /** What the active controller knows besides the metadata. */
@@ -31,8 +29,6 @@ export interface MoveFacts {
   readonly internalFactors: InternalTopicFactors
   /** Whether the broker's current run has sent a heartbeat to this controller. */
   readonly hasReported: (brokerId: NodeId) => boolean
-  /** Whether the node's controller is known to run a release that cannot take the next step of a move. */
-  readonly isOutdated: (nodeId: NodeId) => boolean
   readonly isDiskFull: (brokerId: NodeId) => boolean
   /** Whether the broker's last heartbeat reported no damage in this log. */
   readonly isKnownIntact: (brokerId: NodeId, partition: TopicPartition) => boolean
@@ -57,7 +53,6 @@ export function checkedMove(context: DecisionContext, targets: readonly NodeId[]
   const formers = [...new Set(nodes)].filter((id) => !targets.includes(id)).sort((a, b) => a - b)
   const move = { targets, formers, facts }
   checkNodeIds(image, move)
-  checkReleases(context, move)
   for (const nodeId of formers) checkFormer(context, nodeId, facts)
   checkPartitions(image, move)
   for (const nodeId of targets) checkTarget(image, nodeId, facts)
@@ -100,16 +95,6 @@ function checkNodeIds(image: ClusterImage, { targets, formers }: Move): void {
     throw refusal(
       `The move would leave ${after.length} standbys, [${after.join(', ')}], and a cluster can have ${STANDBYS_MAX}. ` +
         'Remove standbys (vltava standby remove), or decommission brokers first (vltava broker drain).',
-    )
-}
-
-function checkReleases(context: DecisionContext, { targets, formers, facts }: Move): void {
-  requireMetadataVersion(context, STANDBY_METADATA_VERSION, 'A move of the cluster')
-  const outdated = [...targets, ...formers].filter(facts.isOutdated)
-  if (outdated.length > 0)
-    throw new VltavaError(
-      'UNSUPPORTED_VERSION',
-      `A move of the cluster needs release 0.6.0 or newer on every node. Upgrade these nodes first: ${outdated.join(', ')}.`,
     )
 }
 

@@ -2,7 +2,6 @@
 // `replication`: `requested` is the factor that somebody chose, and `target` is the factor of a change in progress. Otherwise the
 // controller would undo the reassignments, and the health check would take a deliberately lower factor for an accident.
 import type { NodeId } from '../../../model/ids.ts'
-import { REPLICATION_FACTOR_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { growsAutomatically, isOnlyGrowing, settledReplicationFactor } from '../replication-factor.ts'
@@ -65,8 +64,6 @@ export function recordsOfOperatorsChoice(context: DecisionContext, after: TopicI
   if (Number.isFinite(lowest)) requested = target === null ? Math.min(lowest, requested ?? lowest) : requested
   else if (requested !== null && target === null) requested = Math.max(requested, fewest)
   if (requested === previous.requested && target === previous.target) return []
-  // Older nodes cannot read the record, so the reassignment goes ahead without it. While they remain, no factor grows by itself.
-  if (context.nodesBelowVersion(REPLICATION_FACTOR_METADATA_VERSION).length > 0) return []
   const cause = causeOf(context, 'operator', `an operator reassigned partitions of ${after.name}`)
   return [
     { type: 'replication-factor-changed', topicId: after.topicId, replication: { requested, target }, cause },

@@ -56,13 +56,10 @@ export function decideBackupChange(
 }
 
 /**
- * Whether the change must also request a check of all objects in the store. There are two cases:
- * - The backup completes, and a check was requested after its cut, as after damage. That check has not seen this backup.
- * - The backup is sealed with `omissions`, so it is partial. Here the request serves as a gate: older nodes cannot read its record, and so
- *   cannot mistake the backup for a whole one.
+ * Whether the change must also request a check of all objects in the store. It must if the backup completes, and a check was requested
+ * after its cut, as after damage. That check has not seen this backup.
  */
 function needsCheck({ storeCheck }: ClusterImage, { manifest }: BackupState, change: BackupChange): boolean {
-  if (change.type === 'seal') return change.manifest.omissions !== undefined
   return change.type === 'complete' && storeCheck.requestedAt > manifest!.metadataOffset
 }
 

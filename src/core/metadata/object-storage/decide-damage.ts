@@ -31,10 +31,7 @@ export function decideDamageReport(
   return decisionOf(context, recordsOf(context, report))
 }
 
-/**
- * The record that requests a check of all objects in the store. Older nodes cannot read it, so it also keeps them from applying a batch
- * whose new fields they would ignore.
- */
+/** The record that requests a check of all objects in the store. */
 export function checkRequest({ image, nextOffset }: DecisionContext): MetadataRecord {
   return { type: 'store-check-changed', check: { ...image.storeCheck, requestedAt: nextOffset } }
 }

@@ -10,7 +10,6 @@
 import { unreachable } from '../../../base/assert.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId, TopicId } from '../../../model/ids.ts'
-import { EXTENDED_RESTORES_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import {
   emptyRange,
   type RemoteLog,
@@ -38,7 +37,6 @@ import type { PlacementContext } from '../decisions/decide-create-topic.ts'
 import { type Decision, decisionOf, type MetadataChangeResponse } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import type { AccessContext } from '../security/access-decision.ts'
-import { extendedRestoreRecords } from './in-place-history.ts'
 import { downloadWhatFits } from './restore-space.ts'
 import { restoreStepRecords, wasTiered } from './restore-step.ts'
 
@@ -152,23 +150,13 @@ export function nameList(names: readonly string[]): string {
   return names.length > 3 ? `${shown} and ${names.length - 3} more` : shown
 }
 
-/**
- * Records a new restore, with warnings about what this cluster cannot restore in full. `download-if-fits` and the progress of a single
- * topic's `groups` need every node to be upgraded. Until then, the restore is stored without them.
- */
+/** Records a new restore, with warnings about what this cluster cannot restore in full. */
 function begin(
-  { image, nextOffset, expectedBrokers, authorizer, nodesBelowVersion }: PlacementContext & AccessContext,
+  { image, nextOffset, expectedBrokers, authorizer }: PlacementContext & AccessContext,
   { restore, replicaCount, lastProducerIdBlock, hasAcls }: ChangeOf<'begin'>,
 ): MetadataRecord[] {
   checkRestoreTarget(image, restore.topic)
   const warnings: string[] = []
-  const { history, groups, ...compatible } = restore
-  const needsNewNodes = history === 'download-if-fits' || groups !== undefined
-  const outdated = needsNewNodes ? nodesBelowVersion(EXTENDED_RESTORES_METADATA_VERSION) : []
-  if (outdated.length > 0)
-    warnings.push(
-      `Nodes ${outdated.join(', ')} run an older release, so topics are downloaded only with --download, and a single topic gets no progress of its groups.`,
-    )
   if (hasAcls && !authorizer.isOn)
     warnings.push(
       "The backup's ACLs protect nothing until the nodes run with login=required and authorizer=on.",
@@ -184,10 +172,8 @@ function begin(
     warnings.push(`${shortage} After adding brokers, add replicas with \`vltava partition reassign\`.`)
   }
   const records: MetadataRecord[] = [
-    { type: 'tiering-enabled' },
-    ...(needsNewNodes && outdated.length === 0 ? extendedRestoreRecords(image) : []),
     ...evictOldestRestore(image),
-    { type: 'restore-changed', restore: withWarnings(outdated.length > 0 ? compatible : restore, warnings) },
+    { type: 'restore-changed', restore: withWarnings(restore, warnings) },
   ]
   if (restore.topic !== null) return records
   // Start new producer ids above those of the original cluster, whose producers may come back with their ids (OBJ-24).

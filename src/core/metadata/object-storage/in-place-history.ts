@@ -5,11 +5,9 @@
 // A partition's `remoteLog` names its objects. It has a `source` while the restore is still running, and `inPlace` has the operator's
 // choice.
 import { VltavaError } from '../../../model/errors.ts'
-import { EXTENDED_RESTORES_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { emptyRange, type RemoteLog } from '../../../model/object-storage/remote-log.ts'
 import type { InPlaceChange } from '../../../model/object-storage/restore-change.ts'
 import { type ClusterImage, type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
-import { featureGateRecords } from '../decisions/decide-feature-gate.ts'
 import {
   type Decision,
   type DecisionContext,
@@ -25,7 +23,7 @@ export interface InPlaceTopic {
   readonly topic: TopicImage
   readonly partitions: readonly InPlacePartition[]
   readonly sizeBytes: number
-  /** `left` if nobody has chosen: the records did not fit, or an older release restored them. */
+  /** `left` if nobody has chosen: the records did not fit, or release 0.3.0 restored them. */
   readonly state: 'left' | 'kept' | 'downloading'
 }
 
@@ -60,13 +58,6 @@ export function decideInPlaceChange(
   )
 }
 
-/**
- * The record that locks out the nodes of releases which cannot download restored records; none if the metadata version does that already.
- */
-export function extendedRestoreRecords({ metadataVersion }: ClusterImage): MetadataRecord[] {
-  return metadataVersion >= EXTENDED_RESTORES_METADATA_VERSION ? [] : [{ type: 'restores-extended' }]
-}
-
 /** Whether the partition has objects, and no running restore is downloading them. */
 function isInPlace(partition: PartitionImage): partition is InPlacePartition {
   const { remoteLog } = partition
@@ -85,18 +76,14 @@ function choose(
     )
   const inPlace = download ? 'downloading' : 'kept'
   const changed = topic.partitions.filter(isInPlace).filter(({ remoteLog }) => remoteLog.inPlace !== inPlace)
-  if (changed.length === 0) return []
-  return [
-    ...featureGateRecords(context, 'restores-extended', 'Downloading restored records'),
-    ...changed.map(
-      ({ partition, remoteLog }): MetadataRecord => ({
-        type: 'remote-log-changed',
-        topicId: topic.topicId,
-        partition,
-        remoteLog: { ...remoteLog, version: remoteLog.version + 1, inPlace },
-      }),
-    ),
-  ]
+  return changed.map(
+    ({ partition, remoteLog }): MetadataRecord => ({
+      type: 'remote-log-changed',
+      topicId: topic.topicId,
+      partition,
+      remoteLog: { ...remoteLog, version: remoteLog.version + 1, inPlace },
+    }),
+  )
 }
 
 /**

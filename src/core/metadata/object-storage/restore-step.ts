@@ -18,7 +18,6 @@ import {
   partitionCreatedRecord,
 } from '../decisions/decide-create-topic.ts'
 import { recordsForNewDefaults } from '../decisions/decide-topic-defaults.ts'
-import { overridesOfNewTopic, topicRuleRecords } from '../decisions/decide-topic-rules.ts'
 import { causeOf } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
@@ -35,6 +34,7 @@ import {
   topicConfigOf,
 } from '../settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
+import { checkTopicRules } from '../settings/topic-rules.ts'
 
 /** Every partition record repeats this text, so it is kept short. */
 const CAUSE_DETAIL = 'restored from a backup'
@@ -139,12 +139,13 @@ function topicRecords(
   const { topicId, name, firstPartition } = part
   const records: MetadataRecord[] = []
   const existing = image.topics.get(topicId)
-  const overrides = existing?.overrides ?? overridesOfNewTopic(image, restoredOverrides(image, part))
+  const overrides = existing?.overrides ?? restoredOverrides(image, part)
   const restored = { overrides, configs: configResolver(topicDefaultsOf(image))({ name, overrides }) }
   if (firstPartition === 0) {
     checkTopicIsNew(image, part)
     const { requestedReplicationFactor } = part
-    records.push(...topicRuleRecords(context, { name, before: restored, after: restored }), {
+    checkTopicRules(image, { name, before: restored, after: restored })
+    records.push({
       type: 'topic-created',
       topicId,
       name,

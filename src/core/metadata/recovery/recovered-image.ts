@@ -145,8 +145,6 @@ function recoverBroker(input: RecoveryInput, broker: BrokerImage, recovery: Reco
     shuttingDown: false,
     stateOffset: recovery.metadataOffset,
     cordoned: !isSurvivor,
-    // No older release can join, so a broker that is down must not hold back new metadata.
-    metadataVersion: Math.max(broker.metadataVersion, finalizedVersion(input.image)),
   }
 }
 

@@ -3,12 +3,9 @@
 import { type AclQuery, aclMatcher, isExact, withCanonicalHost } from '../../../model/acl-filter.ts'
 import { type Acl, aclKey, aclValidationError } from '../../../model/acls.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { isIpRange } from '../../../model/ip-address.ts'
 import { ACL_COMPARISONS_MAX, ACLS_MAX, ACLS_PER_CHANGE_MAX } from '../../../model/limits.ts'
 import { PrincipalIndex } from '../../../model/principal-matching.ts'
-import { featureGateRecords } from '../decisions/decide-feature-gate.ts'
 import { type Decision, decisionOf, type MetadataChangeResponse } from '../decisions/decision.ts'
-import type { MetadataRecord } from '../metadata-records.ts'
 import { type AccessContext, checkLimit } from './access-decision.ts'
 import { checkAdministratorRemains } from './lock-out.ts'
 
@@ -32,21 +29,10 @@ export function decideCreateAcls(
   const added = [...newAcls.values()]
   checkLimit('rules', acls.size + added.length, ACLS_MAX)
   checkAdministratorRemains(context, { added })
-  return decisionOf(context, [
-    ...enableRanges(context, added),
-    ...added.map((acl) => ({ type: 'acl-added', acl }) as const),
-  ])
-}
-
-/**
- * The record that must precede the first ACL with a CIDR range. An older node would never match a range, and so would ignore its DENY. The
- * record raises the metadata version, which keeps such nodes out.
- */
-function enableRanges(context: AccessContext, added: readonly Acl[]): MetadataRecord[] {
-  const range = added.find(({ host }) => isIpRange(host))
-  return range === undefined
-    ? []
-    : featureGateRecords(context, 'acl-ranges-enabled', `An ACL for the CIDR range ${range.host}`)
+  return decisionOf(
+    context,
+    added.map((acl) => ({ type: 'acl-added', acl })),
+  )
 }
 
 export function decideDeleteAcls(

@@ -3,7 +3,7 @@
 import { hasKeyIndex, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../../model/keys.ts'
 import { waitsForQueues } from '../../../model/queues/queue-retention.ts'
 import { COMPACTION_LAG } from './key-index-rules.ts'
-import { type ConfigMap, TOPIC_SETTINGS } from './topic-configs.ts'
+import type { ConfigMap } from './topic-configs.ts'
 
 export const RETENTION_CONFIGS = ['cleanup.policy', 'retention.ms', 'retention.bytes'] as const
 
@@ -34,16 +34,4 @@ export function inheritedConfigs(clusterDefaults: ConfigMap, overrides: ConfigMa
   // limit into effect that has had none so far.
   if (policy !== undefined) inherited.set('cleanup.policy', policy.includes('delete') ? 'delete' : '')
   return inherited.set('retention.ms', '-1').set('retention.bytes', '-1')
-}
-
-/** Adds the overrides with which a broker of 0.4.0, which applies the cluster's defaults to every topic, keeps the same records. */
-export function withExplicitRetention(clusterDefaults: ConfigMap, overrides: ConfigMap): ConfigMap {
-  const inherited = inheritedConfigs(clusterDefaults, overrides)
-  const explicit = new Map(overrides)
-  for (const name of RETENTION_CONFIGS) {
-    const value = inherited.get(name)
-    const olderValue = clusterDefaults.get(name) ?? String(TOPIC_SETTINGS[name].default)
-    if (value !== undefined && value !== olderValue && !overrides.has(name)) explicit.set(name, value)
-  }
-  return explicit
 }

@@ -192,7 +192,7 @@ export const NODE_SETTINGS = {
     form: 'name',
     pattern: {
       regex: /^(new-cluster|always|never|[0-9]+[.][0-9]+[.][0-9]+)$/,
-      meaning: 'new-cluster, always, never or a release such as 0.5.0',
+      meaning: 'new-cluster, always, never or a release such as 0.7.0',
     },
     doc: 'When the active controller finalizes without `vltava cluster finalize`, which rules out a rollback. With new-cluster, only when it forms the cluster. With always, also once every node is upgraded; with a release, once every node runs that one.',
     clusterWide: false,

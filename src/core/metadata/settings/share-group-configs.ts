@@ -33,11 +33,8 @@ const OFFSET_RESET =
 
 const PAUSE_HINT = `to stop all deliveries, set ${QUEUE_PAUSED_CONFIG}`
 
-/**
- * The configs that pause, pin, order and limit a queue, and add jitter to its retries. An older release would ignore them, so setting one
- * raises the metadata version, which locks such releases out.
- */
-export const JOB_CONTROL_CONFIGS = {
+/** The configs that pause, pin, order and limit a queue, and add jitter to its retries. */
+const JOB_CONTROL_CONFIGS = {
   [QUEUE_PAUSED_CONFIG]: {
     ...DISABLED,
     doc: 'Whether a share group delivers nothing. Records that members hold can still be renewed and finished.',

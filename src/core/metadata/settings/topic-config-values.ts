@@ -2,18 +2,10 @@
 // topic gives up on the whole topic if one value is refused.
 import { unreachable } from '../../../base/assert.ts'
 import { splitList } from '../../../base/text-list.ts'
-import type { FeatureGate } from '../../../model/metadata-format-changes.ts'
 import { describeAllowedRange } from './allowed-range.ts'
 
 interface SettingBase {
   readonly doc: string
-  /**
-   * The metadata version that introduced an implemented config, by the name of its gate; absent if 0.2.0 has it. Any value but the
-   * default waits until every node supports that version.
-   */
-  readonly since?: FeatureGate
-  /** It has an effect only together with another config of that version, so it need not wait itself. */
-  readonly isDependent?: true
   /**
    * Absent for an implemented config. The others are stored and reported, but change nothing: a `hint` tunes a part of Kafka
    * that works differently here, and a `missing-feature` config belongs to a feature that Vltava lacks.

@@ -2,8 +2,6 @@
 // table.
 //
 // A row can have these marks:
-// - `since` names the gate of the metadata version that added the config. Any value but the default waits until every node supports it.
-// - `isDependent`: the config has an effect only together with another one of that version, so it need not wait itself.
 // - `inert`: the config is stored and reported, but changes nothing.
 // - `isHidden`: Kafka keeps the config internal or has removed it, so it is listed only for the topics that set it.
 // - `acceptsLower`: a value below `min` is accepted, and stands for `min`.
@@ -69,12 +67,10 @@ export const TOPIC_SETTINGS = {
   },
   'retention.wait.for.queues': {
     ...OFF_BY_DEFAULT,
-    since: 'job-controls-enabled',
     doc: 'Whether `retention.ms` and `retention.bytes` stop at the first record that a queue of the topic has not finished. While the topic has no queue, they delete nothing. It cannot be combined with `compact`.',
   },
   'key.index': {
     ...OFF_BY_DEFAULT,
-    since: 'key-index-enabled',
     doc: 'Whether every replica indexes the keys and ids of the records, for `get`, `ifVersion` and `id`. An existing topic gets it after a check of its keys, and it cannot be turned off. Such a topic cannot be tiered or get more partitions.',
   },
   'segment.bytes': {
@@ -167,7 +163,6 @@ export const TOPIC_SETTINGS = {
     type: 'choice',
     values: COMPRESSION_TYPES,
     default: 'producer',
-    since: 'kafka-topics-enabled',
     doc: 'The codec that batches are stored with. `producer` stores each batch as it arrives.',
   },
   'compression.gzip.level': {
@@ -177,7 +172,6 @@ export const TOPIC_SETTINGS = {
     max: 9,
     except: 0,
     default: -1,
-    since: 'kafka-topics-enabled',
     doc: 'With `compression.type=gzip`: the level at which the broker compresses. -1 is the default of zlib.',
   },
   'compression.lz4.level': {
@@ -195,68 +189,53 @@ export const TOPIC_SETTINGS = {
     min: -131_072,
     max: 22,
     default: 3,
-    since: 'kafka-topics-enabled',
     doc: 'With `compression.type=zstd`: the level at which the broker compresses. With the package `zstd-napi`, 6 at most takes effect.',
   },
   'message.timestamp.type': {
     type: 'choice',
     values: TIMESTAMP_TYPES,
     default: 'CreateTime',
-    since: 'kafka-topics-enabled',
     doc: "`CreateTime` keeps the producer's timestamps. `LogAppendTime` replaces them with the time of the leader.",
   },
   'message.timestamp.before.max.ms': {
     ...TIMESTAMP_BOUND,
-    since: 'kafka-topics-enabled',
     doc: "With `CreateTime`: a record is refused if its timestamp is more than this before the leader's time.",
   },
   'message.timestamp.after.max.ms': {
     ...TIMESTAMP_BOUND,
-    since: 'kafka-topics-enabled',
     doc: "With `CreateTime`: a record is refused if its timestamp is more than this after the leader's time.",
   },
   'message.timestamp.difference.max.ms': {
     ...TIMESTAMP_BOUND,
     isHidden: true,
-    since: 'kafka-topics-enabled',
     doc: 'A config of Kafka before 4.0. It stands in for `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms` where those set no limit.',
   },
   'errors.deadletterqueue.group.enable': {
     type: 'choice',
     values: ['true', 'false'],
     default: 'false',
-    since: 'kafka-topics-enabled',
     doc: "Whether the group config `errors.deadletterqueue.topic.name` may name this topic. A native worker's dead-letter topic does not need it.",
   },
   'remote.storage.enable': {
     ...OFF_BY_DEFAULT,
-    since: 'tiering-enabled',
     doc: 'Whether the topic is tiered: leaders upload its records to the object store at `remote.storage.url`. A compacted topic cannot be tiered.',
   },
   'local.retention.ms': {
     ...LOCAL_RETENTION,
     unit: 'ms',
-    since: 'tiering-enabled',
-    isDependent: true,
     doc: 'With tiering: an uploaded segment leaves the disk when its latest record is older than this. -1 means no limit, and -2 the value of `retention.ms`.',
   },
   'local.retention.bytes': {
     ...LOCAL_RETENTION,
     unit: 'bytes',
-    since: 'tiering-enabled',
-    isDependent: true,
     doc: 'With tiering: uploaded segments leave the disk as long as the remaining ones hold at least this many bytes. -1 means no limit, and -2 the value of `retention.bytes`.',
   },
   'remote.log.copy.disable': {
     ...OFF_BY_DEFAULT,
-    since: 'tiering-enabled',
-    isDependent: true,
     doc: 'With tiering: pauses the uploads. Uploaded records stay readable, and newer ones stay on disk.',
   },
   'remote.log.delete.on.disable': {
     ...OFF_BY_DEFAULT,
-    since: 'tiering-enabled',
-    isDependent: true,
     doc: 'Must be `true` to turn tiering off, which deletes the records that are only in the object store.',
   },
   ...INERT_TOPIC_SETTINGS,

@@ -1,15 +1,14 @@
-// Every rule about combinations and changes of topic configs. The controller, restores and `vltava apply` all ask `checkTopicChange`,
+// Every rule about combinations and changes of topic configs. The controller, restores and `vltava apply` all ask `topicRefusals`,
 // so a new rule is one entry of RULES.
 import { operand } from '../../../base/printable.ts'
+import { VltavaError } from '../../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
 import { hasKeyIndex, KEY_INDEX, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../../model/keys.ts'
-import type { FeatureGate } from '../../../model/metadata-format-changes.ts'
 import type { RemoteLog } from '../../../model/object-storage/remote-log.ts'
 import { WAIT_FOR_QUEUES, waitsForQueues } from '../../../model/queues/queue-retention.ts'
 import { isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
 import { RETENTION_CONFIGS } from './indexed-defaults.ts'
 import { COMPACTION_LAG } from './key-index-rules.ts'
-import { gateOfConfig } from './older-topic-configs.ts'
 import { type ConfigMap, isTiered, localRetentionOf, topicConfigOf } from './topic-configs.ts'
 
 export interface TopicConfigs {
@@ -26,18 +25,6 @@ export interface ProposedTopic {
   readonly after: TopicConfigs
   readonly partitions?: readonly { readonly remoteLog?: RemoteLog | undefined }[]
   readonly hasObjectStore?: boolean | undefined
-}
-
-/** A gate is a metadata record that locks out the nodes whose release would ignore a config. */
-export interface NeededGate {
-  readonly gate: FeatureGate
-  /** What needs the gate, as the subject of an error message. */
-  readonly feature: string
-}
-
-export interface TopicVerdict {
-  readonly refusals: readonly string[]
-  readonly gates: readonly NeededGate[]
 }
 
 /** Returns the refusal, with its remedy, or false. */
@@ -106,21 +93,18 @@ const RULES: readonly TopicRule[] = [
     `Topic ${topic.name} is being restored. Turn tiering off after the restore.`,
 ]
 
-export function checkTopicChange(topic: ProposedTopic): TopicVerdict {
-  return {
-    refusals: RULES.map((rule) => rule(topic)).filter((refusal) => refusal !== false),
-    gates: [...neededGates(topic)],
-  }
+/** Returns the refusal of each rule that the topic breaks. */
+export function topicRefusals(topic: ProposedTopic): readonly string[] {
+  return RULES.map((rule) => rule(topic)).filter((refusal) => refusal !== false)
 }
 
-function* neededGates(topic: ProposedTopic): Iterable<NeededGate> {
-  for (const [name, value] of topic.after.overrides) {
-    const gate = gateOfConfig(name, value)
-    if (gate !== null) yield { gate, feature: `${name}=${value}` }
-  }
-  // Releases up to 0.2.0 can neither use nor delete such a topic.
-  if (topic.before === null && /^(__|-)/.test(topic.name))
-    yield { gate: 'kafka-topics-enabled', feature: `The topic name ${JSON.stringify(topic.name)}` }
+/** @throws VltavaError INVALID_CONFIG with the first refusal */
+export function checkTopicRules(
+  { objectStoreId }: { readonly objectStoreId: string | null },
+  topic: ProposedTopic,
+): void {
+  const [refusal] = topicRefusals({ ...topic, hasObjectStore: objectStoreId !== null })
+  if (refusal !== undefined) throw new VltavaError('INVALID_CONFIG', refusal)
 }
 
 /**

@@ -15,8 +15,6 @@ export const createToken = defineApi({
   name: 'create-token',
   effect: 'read',
   version: 1,
-  minVersion: (request: { readonly scopes: readonly { readonly resource: string }[] }): number =>
-    request.scopes.some(({ resource }) => resource === 'topic-key') ? 1 : 0,
   caller: 'client',
   servedBy: 'node',
   oneWay: false,

@@ -41,7 +41,7 @@ export const surveyProblems = defineApi({
         advice: problemText,
         /** The arguments of a `vltava` command; null if none helps. */
         command: nullable(problemText),
-        /** What the problem is about. Absent from a summary, and from the responses of 0.5.0 and earlier. */
+        /** What the problem is about. Absent from a summary. */
         subject: optional(
           struct({
             topic: optional(problemText),

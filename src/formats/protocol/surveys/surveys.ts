@@ -36,7 +36,7 @@ export const PARTITION_CONDITIONS = [
   'offline',
 ] as const
 
-/** 0.2.0 clients reject any other group health status, so `falling behind` has its own field. */
+/** Clients of 0.6.0 reject any other group health status, and read `falling behind` from a field of its own. */
 const WIRE_HEALTH_STATUSES = ['ok', 'catching up', 'stalled', 'stopped'] as const
 
 export const surveyBroker = defineApi({
@@ -225,7 +225,7 @@ export const surveyLags = defineApi({
           }),
           LAG_METRIC_PARTITIONS_MAX,
         ),
-        /** Whether the group is behind and its lag grows. `verdict` then says `catching up`, for 0.2.0 clients. */
+        /** Whether the group is behind and its lag grows. `verdict` then says `catching up`. */
         isFallingBehind: withOmittedFallback(boolean(), false),
         /** Sent if ACLs hide a topic that the group reads. */
         hidesTopics: optional(boolean()),
@@ -238,7 +238,7 @@ export const surveyLags = defineApi({
     isTruncated: boolean(),
     /** Sent if groups may be missing, because a partition of `__consumer_offsets` has no leader or is loading. */
     hasUnavailableGroups: optional(boolean()),
-    /** With `withQueues`: one row for each topic of each share group, unordered. An older broker omits it. */
+    /** With `withQueues`: one row for each topic of each share group, unordered. */
     queues: optional(
       list(
         struct({

@@ -39,7 +39,7 @@ export const verifyTransactions = defineApi({
         partition: partitionIndexSchema,
         /** The transaction version. 1 checks that the client has added the partition; 2 adds it. */
         version: integer<TransactionVersion>(1, 2),
-        /** The leader epoch of the coordinator's partition, as the sender knows it. An older coordinator must not respond. */
+        /** The leader epoch of the coordinator's partition, as the sender knows it. A coordinator of an earlier epoch must not respond. */
         coordinatorEpoch: leaderEpochSchema,
       }),
       PEER_REQUEST_ITEMS_MAX,

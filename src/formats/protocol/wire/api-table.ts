@@ -18,7 +18,6 @@ import { findCoordinator, groupChanged, groupHeartbeat, leaveGroup } from '../gr
 import { commitPositions, fetchPositions } from '../groups/positions.ts'
 import { authenticate, hello } from '../hello.ts'
 import { confirmLeader } from '../keys/confirm-leader.ts'
-import { enableKeyIndex } from '../keys/enable-key-index.ts'
 import { eraseTimers } from '../keys/erase-timers.ts'
 import {
   checkErasedCopies,
@@ -55,7 +54,7 @@ import {
 import { leaveQueue, queueHeartbeat } from '../queues/queue-membership.ts'
 import { expectDeadLetters, findSlowestQueues } from '../queues/queue-retention-apis.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../queues/share-fetch.ts'
-import { enableJobControls, enableShareGroups, listShareTopics } from '../queues/share-group-peer-apis.ts'
+import { listShareTopics } from '../queues/share-group-peer-apis.ts'
 import {
   describeSharePartitions,
   loadShareState,
@@ -236,9 +235,6 @@ export const APIS: readonly AnyApi[] = [
   describeSharePartitions,
   resumeDeadLetters,
   offerPermits,
-  enableShareGroups,
-  enableJobControls,
-  enableKeyIndex,
   reportKeyCheck,
   listShareTopics,
   append,

@@ -1,5 +1,4 @@
 // Connection-level control messages. They share a reserved API key and bypass the router, so no ACL or quota delays them.
-// Releases up to 0.2.0 respond to a ping with UNSUPPORTED_VERSION, which serves as a pong, and ignore counts of received bytes.
 
 import { boolean, integer, struct } from '../../../base/schema.ts'
 import { MESSAGE_MAX_BYTES } from '../../../model/limits.ts'

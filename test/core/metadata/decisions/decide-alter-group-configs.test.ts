@@ -2,7 +2,6 @@ import { expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { decideAlterGroupConfigs } from '../../../../src/core/metadata/decisions/decide-alter-group-configs.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
-import { downgradeRecords } from '../../../../src/core/metadata/readable-records.ts'
 import { checkGroupConfigValue, GROUP_CONFIGS } from '../../../../src/core/metadata/settings/group-configs.ts'
 import { snapshotRecordSchema } from '../../../../src/core/metadata/snapshot-records.ts'
 import { GROUPS_WITH_CONFIGS_MAX } from '../../../../src/model/limits.ts'
@@ -45,12 +44,6 @@ it('set, then deleted -> survives a snapshot, and leaves no entry', () => {
   expect(alter(image, 'billing', '50000').records).toEqual([])
   expect(alter(image, 'billing', '55000', true).records).toEqual([])
   expect(decided(image, alter(image, 'billing', null)).groupConfigs.size).toBe(0)
-})
-
-it('a node that is too old for the record -> the change is refused with its id', () => {
-  expect(() => downgradeRecords(alter(EMPTY, 'billing', '50000').records, () => [2])).toThrow(
-    'Node 2 cannot read',
-  )
 })
 
 it('the most groups have configs -> those may change theirs, and another one may not', () => {

@@ -21,7 +21,7 @@ function settle(start: ClusterImage, observation: QuorumObservation) {
     image = imageOfRecords(recordsOfImage(decided(image, decision)))
     steps.push(`${decision.response.change} ${decision.response.nodeId}`)
   }
-  const left = nonVotersOf(contextOf(image), observation).map(({ nodeId, state }) => `${nodeId} ${state}`)
+  const left = nonVotersOf(image, observation).map(({ nodeId, state }) => `${nodeId} ${state}`)
   return { image, steps, left }
 }
 
@@ -118,13 +118,6 @@ describe('auto-join', () => {
     expect(voterIds(between)).toEqual([1, 2])
     expect(settle(between, observed([1, 2], { configured: [1] })).left).toEqual(['3 missing'])
     expect(settle(between, observed([1, 2, running(3, { isNewcomer: false })])).steps).toEqual(['joined 3'])
-  })
-
-  it('a node runs an earlier release -> nothing changes, and the state says why', () => {
-    const context = { ...contextOf(formed(1, 2, 3)), nodesBelowVersion: () => [2] }
-    const observation = observed([1, 2, onNewDisk(3)])
-    expect(decideAutoJoin(context, observation).records).toEqual([])
-    expect(nonVotersOf(context, observation)).toEqual([{ nodeId: 3, state: 'awaits-upgrade' }])
   })
 
   it('more nodes change than a cluster can have -> the oldest change is forgotten', () => {

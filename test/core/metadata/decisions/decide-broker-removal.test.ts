@@ -236,7 +236,6 @@ describe('a broker is unregistered', () => {
         damagedLogs: [],
         droppedTails: [],
         appliedByOthers: 0,
-        metadataVersion: METADATA_VERSION,
       },
     }
     expect(() => decideHeartbeat(contextOf(after), beat)).toThrow(

@@ -57,12 +57,6 @@ describe('change the voters', () => {
     const most = Array.from({ length: VOTERS_MAX }, (_, i) => i + 1)
     expect(() => change(formed(...most), 'add', 99)).toThrow(/at most 9 are possible/)
   })
-
-  it('a node runs an earlier release -> the voters change without a record that it cannot read', () => {
-    const context = { ...contextOf(formed(1, 2, 3)), nodesBelowVersion: () => [2] }
-    const { records } = decideRemoveVoter(context, { nodeId: 3, directoryId: null }, observed([1, 2, 3]))
-    expect(records.map(({ type }) => type)).toEqual(['voters-changed'])
-  })
 })
 
 describe('an operator beside the auto-join of a new disk', () => {

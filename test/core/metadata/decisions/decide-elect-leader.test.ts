@@ -9,7 +9,6 @@ import {
 import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
 import { decideHandOvers } from '../../../../src/core/metadata/decisions/decide-hand-over.ts'
 import { decideHeartbeat } from '../../../../src/core/metadata/decisions/decide-heartbeat.ts'
-import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,
   contextOf,
@@ -136,7 +135,6 @@ describe('elect leaders: a partition without a leader', () => {
       damagedLogs: [],
       droppedTails: [],
       appliedByOthers: Number.POSITIVE_INFINITY,
-      metadataVersion: METADATA_VERSION,
     }),
   )
 
@@ -205,7 +203,6 @@ describe('elect leaders: a partition without a leader', () => {
           brokerEpoch: epochOf(back, brokerId),
           metadataOffset: back.metadataOffset,
           appliedByOthers: Number.POSITIVE_INFINITY,
-          metadataVersion: METADATA_VERSION,
         })
         return decided(back, beat)
       },

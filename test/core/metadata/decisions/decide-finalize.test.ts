@@ -10,11 +10,7 @@ import {
   buildFormatVersionIndex,
   inFinalizedFormats,
 } from '../../../../src/core/metadata/readable-records.ts'
-import {
-  LAST_AUTOMATIC_METADATA_VERSION,
-  METADATA_FORMAT_CHANGES,
-  METADATA_VERSION,
-} from '../../../../src/model/metadata-format-changes.ts'
+import { METADATA_FORMAT_CHANGES, METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { CAUSE, contextOf, decided } from '../cluster-fixture.ts'
 
 const UPGRADED = { ...EMPTY_IMAGE, clusterId: 'c', metadataVersion: 9 }
@@ -33,7 +29,7 @@ it.each([
   ['always', true, true],
   ['never', false, false],
   [VERSION, true, true],
-  ['0.4.0', true, false],
+  ['0.6.0', true, false],
 ])(
   'auto.finalize=%s -> a new cluster: %s, an upgraded one: %s, one with an older node: never',
   (setting, ...expected) => {
@@ -45,11 +41,19 @@ it.each([
   },
 )
 
-it('the formats of 0.4.0 -> need no finalization', () => {
-  expect(LAST_AUTOMATIC_METADATA_VERSION).toBe(36)
-  expect(inFinalizedFormats(UPGRADED, [{ type: 'key-index-enabled' }])).toEqual([
-    { type: 'key-index-enabled' },
+it('a new field -> waits for the finalization unless it has the value that it has without the field', () => {
+  const formats = buildFormatVersionIndex([
+    ...METADATA_FORMAT_CHANGES,
+    { record: 'broker-cordon-changed', field: 'cordoned', without: false },
   ])
+  const write = (cordoned: boolean) =>
+    inFinalizedFormats(
+      { metadataVersion: METADATA_VERSION },
+      [{ type: 'broker-cordon-changed', brokerId: 1, cordoned, cause: CAUSE }],
+      formats,
+    )
+  expect(write(false)).toHaveLength(1)
+  expect(() => write(true)).toThrow('run "vltava cluster finalize"')
 })
 
 it('the formats of a later release -> wait for its own finalization', () => {

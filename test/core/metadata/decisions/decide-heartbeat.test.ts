@@ -5,7 +5,6 @@ import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decid
 import { decideHeartbeat, type Heartbeat } from '../../../../src/core/metadata/decisions/decide-heartbeat.ts'
 import { recoverablePartitions } from '../../../../src/core/metadata/decisions/decide-unclean-recovery.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
-import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,
   contextOf,
@@ -20,26 +19,18 @@ import {
   withTopic,
 } from '../cluster-fixture.ts'
 
-function beat(
-  image: ClusterImage,
-  fields: Partial<Heartbeat> & { readonly brokerId: number },
-  oldNodes: readonly number[] = [],
-) {
-  return decideHeartbeat(
-    { ...contextOf(image), nodesBelowVersion: () => oldNodes },
-    {
-      brokerEpoch: image.brokers.get(fields.brokerId)?.brokerEpoch ?? 0,
-      metadataOffset: image.metadataOffset,
-      wantUnfenced: true,
-      wantShutdown: false,
-      offlineLogs: [],
-      damagedLogs: [],
-      droppedTails: [],
-      appliedByOthers: Number.POSITIVE_INFINITY,
-      metadataVersion: METADATA_VERSION,
-      ...fields,
-    },
-  )
+function beat(image: ClusterImage, fields: Partial<Heartbeat> & { readonly brokerId: number }) {
+  return decideHeartbeat(contextOf(image), {
+    brokerEpoch: image.brokers.get(fields.brokerId)?.brokerEpoch ?? 0,
+    metadataOffset: image.metadataOffset,
+    wantUnfenced: true,
+    wantShutdown: false,
+    offlineLogs: [],
+    damagedLogs: [],
+    droppedTails: [],
+    appliedByOthers: Number.POSITIVE_INFINITY,
+    ...fields,
+  })
 }
 
 function fenced(image: ClusterImage, brokerId: number): ClusterImage {
@@ -59,31 +50,23 @@ describe('a heartbeat', () => {
     })
   })
 
-  it('with a Kafka address -> recorded once, and only when no node is too old for it', () => {
+  it('with a Kafka address -> recorded once', () => {
     const image = fenced(clusterOf([1, 2]), 1)
     const fields = { brokerId: 1, kafkaAddress: 'one:9092' }
-    const mixed = decided(image, beat(image, fields, [2]))
-    expect([mixed.metadataVersion, mixed.brokers.get(1)]).toMatchObject([
-      0,
-      { fenced: false, kafkaAddress: null },
-    ])
-    const upgraded = decided(mixed, beat(mixed, fields))
-    expect(upgraded.brokers.get(1)).toMatchObject(fields)
-    expect(upgraded.metadataVersion).toBeGreaterThan(0)
-    expect(beat(upgraded, fields).records).toEqual([])
+    const recorded = decided(image, beat(image, fields))
+    expect(recorded.brokers.get(1)).toMatchObject(fields)
+    expect(beat(recorded, fields).records).toEqual([])
   })
 
-  it('with named listeners -> recorded once no node is too old, and again only when they change', () => {
+  it('with named listeners -> recorded once, and again only when they change', () => {
     const image = fenced(clusterOf([1, 2]), 1)
     const named = (address: string) => ({ native: [{ name: 'A', address }], kafka: [] })
     const fields = { brokerId: 1, listeners: named('ws://one:1') }
-    const mixed = decided(image, beat(image, fields, [2]))
-    expect(mixed.brokers.get(1)).toMatchObject({ fenced: false, listeners: null })
-    const upgraded = decided(mixed, beat(mixed, fields))
-    expect(upgraded.brokers.get(1)).toMatchObject(fields)
-    expect(beat(upgraded, { brokerId: 1, listeners: named('ws://one:1') }).records).toEqual([])
+    const recorded = decided(image, beat(image, fields))
+    expect(recorded.brokers.get(1)).toMatchObject(fields)
+    expect(beat(recorded, { brokerId: 1, listeners: named('ws://one:1') }).records).toEqual([])
     for (const listeners of [named('ws://one:2'), null])
-      expect(decided(upgraded, beat(upgraded, { brokerId: 1, listeners })).brokers.get(1)!.listeners).toEqual(
+      expect(decided(recorded, beat(recorded, { brokerId: 1, listeners })).brokers.get(1)!.listeners).toEqual(
         listeners,
       )
   })
@@ -340,7 +323,6 @@ describe('REP-38: a heartbeat that asks for leave to stop', () => {
       brokerId: 1,
       wantShutdown: true,
       appliedByOthers: 0,
-      metadataVersion: METADATA_VERSION,
     })
     expect(decision).toEqual({ records: [], response: { fenced: true, mayShutDown: true } })
   })
@@ -355,14 +337,11 @@ describe('REP-38: a heartbeat that asks for leave to stop', () => {
 })
 
 describe('the host in a heartbeat', () => {
-  it('an older controller dropped it -> recorded once, with the other hosts again, in records that older nodes read', () => {
+  it('the metadata lacks it -> recorded once, and kept when the address changes', () => {
     const start = clusterOf([1, 2, 3])
-    // Release 0.1.0 can still read this cluster's metadata.
-    expect(beat(start, { brokerId: 1, host: 'a' }).records).toEqual([])
     const image = decided(start, beat(start, { brokerId: 1, host: 'a', kafkaAddress: 'a:9092' }))
     const decision = beat(image, { brokerId: 2, host: 'b' })
     expect(decision.records).toEqual([
-      { type: 'kafka-address-changed', brokerId: 1, kafkaAddress: 'a:9092', host: 'a' },
       { type: 'kafka-address-changed', brokerId: 2, kafkaAddress: null, host: 'b' },
     ])
     const next = decided(image, decision)

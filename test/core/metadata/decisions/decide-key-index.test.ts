@@ -11,10 +11,6 @@ import { topicConfigOf } from '../../../../src/core/metadata/settings/topic-conf
 import { DEFAULT_TARGETS } from '../../../../src/core/metadata/settings/topic-default-settings.ts'
 import { topicDefaultsOf } from '../../../../src/core/metadata/settings/topic-defaults.ts'
 import { topicSynonyms } from '../../../../src/kafka/admin/config-synonyms.ts'
-import {
-  KEY_INDEX_METADATA_VERSION,
-  METADATA_VERSION,
-} from '../../../../src/model/metadata-format-changes.ts'
 import { apply, clusterOf, contextOf, decided, id128 } from '../cluster-fixture.ts'
 
 const EMPTY = clusterOf([1, 2])
@@ -25,14 +21,13 @@ const TIERED = { 'remote.storage.enable': 'true' }
 const listOf = <Value>(configs: Record<string, Value>) =>
   Object.entries(configs).map(([name, value]) => ({ name, value }))
 
-function contextWith(image: ClusterImage, outdated: readonly number[] = []) {
-  const nodesBelowVersion = (version: number) => (version === KEY_INDEX_METADATA_VERSION ? outdated : [])
-  return { ...contextOf(image), random: seededRandom(1), nodesBelowVersion }
+function contextWith(image: ClusterImage) {
+  return { ...contextOf(image), random: seededRandom(1) }
 }
 
-function create(configs: Record<string, string>, outdated: readonly number[] = []) {
+function create(configs: Record<string, string>) {
   const request = { name: 't', partitions: 2, replicationFactor: null, configs: listOf(configs) }
-  return decided(EMPTY, decideCreateTopic(contextWith(EMPTY, outdated), request))
+  return decided(EMPTY, decideCreateTopic(contextWith(EMPTY), request))
 }
 
 function alter(image: ClusterImage, configs: Record<string, string | null>) {
@@ -53,14 +48,7 @@ const grow = (partitions: number) =>
   decideCreatePartitions(contextWith(create(INDEX)), { topic: 't', partitions })
 
 describe('key.index', () => {
-  it('KEY-16: an older node -> the topic waits for it, and then locks it out', () => {
-    expect(() => create(INDEX, [2])).toThrow(/key.index=true needs a newer release .* first: 2/)
-    expect(create(INDEX).metadataVersion).toBe(KEY_INDEX_METADATA_VERSION)
-    expect(create({ 'key.index': 'false' }, [2]).metadataVersion).toBe(EMPTY.metadataVersion)
-  })
-
   it.each([
-    ['turned on later, before finalization', () => alter(create({}), INDEX), 'vltava cluster finalize'],
     ['turned off', () => alter(create(INDEX), { 'key.index': 'false' }), 'key.index=true, which is fixed'],
     ['reset', () => alter(create(INDEX), { 'key.index': null }), 'key.index=true, which is fixed'],
     ['with tiering', () => create({ ...INDEX, ...TIERED }), 'key index and be tiered'],
@@ -143,7 +131,7 @@ describe('the retention of an indexed topic', () => {
     ['delete', { 'cleanup.policy': 'compact,delete', 'retention.bytes': '8' }, ['compact,delete', '-1', '8']],
     ['delete', { 'retention.wait.for.queues': 'true' }, ['delete', '5', '6']],
   ])(
-    'created by 0.4.0, default policy %s, overrides %o -> %j applies and is described',
+    'stored by 0.4.0, default policy %s, overrides %o -> %j applies and is described',
     (policy, own, expected) => {
       const image = apply(withDefaults(policy), [
         { type: 'topic-created', topicId: id128('t'), name: 't', configs: listOf({ ...INDEX, ...own }) },
@@ -169,18 +157,4 @@ describe('the retention of an indexed topic', () => {
       expect(described.map((entry) => topicSynonyms(entry, defaults)[0]!.value)).toEqual(expected)
     },
   )
-
-  it('created before the upgrade is finalized -> overrides protect it on a broker of 0.4.0', () => {
-    const stored = (image: ClusterImage) => {
-      const request = { name: 't', partitions: 1, replicationFactor: null, configs: listOf(INDEX) }
-      return Object.fromEntries(
-        topicNamed(decided(image, decideCreateTopic(contextWith(image), request)), 't').overrides,
-      )
-    }
-    const mixed = withDefaults('delete')
-    expect(stored(mixed)).toEqual({ ...INDEX, 'retention.ms': '-1', 'retention.bytes': '-1' })
-    expect(stored(apply(mixed, [{ type: 'upgrade-finalized', metadataVersion: METADATA_VERSION }]))).toEqual(
-      INDEX,
-    )
-  })
 })

@@ -109,7 +109,7 @@ describe('a comparison of logs', () => {
     [
       'the refused leader cannot report',
       [1, 2],
-      { 1: 'too-old', 2: { ...FULL, refusedLeader: 1 } },
+      { 2: { ...FULL, refusedLeader: 1 } },
       'leader 2 isr 2 lost 1',
     ],
   ])('%s', (_, elr, responses, expected, waitedMs = 0) => {
@@ -130,14 +130,12 @@ describe('a comparison of logs', () => {
 
 describe('a reported conflict', () => {
   it.each([
-    ['from a follower', 2, 0, [], 1],
-    ['of another leader epoch', 2, 1, [], 0],
-    ['from the leader', 1, 0, [], 1],
-    ['from a follower, beside an older node', 2, 0, [3], 1],
-    ['from the leader, beside an older node', 1, 0, [3], 0],
-  ])('%s', (_, brokerId, leaderEpoch, older, count) => {
+    ['from a follower', 2, 0, 1],
+    ['of another leader epoch', 2, 1, 0],
+    ['from the leader', 1, 0, 1],
+  ])('%s', (_, brokerId, leaderEpoch, count) => {
     const conflict = { topicId: TOPIC, partition: 0, leaderEpoch, replicaId: 2 }
-    const context = { ...contextOf(CREATED), nodesBelowVersion: () => older }
+    const context = contextOf(CREATED)
     const records = suspendLeaders(context, { brokerId, conflicts: [conflict, conflict], earlier: [] })
     expect(records).toMatchObject(Array(count).fill({ leader: null, elr: [1, 2, 3] }))
   })

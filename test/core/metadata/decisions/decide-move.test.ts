@@ -77,7 +77,6 @@ function factsOf(image: ClusterImage, status: Partial<StandbyStatus> = {}, witho
     standbys: image.standbys!.nodeIds.map((nodeId) => ({ nodeId, ...running, ...status })),
     internalFactors: { offsets: 3, transactions: 3, timers: 3 },
     hasReported: () => true,
-    isOutdated: () => false,
     isDiskFull: () => false,
     isKnownIntact: () => true,
   }
@@ -294,11 +293,6 @@ describe('the refusals of a move', () => {
       'min.insync.replicas',
       () => step(cluster({ configs: { 'min.insync.replicas': '2' } }), [4]),
       /min.insync.replicas=1/,
-    ],
-    [
-      'an old release',
-      () => step(plain, NEW, { isOutdated: (id) => id === 5 }),
-      /Upgrade these nodes first: 5/,
     ],
   ])('%s -> refused', (_, decide, message) => {
     expect(decide).toThrow(message)

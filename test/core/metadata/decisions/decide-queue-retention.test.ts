@@ -5,22 +5,20 @@ import { decideAlterBrokerConfigs } from '../../../../src/core/metadata/decision
 import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
 import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
 import type { ConfigEntry } from '../../../../src/core/metadata/settings/topic-configs.ts'
-import { JOB_CONTROLS_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { clusterOf, contextOf, decided } from '../cluster-fixture.ts'
 
 const EMPTY = clusterOf([1, 2])
 const WAITS = { name: 'retention.wait.for.queues', value: 'true' }
 const COMPACT = { name: 'cleanup.policy', value: 'compact,delete' }
 
-function contextWith(image: ClusterImage, outdated: readonly number[]) {
-  const nodesBelowVersion = (version: number) => (version === JOB_CONTROLS_METADATA_VERSION ? outdated : [])
-  return { ...contextOf(image), random: seededRandom(1), nodesBelowVersion }
+function contextWith(image: ClusterImage) {
+  return { ...contextOf(image), random: seededRandom(1) }
 }
 
-function create(image: ClusterImage, configs: readonly ConfigEntry[], outdated: readonly number[] = []) {
+function create(image: ClusterImage, configs: readonly ConfigEntry[]) {
   return decided(
     image,
-    decideCreateTopic(contextWith(image, outdated), {
+    decideCreateTopic(contextWith(image), {
       name: 'jobs',
       partitions: 1,
       replicationFactor: null,
@@ -29,10 +27,10 @@ function create(image: ClusterImage, configs: readonly ConfigEntry[], outdated: 
   )
 }
 
-function alter(image: ClusterImage, change: ConfigEntry, outdated: readonly number[] = []) {
+function alter(image: ClusterImage, change: ConfigEntry) {
   return decided(
     image,
-    decideAlterTopicConfigs(contextWith(image, outdated), {
+    decideAlterTopicConfigs(contextWith(image), {
       topic: 'jobs',
       changes: [change],
       validateOnly: false,
@@ -44,7 +42,7 @@ function compactByDefault(image: ClusterImage) {
   const changes = [{ name: 'log.cleanup.policy', value: 'compact' }]
   return decided(
     image,
-    decideAlterBrokerConfigs(contextWith(image, []), { name: '', changes, validateOnly: false }),
+    decideAlterBrokerConfigs(contextWith(image), { name: '', changes, validateOnly: false }),
   )
 }
 
@@ -57,14 +55,5 @@ describe('retention.wait.for.queues', () => {
     ['as a later default', () => compactByDefault(create(EMPTY, [WAITS]))],
   ])('compaction %s -> refused', (_name, change) => {
     expect(change).toThrow('Topic jobs cannot both wait for queues and be compacted')
-  })
-
-  it.each([
-    ['created', (config: ConfigEntry, outdated: number[]) => create(EMPTY, [config], outdated)],
-    ['altered', (config: ConfigEntry, outdated: number[]) => alter(create(EMPTY, []), config, outdated)],
-  ])('a topic is %s -> true waits for older nodes, and then locks them out', (_name, set) => {
-    expect(() => set(WAITS, [2])).toThrow(/queues=true needs a newer release .* first: 2/)
-    expect(set(WAITS, []).metadataVersion).toBe(JOB_CONTROLS_METADATA_VERSION)
-    expect(set({ ...WAITS, value: 'false' }, [2]).metadataVersion).toBe(EMPTY.metadataVersion)
   })
 })

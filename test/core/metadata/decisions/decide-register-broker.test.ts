@@ -111,7 +111,7 @@ describe('register a broker', () => {
     )
   })
 
-  it('the host of each run is that of its broker; an older release has none; an invalid one is refused', () => {
+  it('the host of each run is that of its broker; a run may have none; an invalid one is refused', () => {
     const hostAfter = (image: ClusterImage, fields: Partial<RegisterBroker>): ClusterImage =>
       decided(image, decideRegisterBroker(contextOf(image), request(fields)))
     const first = hostAfter(clusterOf([2]), { host: 'a' })

@@ -15,7 +15,6 @@ import {
 } from '../../../../src/core/metadata/decisions/decide-replica-role.ts'
 import { minIsrOf } from '../../../../src/core/metadata/eligible-replicas.ts'
 import { applyBatch } from '../../../../src/core/metadata/image-apply.ts'
-import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,
   contextOf,
@@ -74,7 +73,6 @@ function unfenced(image: ClusterImage, brokerId: number): ClusterImage {
       damagedLogs: [],
       droppedTails: [],
       appliedByOthers: Number.POSITIVE_INFINITY,
-      metadataVersion: METADATA_VERSION,
     }),
   )
 }

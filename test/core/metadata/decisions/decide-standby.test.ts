@@ -50,7 +50,6 @@ describe('changes of the standbys', () => {
       () => change(cluster(), 2, 'add'),
       'vltava broker drain 2',
     ],
-    ['the upgrade is not finalized', () => change(clusterOf([1]), 4, 'add'), 'finalize'],
     ['an ordinary broker is removed', () => change(cluster(), 4, 'remove'), 'is not a standby'],
     ['a running standby is removed', () => change(change(cluster(), 4, 'add'), 4, 'remove'), 'Stop it first'],
     [

@@ -95,24 +95,6 @@ describe('dynamic topic defaults', () => {
     expect(() => altering(before, settings, { name })).toThrow(message)
   })
 
-  it.each([false, true])(
-    'an older node, validateOnly %s -> refused; other settings still change',
-    (validateOnly) => {
-      const options = { validateOnly, outdated: [3] }
-      expect(() => altering(cluster, { 'log.retention.ms': '-1' }, options)).toThrow(
-        expect.objectContaining({ code: 'UNSUPPORTED_VERSION', message: expect.stringContaining(': 3.') }),
-      )
-      expect(() =>
-        altering(cluster, { 'num.partitions': '2', 'log.retention.ms': null }, options),
-      ).not.toThrow()
-    },
-  )
-
-  it('the first default -> raises the metadata version, which keeps older nodes out', () => {
-    expect(altered(cluster, { 'log.retention.ms': '-1' }).metadataVersion).toBeGreaterThan(10)
-    expect(altered(cluster, { 'num.partitions': '2' }).metadataVersion).toBe(cluster.metadataVersion)
-  })
-
   it('min.insync.replicas -> the same batch empties the ELR and raises the partition epoch', () => {
     const before = fenced(cluster, 2, 3)
     const after = altered(before, { 'min.insync.replicas': '1' })

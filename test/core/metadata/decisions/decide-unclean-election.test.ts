@@ -83,7 +83,6 @@ describe('the plan of an unclean election', () => {
     ['a log that does not open: unknown', {}, { 1: 'unreadable', 2: EMPTY, 3: EMPTY }, '2 loses ?,0,0'],
     ['an observer with more', { observers: [3] }, { 1: SHORT, 2: EMPTY, 3: LONG }, '3 loses 0,0,0'],
     ['an observer with as much', { observers: [1] }, { 1: LONG, 2: LONG, 3: EMPTY }, '2 loses 0,0,0'],
-    ['the only live one is too old', { down: [1, 2] }, { 3: 'too-old' }, '3 loses ?,?,?'],
     [
       'a log that contradicts the objects',
       {},
@@ -92,7 +91,6 @@ describe('the plan of an unclean election', () => {
     ],
     ['a silent replica', {}, { 1: LONG, 2: LONG }, /broker 3 has not reported its log/],
     ['a starting replica', { down: [3] }, { 1: LONG, 2: LONG, 3: 'starting' }, /broker 3 is starting/],
-    ['an older release', {}, { 1: LONG, 2: LONG, 3: 'too-old' }, /broker 3 runs a release that cannot/],
     ['no log opens', { down: [2, 3] }, { 1: 'unreadable' }, /none of its live replicas can open its log/],
   ])('REP-30: %s', (_what, state, responses, expected) => {
     const { leader, replicas, error } = planIn(offline(state), responses)
@@ -224,13 +222,6 @@ describe('an election that the controller starts', () => {
     ['another is starting', { ...automatic, down: [2, 3] }, { 1: SHORT, 2: 'starting' }, late - 1, 'waits'],
     ['another is silent', automatic, { 1: SHORT, 2: EMPTY }, late - 1, 'waits'],
     ['another stays silent', automatic, { 1: SHORT, 2: EMPTY }, late, 'unclean-election 1'],
-    [
-      'only older releases may have records',
-      { ...automatic, lastKnownElr: [3] },
-      { 1: EMPTY, 2: 'too-old', 3: 'too-old' },
-      0,
-      'unclean-election 3',
-    ],
     [
       'only an empty log, and the last known ELR is down',
       { ...automatic, down: [1] },

@@ -114,14 +114,6 @@ describe('automatic growth', () => {
     )
   })
 
-  it('an older node -> waits', () => {
-    const context = {
-      ...contextOf(withTopic(THREE, { name: OFFSETS, replicas: [1] })),
-      nodesBelowVersion: () => [3],
-    }
-    expect(decideAdjustReplicas(context, FACTS).records).toEqual([])
-  })
-
   it('many partitions -> a few at a time, and a large change does not hold up the internal topics', () => {
     let image = step(alter(withTopic(THREE, { replicas: [1], partitions: 2_000 }), 3))
     image = step(
@@ -237,14 +229,11 @@ describe('a change of the replication factor', () => {
     expect(() => alter(withTopic(THREE, topic), factor)).toThrow(message)
   })
 
-  it('too little memory, or an older node -> refused', () => {
+  it('too little memory -> refused', () => {
     const context = contextOf(withTopic(THREE, { replicas: [1], partitions: 3 }))
     const request = { topic: 't', replicationFactor: 3, validateOnly: false }
     const replicasMax = new Map([1, 2, 3].map((id) => [id, 2]))
     expect(() => decideReplicationFactor({ ...context, replicasMax }, request, UNSET)).toThrow(/only 4 more/)
-    expect(() =>
-      decideReplicationFactor({ ...context, nodesBelowVersion: () => [2] }, request, UNSET),
-    ).toThrow(/nodes first: 2/)
   })
 
   it('an operator cancels one of its moves -> the change ends', () => {

@@ -7,12 +7,7 @@ export const OTHER = id128('other')
 export const ALL = { replicas: [1, 2, 3] }
 export const brokers = clusterOf([1, 2, 3])
 
-export function altering(
-  image: ClusterImage,
-  settings: Settings,
-  { name = '', validateOnly = false, outdated = [] as number[] } = {},
-) {
+export function altering(image: ClusterImage, settings: Settings, { name = '', validateOnly = false } = {}) {
   const changes = Object.entries(settings).map(([key, value]) => ({ name: key, value }))
-  const context = { ...contextOf(image), nodesBelowVersion: () => outdated }
-  return decideAlterBrokerConfigs(context, { name, changes, validateOnly })
+  return decideAlterBrokerConfigs(contextOf(image), { name, changes, validateOnly })
 }

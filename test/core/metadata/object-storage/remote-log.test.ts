@@ -2,14 +2,9 @@ import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
 import { recordsForNewDefaults } from '../../../../src/core/metadata/decisions/decide-topic-defaults.ts'
-import { topicRuleRecords } from '../../../../src/core/metadata/decisions/decide-topic-rules.ts'
 import { decideRemoteLogCommits } from '../../../../src/core/metadata/object-storage/decide-remote-log.ts'
-import {
-  isIgnoredByOlderNodes,
-  isUnknownToOlderNodes,
-} from '../../../../src/core/metadata/settings/older-topic-configs.ts'
 import { localRetentionOf } from '../../../../src/core/metadata/settings/topic-configs.ts'
-import { TIERING_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
+import { checkTopicRules } from '../../../../src/core/metadata/settings/topic-rules.ts'
 import { emptyRange, type RemoteRange } from '../../../../src/model/object-storage/remote-log.ts'
 import type { RemoteLogCommit } from '../../../../src/model/object-storage/remote-log-commit.ts'
 import {
@@ -149,20 +144,11 @@ describe('the configs of tiering', () => {
       expect(() => altered(image, configs, validateOnly)).toThrow(message)
   })
 
-  it('an internal topic, or an older node -> refused; the first tiered topic locks older nodes out', () => {
+  it('an internal topic -> refused', () => {
     const topic = local.topics.get(TOPIC)!
     const configs = new Map(Object.entries(ON))
-    const context = contextOf(local)
     const change = { name: topic.name, before: topic, after: { overrides: configs, configs } }
-    expect(() => topicRuleRecords(context, { ...change, name: '__consumer_offsets' })).toThrow(/internal/)
-    expect(() => topicRuleRecords({ ...context, nodesBelowVersion: () => [2] }, change)).toThrow(/first: 2/)
-    expect(tiered.metadataVersion).toBe(TIERING_METADATA_VERSION)
-  })
-
-  it('local retention without tiering -> needs no upgrade', () => {
-    expect(isUnknownToOlderNodes('local.retention.ms')).toBe(true)
-    expect(isIgnoredByOlderNodes('local.retention.ms', '5')).toBe(false)
-    expect(isIgnoredByOlderNodes('remote.storage.enable', 'true')).toBe(true)
+    expect(() => checkTopicRules(local, { ...change, name: '__consumer_offsets' })).toThrow(/internal/)
   })
 
   it('OBJ-18: a cluster default would compact a tiered topic -> refused', () => {

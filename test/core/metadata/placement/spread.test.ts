@@ -58,7 +58,7 @@ describe('new partitions', () => {
     for (const { replicas } of partitionsIn(image)) expect(replicas).toContain(5)
   })
 
-  it('one machine, where one broker is too old to name it -> that broker gets no more than its share', () => {
+  it('one machine, where one broker does not name it -> that broker gets no more than its share', () => {
     const image = create(located('-/h', '-/h', '-/h', '-/-'), {})
     expect(partitionsIn(image).filter(({ replicas }) => replicas.includes(4))).toHaveLength(9)
   })

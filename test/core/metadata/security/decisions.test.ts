@@ -1,11 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../../src/core/metadata/cluster-image.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
-import {
-  checkMetadataVersion,
-  downgradeRecords,
-  recordsForVersion,
-} from '../../../../src/core/metadata/readable-records.ts'
 import { decideCreateAcls, decideDeleteAcls } from '../../../../src/core/metadata/security/decide-acls.ts'
 import { decideAlterQuotas } from '../../../../src/core/metadata/security/decide-quotas.ts'
 import { decideAlterUser, type UserChange } from '../../../../src/core/metadata/security/decide-user.ts'
@@ -26,7 +21,7 @@ import {
   type QuotaValues,
   toQuotaValueList,
 } from '../../../../src/model/quotas.ts'
-import { apply, decided, registered } from '../cluster-fixture.ts'
+import { decided, registered } from '../cluster-fixture.ts'
 import { accessContext, credential, userChange } from './fixtures.ts'
 
 const ANY: AclQuery = {
@@ -267,23 +262,6 @@ describe('users, rules and quotas', () => {
     )
     expect(read).toEqual(image)
     expect([...recordsOfImage(read)]).toEqual(records)
-  })
-
-  it('SEC-38: an older node -> holds back each record, and cannot join behind one', () => {
-    const states = [...recordsOfImage(withAll('a'))].filter(
-      (record) =>
-        record.type === 'user-changed' || record.type === 'acl-added' || record.type === 'quota-changed',
-    )
-    expect(states).toHaveLength(3)
-    for (const record of [...states, { type: 'acl-removed', acl: rule() } as const]) {
-      expect(() => downgradeRecords([record], (version) => (version > 4 ? [3] : []))).toThrow(
-        'Node 3 cannot read',
-      )
-      expect(() =>
-        checkMetadataVersion(apply(EMPTY_IMAGE, [record]), { nodeId: 3, metadataVersion: 4 }),
-      ).toThrow('Start node 3')
-      expect(recordsForVersion(4, [record])).toEqual([])
-    }
   })
 
   it('a change of something else -> the same maps', () => {

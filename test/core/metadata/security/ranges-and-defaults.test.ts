@@ -1,10 +1,8 @@
 // ACL changes with CIDR ranges, and with allow.everyone.if.no.acl.found.
 import { describe, expect, it } from 'vitest'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../../src/core/metadata/cluster-image.ts'
-import { checkMetadataVersion } from '../../../../src/core/metadata/readable-records.ts'
 import { decideCreateAcls, decideDeleteAcls } from '../../../../src/core/metadata/security/decide-acls.ts'
 import { type Acl, CLUSTER_RESOURCE_NAME } from '../../../../src/model/acls.ts'
-import { ACL_RANGES_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { apply } from '../cluster-fixture.ts'
 import { accessContext } from './fixtures.ts'
 
@@ -24,22 +22,6 @@ const imageWith = (...acls: Acl[]): ClusterImage =>
   apply(EMPTY_IMAGE, decideCreateAcls(accessContext(), acls).records)
 
 describe('an ACL with a CIDR range', () => {
-  it('a node runs an older release -> refused with its id, while an address is stored', () => {
-    const nodesBelowVersion = (version: number) => (version >= ACL_RANGES_METADATA_VERSION ? [3] : [])
-    const context = { ...accessContext(), nodesBelowVersion }
-    expect(() => decideCreateAcls(context, [ADMIN, from('10.0.0.0/8')])).toThrow(
-      expect.objectContaining({ code: 'UNSUPPORTED_VERSION', message: expect.stringContaining('first: 3.') }),
-    )
-    expect(decideCreateAcls(context, [from('10.0.0.1')]).records).toMatchObject([{ type: 'acl-added' }])
-  })
-
-  it('the first one is stored -> older nodes can no longer join', () => {
-    const image = imageWith(from('10.0.0.0/8'))
-    const node = { nodeId: 3, metadataVersion: ACL_RANGES_METADATA_VERSION - 1 }
-    expect(() => checkMetadataVersion(image, node)).toThrow('Node 3')
-    expect(decideCreateAcls(accessContext(image), [from('::/0')]).records).toHaveLength(1)
-  })
-
   it.each([
     ['2001:DB8:0::/32', 1],
     ['2001:db8::1', 0],
