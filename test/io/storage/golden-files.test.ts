@@ -32,8 +32,10 @@ const GOLDEN: Readonly<Record<string, string>> = {
     '{"crc32c":"4dc7f9af","format":"leader-epochs","version":1,"data":[[3,0],[5,3]]}\n',
 }
 
-/** Release 0.1.0 neither writes nor reads these. */
+/** What is written now beside the samples of release 0.1.0, or in their place. */
 const ADDED: Readonly<Record<string, string>> = {
+  'meta.json':
+    '{"crc32c":"489fbe2a","format":"data-directory","version":4,"data":{"clusterId":"CCCCCCCCCCCCCCCCCCCCCC","nodeId":1,"directoryId":"rfSwIt5uFPRc31j7QidtMw","metadataVersion":0,"hasJournal":false}}\n',
   'topics/AAAAAAAAAAAAAAAAAAAAAA/0/producer-state':
     '{"crc32c":"4ad7acd5","format":"producer-state","version":1,"data":{"endOffset":4,"leaderEpoch":5,"producers":[]}}\n',
 }

@@ -194,21 +194,11 @@ describe('log directory: whose it is', () => {
     expect(await readFile(disk, path)).toEqual(before)
   })
 
-  it('the metadata become newer -> version 2, which 0.1.0 refuses; newer than this release reads -> refused with both', async () => {
+  it('the metadata become newer than this release reads -> refused with both versions', async () => {
     const disk = memoryDisk()
-    const path = `${PATH}/meta.json`
     const { directory } = await open(disk)
-    const asFirstRelease = new AtomicFile({
-      fileSystem: disk,
-      cpu,
-      path,
-      format: 'data-directory',
-      version: 1,
-    })
-    expect(await asFirstRelease.read()).toMatchObject({ status: 'ok' })
     for (const version of [METADATA_VERSION, 0]) directory.raiseMetadataVersion(version)
     await directory.adoptClusterId('cluster-a')
-    expect(await asFirstRelease.read()).toEqual({ status: 'newer', version: 2 })
     const next = disk.afterPowerLoss()
     const { directory: again } = await open(next)
     expect(again.directoryId).toBe(directory.directoryId)

@@ -12,14 +12,7 @@ import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } fro
 import { isTransientError, joinPath } from '../files/file-system.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import type { LogStartCheckpoint } from '../upkeep/log-start-trimmer.ts'
-import {
-  type DirectoryMeta,
-  metaFileOf,
-  newMeta,
-  readMeta,
-  unreadableMetaError,
-  writeMeta,
-} from './meta-file.ts'
+import { type DirectoryMeta, metaFileOf, newMeta, readMeta, unreadableMetaError } from './meta-file.ts'
 import { CHECKPOINT_VERSION, OffsetCheckpoint } from './offset-checkpoint.ts'
 
 interface DirectoryFilesOptions extends FileDependencies {
@@ -92,7 +85,7 @@ export class DirectoryFiles {
   }
 
   async writeMeta(meta: DirectoryMeta): Promise<void> {
-    await writeMeta(this.#metaFile, meta)
+    await this.#metaFile.write(meta)
     this.#meta = meta
   }
 

@@ -95,15 +95,6 @@ export async function readMeta(file: AtomicFile, nodeId: NodeId | null): Promise
   return meta
 }
 
-/** Writes the lowest format version that can express the content, so that a downgrade stays possible. */
-export async function writeMeta(file: AtomicFile, meta: DirectoryMeta): Promise<void> {
-  const { metadataVersion, hasJournal, ...identity } = meta
-  if (meta.recovery !== undefined) await file.write(meta, 4)
-  else if (hasJournal) await file.write(meta, 3)
-  else if (metadataVersion > 0) await file.write({ ...identity, metadataVersion }, 2)
-  else await file.write(identity, 1)
-}
-
 export function unreadableMetaError(file: AtomicFile, problem: string): VltavaError {
   return new VltavaError(
     'STORAGE_ERROR',
@@ -134,6 +125,7 @@ export function checkClusterId(meta: DirectoryMeta, clusterId: ClusterId): void 
 
 function parseMeta(data: unknown): DirectoryMeta | null {
   if (!isObject(data)) return null
+  // Release 0.1.0 stored no `metadataVersion`. Releases up to 0.6.0 left it out while it was 0, and `hasJournal` while it was false.
   const { clusterId, nodeId, directoryId, metadataVersion = 0, hasJournal = false } = data
   if (clusterId !== null && typeof clusterId !== 'string') return null
   if (

@@ -59,11 +59,10 @@ export class AtomicFile {
   /**
    * Replaces the content durably. After an error the file holds either the old or the new content.
    * @param data a JSON value.
-   * @param version pass an older version if earlier releases can read this content too.
    */
-  async write(data: unknown, version = this.#version): Promise<void> {
+  async write(data: unknown): Promise<void> {
     const temporary = `${this.path}.tmp`
-    const content = this.#serialize(data, version)
+    const content = this.#serialize(data)
     const handle = await this.#fileSystem.open(temporary, 'create')
     try {
       await writeFully(handle, [content], 0)
@@ -93,8 +92,8 @@ export class AtomicFile {
     )
   }
 
-  #serialize(data: unknown, version: number): Uint8Array {
-    const document = JSON.stringify({ format: this.#format, version, data })
+  #serialize(data: unknown): Uint8Array {
+    const document = JSON.stringify({ format: this.#format, version: this.#version, data })
     const covered = `${document.slice(1)}\n`
     const crc = this.#cpu.crc32c(this.#cpu.encodeUtf8(covered))
     return this.#cpu.encodeUtf8(`${CRC_FIELD_PREFIX}${toHex(crc)}${CRC_FIELD_SUFFIX}${covered}`)

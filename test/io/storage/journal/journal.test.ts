@@ -1,10 +1,9 @@
 // The journal of a running directory: what is shared, what waits for what, and what is bounded.
 import { describe, expect, it } from 'vitest'
-import { AtomicFile } from '../../../../src/io/storage/files/atomic-file.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { eio, GatedDisk, settled } from '../append/gated-disk.ts'
 import { P0, P1, PATH } from '../directory-fixtures.ts'
-import { batchOf, cpu, stamped, TOPIC_ID, textsOf } from '../fixtures.ts'
+import { batchOf, stamped, TOPIC_ID, textsOf } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 import {
   append,
@@ -323,23 +322,14 @@ describe('a full disk', () => {
   })
 })
 
-describe('the journal and other releases', () => {
-  const metaAsRelease020 = (fileSystem: MemoryFileSystem) =>
-    new AtomicFile({
-      fileSystem,
-      cpu,
-      path: `${PATH}/meta.json`,
-      format: 'data-directory',
-      version: 2,
-    }).read()
-
-  it('not enabled -> no file, and 0.2.0 reads meta.json; enabled -> it refuses', async () => {
+describe('a directory with and without a journal', () => {
+  it('not enabled -> no file until it is', async () => {
     const disk = memoryDisk()
     const { open, directory } = await openJournaled(disk, { isEnabled: false })
     await appendEach(await open(P0), ['a'])
-    expect([disk.peek(JOURNAL_PATH), (await metaAsRelease020(disk)).status]).toEqual([null, 'ok'])
+    expect(disk.peek(JOURNAL_PATH)).toBeNull()
     await directory.enableJournal()
-    expect(await metaAsRelease020(disk)).toEqual({ status: 'newer', version: 3 })
+    expect(disk.peek(JOURNAL_PATH)).not.toBeNull()
   })
 
   it('a clean stop -> the same segment as without a journal, and the next start replays nothing', async () => {
@@ -366,7 +356,6 @@ describe('the journal and other releases', () => {
       const { open } = await openJournaled(after, { journal: { fileBytes } })
       expect(await textsOf(await open(P0))).toEqual(['a', 'b'])
       expect(after.peek(JOURNAL_PATH)?.length ?? 0).toBe(fileBytes)
-      expect((await metaAsRelease020(after)).status).toBe(fileBytes === 0 ? 'ok' : 'newer')
     },
   )
 })
