@@ -35,13 +35,12 @@ import {
 import { processEntries } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 import { describeGroupConfigs } from './group-configs.ts'
-import { withOlderControllerFallback } from './topic-config-changes.ts'
 
 export const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const
 const OPERATION_CODES = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 const ALTERABLE_CONFIG_NAMES: Readonly<Record<Resource, readonly string[]>> = {
   topic: Object.keys(TOPIC_SETTINGS).filter((name) => name !== KEY_INDEX),
-  broker: DYNAMIC_SETTING_NAMES.filter((name) => name !== 'num.partitions'),
+  broker: DYNAMIC_SETTING_NAMES,
   group: Object.keys(GROUP_CONFIGS),
 }
 
@@ -85,16 +84,13 @@ export async function handleAlterConfigs(
     const resource = resourceKind(entry)
     const changes = toNativeConfigChanges(resource, entry.configs)
     await checkDeadLetterConfig(broker, { resource, name: entry.resourceName, changes }, permissions)
-    // Reset every config that the request omits. An older controller refuses num.partitions and the topic defaults, so those are reset only
-    // if they are set.
+    // Reset every config that the request omits. The topic defaults are not among the alterable names, so add those that are set.
     const nodeId = entry.resourceName === '' ? null : Number(entry.resourceName)
     const set = resource === 'broker' ? broker.newestImage.brokerConfigs.get(nodeId) : undefined
     for (const name of [...ALTERABLE_CONFIG_NAMES[resource], ...(set?.keys() ?? [])]) {
       if (!changes.some((change) => change.name === name)) changes.push({ name, value: null })
     }
-    return withOlderControllerFallback(changes, (known) =>
-      forward(alterConfigs, { resource, name: entry.resourceName, changes: known, validateOnly }),
-    )
+    return forward(alterConfigs, { resource, name: entry.resourceName, changes, validateOnly })
   })
   return { responses }
 }
@@ -123,10 +119,8 @@ export async function handleIncrementalAlterConfigs(
       throw thrown
     }
     await checkDeadLetterConfig(broker, { resource, name, changes }, permissions)
-    await withOlderControllerFallback(changes, async (known) => {
-      if (known.length > 0) await forward(alterConfigs, { resource, name, changes: known, validateOnly })
-      else if (resource === 'topic') topicNamed(broker.newestImage, name)
-    })
+    if (changes.length > 0) await forward(alterConfigs, { resource, name, changes, validateOnly })
+    else if (resource === 'topic') topicNamed(broker.newestImage, name)
     return {}
   })
   return { responses }

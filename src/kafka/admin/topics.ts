@@ -21,7 +21,7 @@ import { toKafkaConfigs } from './config-mapping.ts'
 import { groupRowsByTopic, processEntries, processPartitions, requirePartition } from './entries.ts'
 import { controllerForwarder, effectiveTimeout } from './forward.ts'
 import { findOrderRisks } from './order-risks.ts'
-import { toTopicConfigChanges, withOlderControllerFallback } from './topic-config-changes.ts'
+import { toTopicConfigChanges } from './topic-config-changes.ts'
 
 /** Kafka's -1: the default partition count or replication factor, or in DeleteRecords the high watermark. */
 const KAFKA_UNSET_VALUE = -1
@@ -47,12 +47,10 @@ export async function handleCreateTopics(
       const configs = toTopicConfigChanges(
         topic.configs.map((one) => ({ name: one.name, value: one.value ?? 'null' })),
       )
-      const { created } = await withOlderControllerFallback(configs, (known) =>
-        forward(changeTopic, {
-          change: { type: 'create', name, partitions, replicationFactor, configs: known, assignments },
-          validateOnly,
-        }),
-      )
+      const { created } = await forward(changeTopic, {
+        change: { type: 'create', name, partitions, replicationFactor, configs, assignments },
+        validateOnly,
+      })
       const defaults = topicDefaultsOf(broker.newestImage)
       return {
         topicId: validateOnly ? NO_UUID : created?.topicId,

@@ -29,14 +29,11 @@ export async function findCoordinator(
       const detail = `Broker ${brokerId} coordinates ${subject} ${key} and has no Kafka listener${fix}.`
       throw new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
     } catch (error) {
-      // Retriable: the internal topic can be created once enough brokers have started, and all are upgraded.
+      // Retriable: the internal topic can be created once enough brokers have started.
       return {
         nodeId: -1,
         port: -1,
-        ...toGroupError(error, {
-          INVALID_REPLICATION_FACTOR: 'COORDINATOR_NOT_AVAILABLE',
-          UNSUPPORTED_VERSION: 'COORDINATOR_NOT_AVAILABLE',
-        }),
+        ...toGroupError(error, { INVALID_REPLICATION_FACTOR: 'COORDINATOR_NOT_AVAILABLE' }),
       }
     }
   }

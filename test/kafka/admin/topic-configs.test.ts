@@ -10,8 +10,6 @@ import {
 import { metadataApi } from '../../../src/formats/kafka-wire/apis/metadata.ts'
 import { createTopicsApi, deleteRecordsApi } from '../../../src/formats/kafka-wire/apis/topics.ts'
 import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
-import { withOlderControllerFallback } from '../../../src/kafka/admin/topic-config-changes.ts'
-import { VltavaError } from '../../../src/model/errors.ts'
 import { RecordingLog, type TestCluster } from '../../../src/testing/index.ts'
 import { batchOf, record } from '../../formats/record/batches.ts'
 import { produce, startCalmCluster } from '../data/calls.ts'
@@ -109,14 +107,6 @@ describe('key.index', () => {
       baseOffset: 0,
     })
   })
-
-  it('KEY-16: an older controller -> refused, not dropped', async () => {
-    const older = () =>
-      Promise.reject(new VltavaError('INVALID_CONFIG', 'Unknown topic setting "key.index".'))
-    await expect(
-      withOlderControllerFallback(changesOf({ 'key.index': 'true' }), older),
-    ).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-  })
 })
 
 describe('topic configs of Kafka', () => {
@@ -206,37 +196,5 @@ describe('refusals', () => {
     expect(logged('configs-refused', 'name', 'altered')).toEqual(
       ['got "long"', 'is no list', 'got "yes"'].map((reason) => expect.stringContaining(reason)),
     )
-  })
-})
-
-describe('a controller of 0.2.0', () => {
-  const sendToOlder = (configs: Configs) =>
-    withOlderControllerFallback(changesOf(configs), async (changes) => {
-      const unknown = changes.find(({ name }) => name !== 'retention.ms')
-      if (unknown)
-        throw new VltavaError(
-          'INVALID_CONFIG',
-          `Unknown topic setting "${unknown.name}". Known are retention.ms.`,
-        )
-      return changes
-    })
-
-  it('configs that ask for nothing -> left out', async () => {
-    const idle = {
-      'message.timestamp.type': 'CreateTime',
-      'compression.type': null,
-      'segment.jitter.ms': '9',
-    }
-    expect(await sendToOlder({ ...idle, 'retention.ms': '5' })).toEqual([
-      { name: 'retention.ms', value: '5' },
-    ])
-  })
-
-  it.each([
-    ['message.timestamp.type', 'LogAppendTime', 'UNSUPPORTED_VERSION'],
-    ['remote.storage.enable', 'true', 'UNSUPPORTED_VERSION'],
-    ['retention.hours', '1', 'INVALID_CONFIG'],
-  ])('%s=%s -> %s', async (name, value, code) => {
-    await expect(sendToOlder({ [name]: value })).rejects.toMatchObject({ code })
   })
 })
