@@ -7,7 +7,6 @@
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { wireError } from '../../formats/protocol/error-schema.ts'
 import type { produce } from '../../formats/protocol/produce.ts'
 import { type RecordError, refusedRecordsOf } from '../../formats/record/record-rules.ts'
 import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
@@ -58,15 +57,6 @@ const REJECTED_RECORD_ERRORS: ReadonlySet<ErrorName> = new Set([
   'INVALID_TIMESTAMP',
   'MESSAGE_TOO_LARGE',
 ])
-
-/**
- * Clients of release 0.2.0 mishandle these errors, so the response carries a substitute code, and a flag that names the real error.
- * After UNKNOWN_PRODUCER_ID such a client keeps its producer id and is rejected forever, and it does not know INVALID_TIMESTAMP.
- */
-const SUBSTITUTE_ERRORS: Readonly<Partial<Record<ErrorName, ErrorName>>> = {
-  UNKNOWN_PRODUCER_ID: 'INVALID_PRODUCER_EPOCH',
-  INVALID_TIMESTAMP: 'INVALID_RECORD',
-}
 
 export interface PartitionAppend extends Omit<Request['partitions'][number], 'batchesBytes'> {
   /** The log writes offsets into this buffer and keeps it, without a copy. */
@@ -509,10 +499,8 @@ class AppendedPartition implements PendingAck, WriteListener {
 
 function failedResponse(thrown: unknown): PartitionResponse {
   const code = thrown instanceof VltavaError ? thrown.code : null
-  const error = toPartitionError(thrown)
-  const substitute = code === null ? undefined : SUBSTITUTE_ERRORS[code]
   return {
-    error: substitute === undefined ? error : wireError(substitute, error.detail),
+    error: toPartitionError(thrown),
     baseOffset: 0,
     leaderEpoch: 0,
     logStartOffset: 0,

@@ -105,12 +105,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
       // a sequence or producer id error would make clients resend or fail for good.
       if (producerEvicted)
         return { index, ...failedAppendResult(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
-      const failure = failedAppendResult(
-        result.invalidTimestamp
-          ? kafkaError('INVALID_TIMESTAMP', error.detail)
-          : toKafkaError(error, 'produce'),
-        acks,
-      )
+      const failure = failedAppendResult(toKafkaError(error, 'produce'), acks)
       return {
         index,
         ...failure,

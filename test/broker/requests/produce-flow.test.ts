@@ -176,6 +176,21 @@ describe('a request with several partitions', () => {
   })
 })
 
+describe('a refused batch', () => {
+  it.each([
+    ['UNKNOWN_PRODUCER_ID', { producerEvicted: true, invalidTimestamp: false }],
+    ['INVALID_TIMESTAMP', { producerEvicted: false, invalidTimestamp: true }],
+  ] as const)('%s -> that code, and the flag that a client of 0.6.0 reads', async (code, flags) => {
+    const { send, partition } = await serving(1)
+    vi.spyOn(partition.leader!, 'appendValidated').mockImplementation(() => {
+      throw new VltavaError(code)
+    })
+    const response = await send('a', 3)
+    expect(codeOf(response)).toBe(code)
+    expect(response.partitions).toMatchObject([flags])
+  })
+})
+
 describe('a duplicate', () => {
   it('TXN-04, REP-46: its original is not committed -> no answer; once it is, the offset and epoch of the original', async () => {
     const { send, update, clock, partition } = await serving(1, { isr: [1, 2], acks: -1 })
