@@ -11,7 +11,7 @@ export const HOST_PATTERN = {
   meaning: `1 to ${HOST_MAX_CHARACTERS} printable ASCII characters without blanks at the ends, such as machine-7`,
 } as const
 
-/** Absent if the host is unknown, as for a broker of a release before 0.6.0. */
+/** Absent if the host is unknown. Releases up to 0.5.0 stored the registrations of brokers without one. */
 export const hostSchema = optional(text(HOST_MAX_CHARACTERS))
 
 /** The configured host, or else the name of the machine. That name is escaped, so that an unusual one cannot keep a node from starting. */

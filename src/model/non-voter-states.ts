@@ -18,7 +18,7 @@ export const NON_VOTER_REASONS: Readonly<Record<NonVoterState, string>> = {
   missing: 'it has not joined since its disk was replaced or the cluster was recovered',
   'not-started': 'it is in controller.quorum.voters, but does not follow the quorum',
   standby: 'one more voter would not make the quorum safer',
-  removed: 'an operator removed it, or did not add it under an earlier release',
-  'awaits-upgrade': 'it cannot join by itself while a node runs an earlier release',
+  removed: 'an operator removed it, or never added it',
+  'awaits-upgrade': 'it cannot join by itself until the upgrade of the cluster has ended',
   'other-address': 'it has a new directory, and is not at the address of the voter with its id',
 }

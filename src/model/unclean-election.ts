@@ -44,8 +44,8 @@ export type LogReport = Infer<typeof logReportSchema>
 const replicaOutcomeSchema = struct({
   brokerId: nodeIdSchema,
   /**
-   * `reported`: the log is known. Otherwise the broker is `down`, is `starting`, runs but is `silent`, has a log that is
-   * `unreadable`, or runs a release that is `too-old` to report.
+   * `reported`: the log is known. Otherwise the broker is `down`, is `starting`, runs but is `silent`, or has a log that is
+   * `unreadable`. `too-old` only keeps its place on the wire.
    */
   state: oneOf(['reported', 'down', 'starting', 'silent', 'unreadable', 'too-old']),
   /** Whether the replica is an observer, which becomes a synchronous replica if it is elected. */
@@ -88,7 +88,7 @@ export const ELECTION_PLAN_FIELDS = {
 
 /** Appended to a plan, after any other fields of its message. */
 export const ELECTION_STANDBY_FIELDS = {
-  /** What each standby has that the leader lacks. Absent without standbys, and from a release that does not ask them. */
+  /** What each standby has that the leader lacks. Absent without standbys. */
   standbys: optional(list(replicaOutcomeSchema, STANDBYS_MAX)),
 } as const
 

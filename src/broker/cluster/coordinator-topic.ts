@@ -24,7 +24,6 @@ export interface CoordinatorTopic {
   readonly contents: 'groups' | 'transactions' | 'timers'
   readonly keyNoun: string
   readonly settingsPrefix: string
-  readonly upgradeAdvice: string
 }
 
 export const GROUP_COORDINATOR_TOPIC: CoordinatorTopic = {
@@ -35,7 +34,6 @@ export const GROUP_COORDINATOR_TOPIC: CoordinatorTopic = {
   contents: 'groups',
   keyNoun: 'group',
   settingsPrefix: 'offsets.topic',
-  upgradeAdvice: 'Groups need a release newer than 0.1.0 on all nodes.',
 }
 
 export const TRANSACTION_COORDINATOR_TOPIC: CoordinatorTopic = {
@@ -46,7 +44,6 @@ export const TRANSACTION_COORDINATOR_TOPIC: CoordinatorTopic = {
   contents: 'transactions',
   keyNoun: 'transactional id',
   settingsPrefix: 'transaction.state.log',
-  upgradeAdvice: 'Transactions need a release newer than 0.2.0 on all nodes.',
 }
 
 /** Clients choose the partition of a timer, so this topic has no keys to route. */
@@ -58,7 +55,6 @@ export const TIMER_COORDINATOR_TOPIC: CoordinatorTopic = {
   contents: 'timers',
   keyNoun: 'timer',
   settingsPrefix: 'timer.topic',
-  upgradeAdvice: 'Delayed delivery needs a release newer than 0.2.0 on all nodes.',
 }
 
 export function findCoordinatorTopic(

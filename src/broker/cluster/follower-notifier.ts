@@ -1,6 +1,6 @@
 // Notifies a follower that a commit is waiting for its first fetch of a partition. The follower may have thousands of logs to
 // create, and cannot otherwise know which one a producer needs. The message is a high watermark notification with offset 0, which
-// a follower of any release ignores if it already has the log.
+// a follower ignores if it already has the log.
 import type { Clock } from '../../base/clock.ts'
 import { highWatermarkNotification } from '../../formats/protocol/replica-fetch.ts'
 import type { Connection } from '../../io/net/connection.ts'

@@ -58,6 +58,7 @@ export class VoterClockReader {
       const connection = await connectPeer(nodeId, url)
       const requestedAtMs = clock.monotonicMs()
       const { body } = await connection.request(findController, {}, { timeoutMs: CLOCK_QUERY_TIMEOUT_MS })
+      if (body.wallMs === null) return null
       return { wallMs: body.wallMs, requestedAtMs, respondedAtMs: clock.monotonicMs() }
     } catch {
       return null

@@ -62,7 +62,7 @@ export class CoordinatorFinder {
 
   async #createTopic(): Promise<void> {
     const { controllerChannel, settings, whenApplied } = this.#options
-    const { name, createApi, upgradeAdvice, settingsPrefix } = this.#topic
+    const { name, createApi, settingsPrefix } = this.#topic
     const { topicPartitions: partitions, topicReplicationFactor } = settings
     const timeoutMs = CREATE_TOPIC_TIMEOUT_MS
     const request = {
@@ -76,7 +76,6 @@ export class CoordinatorFinder {
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
       const { code, message, retriable } = error
-      if (code === 'UNSUPPORTED_VERSION') throw new VltavaError(code, `${upgradeAdvice} ${message}`)
       const detail = `${name} cannot be made: ${message}`
       if (retriable) throw new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
       throw new VltavaError(

@@ -11,7 +11,6 @@
 import { groupBy } from '../../base/group-by.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import { requireNoRestoreInProgress } from '../../core/metadata/object-storage/decide-backup.ts'
-import { notFinalizedError } from '../../core/metadata/readable-records.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import {
   cutPartitions,
@@ -30,7 +29,6 @@ import {
   type TopicPartition,
 } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import { LAST_AUTOMATIC_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import type { PartitionCut } from '../../model/object-storage/backup-partition.ts'
 import { newBackupToken } from '../../model/object-storage/backup-state.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
@@ -161,17 +159,12 @@ export class ClusterCutter {
       else awaited ??= problem
     }
     if (awaited !== undefined) throw new VltavaError('LEADER_NOT_AVAILABLE', awaited)
-    // Refuse to leave out a coordinator's partition until the upgrade is finalized, because release 0.4.0 would restore such a backup
-    // without a warning.
-    const lacksCoordinator = [...omitted.values()].some(({ topic }) => topic.name === TRANSACTIONS_TOPIC)
-    if (lacksCoordinator && image.metadataVersion <= LAST_AUTOMATIC_METADATA_VERSION)
-      throw notFinalizedError(`A partition of ${TRANSACTIONS_TOPIC} has no leader, and a backup without it`)
     return omitted
   }
 
   /**
    * Runs `work` while the transaction coordinators hold their markers: steps 1 and 3. Throws if a hold has expired before its release.
-   * The request has the lease twice: `leaseMs` is capped at what every release accepts, and newer brokers use the full `longLeaseMs`.
+   * The request has the lease twice: a broker of 0.6.0 refuses a `leaseMs` above its limit, so `longLeaseMs` has the full length.
    * @param unavailable the partitions that the cut leaves out. A hold does not wait for their markers.
    */
   async #whileMarkersHeld<T>(

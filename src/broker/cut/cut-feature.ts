@@ -23,7 +23,7 @@ export function cutFeature(
       router.handle(holdMarkers, async ({ body }) => {
         await transactions.holdMarkers(
           body.holdId,
-          // Older releases limit `leaseMs`, so a longer lease has a field of its own.
+          // Nodes of 0.6.0 limit `leaseMs`, so a longer lease has a field of its own.
           Math.max(body.leaseMs, body.longLeaseMs),
           body.partitions,
           // The backup leaves these partitions out, so the hold does not wait for their markers.

@@ -47,8 +47,8 @@ async function topicsOfGroup({ groups, peers }: Services, groupId: string): Prom
     return (await peers.toBroker(brokerId, listShareTopics, { groupId }, timeout)).body.topics
   } catch (error) {
     if (!(error instanceof VltavaError) || error.code === 'INVALID_GROUP_ID') throw error
-    // There is no offsets topic yet, or the coordinator's release has no share groups.
-    if (error.code === 'GROUP_ID_NOT_FOUND' || error.code === 'UNSUPPORTED_VERSION') return []
+    // There is no offsets topic yet.
+    if (error.code === 'GROUP_ID_NOT_FOUND') return []
     throw new VltavaError(
       'COORDINATOR_NOT_AVAILABLE',
       `The dead-letter topic of group ${groupId} can be set only while its coordinator responds: ${error.message}`,

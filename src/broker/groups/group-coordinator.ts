@@ -170,7 +170,6 @@ export class GroupCoordinator {
       for (const shard of this.#shards.active()) shard.forEachGroup((group, ctx) => group.topicsChanged(ctx))
     this.#offsetExpiry.reschedule()
     this.#offsetValidator.onMetadataImageApplied()
-    this.shareGroups.onMetadataImageApplied()
   }
 
   find(groupId: string, options: { readonly create: boolean }): Promise<FoundCoordinator> {

@@ -28,8 +28,8 @@ export interface GroupReading extends Pick<GroupHistoryStep, 'lag' | 'lagMs' | '
 export interface CountedWrite
   extends Pick<ShareStateWrite, 'topicId' | 'partition' | 'stateEpoch' | 'state'> {
   /**
-   * The attempts since the leader loaded the partition in this state epoch, a number that each load or reset raises. A leader of 0.5.0 or
-   * earlier does not send them.
+   * The attempts since the leader loaded the partition in this state epoch, a number that each load or reset raises. Every leader sends
+   * them, although the wire format lets it leave them out.
    */
   readonly attempts?: AttemptCounts | undefined
 }
@@ -90,16 +90,13 @@ export class GroupSeries {
 
   /** Call for each write that the coordinator has stored. The leader's counts are totals, so a repeated write adds nothing. */
   onWrite({ topicId, partition, stateEpoch, state, attempts }: CountedWrite, topic: TopicName): void {
+    if (attempts === undefined) return
     const key = partitionKey(topicId, partition)
     const last = this.#lastWrites.get(key)
-    // A write's attempts cannot be counted if its leader is too old to send them. Nor can those of a partition's first write here, whose
-    // totals may be from before this series. The step then reports no attempts at all. A write without a state does not spoil the step:
-    // each attempt changes the state, so that write has no attempts that an earlier one did not have.
-    const hasUnknownAttempts =
-      attempts === undefined || (last === undefined && attempts.succeeded + attempts.failed > 0)
-    if (hasUnknownAttempts && state !== null) this.#counters.uncountedWrites++
-    if (attempts === undefined) return
     if (last === undefined) {
+      // The totals of a partition's first write here may be from before this series. The step then reports no attempts at all. A write
+      // without a state does not spoil the step: each attempt changes the state, so that write has none that an earlier one did not have.
+      if (state !== null && attempts.succeeded + attempts.failed > 0) this.#counters.uncountedWrites++
       this.#lastWrites.set(key, { ...attempts, stateEpoch, step: this.#step })
       return
     }

@@ -16,7 +16,6 @@ import { commitPositions, fetchPositions } from '../../formats/protocol/groups/p
 import { surveyGroupHistory } from '../../formats/protocol/surveys/group-history.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { isProgressGroup } from '../../model/group-names.ts'
-import { REPLAY_MARKS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import { groupsWithHiddenLag, type HiddenLagParts } from './hidden-lag.ts'
@@ -59,10 +58,9 @@ export function addGroupHandlers(
     // because another member's first commit may turn that progress into offsets.
     const hasRetryProgress = groups.hasRetryProgress(body.groupId)
     const positions = await groups.fetchOffsets(body.groupId, body.topics, body.requireStable)
-    // A replay marks single dead letters as done in the metadata string of a progress group's offset. `keepsMetadata` tells it that every
-    // broker that may become the coordinator stores that string.
-    const keepsMetadata = parts.image().metadataVersion >= REPLAY_MARKS_METADATA_VERSION || undefined
-    if (isProgressGroup(body.groupId)) return { body: { positions, hasRetryProgress, keepsMetadata } }
+    // A replay marks single dead letters as done in the metadata string of a progress group's offset. A client of 0.6.0 does so only
+    // if the response has `keepsMetadata`.
+    if (isProgressGroup(body.groupId)) return { body: { positions, hasRetryProgress, keepsMetadata: true } }
     // Leave out the metadata strings of the offsets. Those that Kafka's clients commit could make the response too large. With
     // `coordinatorPosition`, the member can find out later whether a forced recovery has undone these offsets.
     const plain = positions.map((one) => ({ ...one, metadata: undefined }))
@@ -95,10 +93,8 @@ export function addGroupHandlers(
 function toMemberConnection(connection: Connection): MemberConnection {
   return {
     notify: (groupId, memberId) => void connection.notify(groupChanged, { groupId, memberId }),
-    notifyAwaited: (groupId, memberId, offsets) => {
-      if (connection.supports(offsetsAwaited))
-        connection.notify(offsetsAwaited, { groupId, memberId, offsets })
-    },
+    notifyAwaited: (groupId, memberId, offsets) =>
+      void connection.notify(offsetsAwaited, { groupId, memberId, offsets }),
     onClose: (callback) => connection.onClose(callback),
   }
 }

@@ -1,14 +1,9 @@
 // The group coordinator's requests for share groups, which are the queues. It is protocol-neutral: native-queues.ts and kafka/share
 // translate them.
 //
-// Older releases cannot read the records of queues or of their newer options. So the first use of a queue, or of order by key, limits or
-// jitter, opens a version gate, which keeps such releases out of the cluster from then on. `rateLimit.burst` needs a finalized upgrade
-// instead.
-//
 // The coordinator has the members and options of each queue, and stores the states that the leaders of its partitions load and write. Each
-// queue lives in a *shard*, the memory of one partition of the offsets topic. *Job controls* are order by key, limits and jitter.
+// queue lives in a *shard*, the memory of one partition of the offsets topic.
 
-import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import type { TopicCatalog } from '../../core/groups/context.ts'
 import type { GroupRecord } from '../../core/groups/group-records.ts'
 import type { ShareGroupView } from '../../core/groups/queues/share-views.ts'
@@ -24,23 +19,16 @@ import type { ShareHeartbeatResult } from '../../core/groups/share-membership.ts
 import type { ShareReset, ShareStateLoad, ShareStateWrite } from '../../core/groups/share-states.ts'
 import type { ShareCaller } from '../../core/groups/share-topics.ts'
 import { queueConfigOf } from '../../core/metadata/settings/share-group-configs.ts'
-import { enableShareGroups } from '../../formats/protocol/queues/share-group-peer-apis.ts'
 import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionOfKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'
-import {
-  RATE_BURST_METADATA_VERSION,
-  SHARE_GROUPS_METADATA_VERSION,
-} from '../../model/metadata-format-changes.ts'
-import { needsJobControls, type QueueConfig, type QueueProtocol } from '../../model/queues/queue-config.ts'
+import type { QueueConfig, QueueProtocol } from '../../model/queues/queue-config.ts'
 import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'
 import { shareStateAt } from '../../model/queues/share-state.ts'
 import type { Authorizer } from '../../security/acl/authorizer.ts'
 import { configExposesTopic } from '../../security/acl/dead-letter-trust.ts'
 import { throwIfDenied } from '../../security/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../security/acl/permissions.ts'
-import { requireFinalized } from '../cluster/require-finalized.ts'
-import { type GatedFeature, jobControl, VersionGate } from '../cluster/version-gate.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
@@ -62,13 +50,6 @@ const PENDING_ASSIGNMENT_HEARTBEAT_MS = 250
 /** How long a request waits for a loading coordinator. Admin clients would not retry a config change that failed because of it. */
 const LOAD_WAIT_MS = 3_000
 
-export const SHARE_GROUPS: GatedFeature = {
-  name: 'Queues',
-  metadataVersion: SHARE_GROUPS_METADATA_VERSION,
-  lastReleaseWithout: '0.2.0',
-  api: enableShareGroups,
-}
-
 export interface ShareGroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
   readonly lagMeter: ShareProgressOptions['lagMeter']
   readonly authorizer: Authorizer
@@ -87,15 +68,10 @@ interface Caller {
 export class ShareGroupCoordinator {
   readonly #options: ShareGroupCoordinatorOptions
   readonly #shards: CoordinatorShards<GroupShard>
-  readonly #gate: VersionGate
-  readonly #jobControlsGate: VersionGate
-  readonly #deadLetterReminder: PeriodicTask
 
   constructor(options: ShareGroupCoordinatorOptions) {
     this.#options = options
     this.#shards = options.shards
-    this.#gate = new VersionGate(options, SHARE_GROUPS)
-    this.#jobControlsGate = new VersionGate(options, jobControl('Order by key, limits and jitter'))
     // A test cluster can skip time, and the rate limits must count that time too.
     options.tasks.listenToSkips({
       onSkip: (skippedMs) => {
@@ -103,15 +79,11 @@ export class ShareGroupCoordinator {
           for (const { share } of groups) share?.skipTime(skippedMs)
       },
     })
-    this.#deadLetterReminder = options.tasks.every(
+    options.tasks.every(
       { name: 'dead-letter-reminder', onError: 'fatal' },
-      () => (this.#gate.isOpen ? DEAD_LETTER_REMINDER_INTERVAL_MS : NEVER),
+      () => DEAD_LETTER_REMINDER_INTERVAL_MS,
       () => remindOfDeadLetters(options.peers, this.views()),
     )
-  }
-
-  onMetadataImageApplied(): void {
-    this.#deadLetterReminder.reschedule()
   }
 
   /** The loaded share groups, for metrics, including changes that are not replicated yet. */
@@ -135,7 +107,6 @@ export class ShareGroupCoordinator {
     request: ShareHeartbeat,
     permissions: Permissions,
   ): Promise<Omit<ShareHeartbeatResult, 'isAssignmentPending'> & { readonly heartbeatIntervalMs: number }> {
-    if (!this.#gate.isOpen) await this.#openGate(groupId)
     const caller = this.#callerOf(groupId, { protocol: 'kafka', permissions })
     const { shareGroups } = this.#shards.forKey(groupId)
     const { isAssignmentPending, ...result } = await shareGroups.heartbeat(groupId, request, caller)
@@ -153,10 +124,6 @@ export class ShareGroupCoordinator {
     permissions: Permissions,
     connection: MemberConnection,
   ): Promise<{ readonly heartbeatIntervalMs: number; readonly conflicts: readonly QueuePolicyConflict[] }> {
-    if (request.options?.rateLimit?.burst !== undefined) await this.#requireBursts()
-    const gate =
-      request.options !== null && needsJobControls(request.options) ? this.#jobControlsGate : this.#gate
-    if (!gate.isOpen) await this.#openGate(groupId, gate)
     const caller = this.#callerOf(groupId, { protocol: 'native', permissions })
     const { shareGroups } = this.#shards.forKey(groupId)
     const conflicts = await shareGroups.queueHeartbeat(groupId, request, caller, connection)
@@ -220,7 +187,6 @@ export class ShareGroupCoordinator {
 
   /** Resets all of the partitions or none. Creates the group if needed. */
   async reset(groupId: string, resets: readonly ShareReset[], caller: Caller): Promise<void> {
-    if (!this.#gate.isOpen) await this.#openGate(groupId)
     const found = await this.#options.epochs.find(resets.map((one) => ({ ...one, offset: one.startOffset })))
     const stamped = resets.map((one, i) => ({
       ...one,
@@ -239,7 +205,6 @@ export class ShareGroupCoordinator {
     partitions: readonly TopicPartition[],
     caller: Caller,
   ): Promise<void> {
-    if (!this.#gate.isOpen) await this.#openGate(groupId)
     await this.#shards
       .forKey(groupId)
       .shareGroups.addProvisionalTopics(groupId, partitions, this.#callerOf(groupId, caller))
@@ -247,16 +212,6 @@ export class ShareGroupCoordinator {
 
   /** Stores a group's or a queue's progress in a topic that a restore is about to create. The restore has checked the ACLs. */
   async restoreProgress(groupId: string, topicId: TopicId, records: readonly GroupRecord[]): Promise<void> {
-    if (
-      records.some(
-        ({ type, value }) => type === 'share-topic' && value?.options.rateLimit?.burst !== undefined,
-      )
-    )
-      await this.#requireBursts()
-    const hasJobControls = records.some(
-      ({ type, value }) => type === 'share-topic' && value !== null && needsJobControls(value.options),
-    )
-    if (hasJobControls && !this.#jobControlsGate.isOpen) await this.#jobControlsGate.open()
     await this.#shards.waitWhileLoading(groupId, LOAD_WAIT_MS)
     const caller = this.#callerOf(groupId, { protocol: 'native', permissions: UNRESTRICTED })
     this.#options.histories.onReset(groupId)
@@ -269,17 +224,6 @@ export class ShareGroupCoordinator {
     return await this.#shards
       .forKey(groupId)
       .applyIfWritable(groupId, (group, ctx) => group.requireShare().deleteTopics(topics, ctx))
-  }
-
-  /** Opens the gate, but first throws unless this broker coordinates the group. So a misdirected request locks out no older node. */
-  #openGate(groupId: string, gate = this.#gate): Promise<void> {
-    this.#shards.forKey(groupId)
-    return gate.open()
-  }
-
-  /** Throws until the upgrade to a release with `rateLimit.burst` is finalized, because an older coordinator would drop that option. */
-  #requireBursts(): Promise<void> {
-    return requireFinalized(this.#options, RATE_BURST_METADATA_VERSION, 'The option rateLimit.burst')
   }
 
   #configOf(groupId: string): QueueConfig {

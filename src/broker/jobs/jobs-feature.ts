@@ -9,8 +9,6 @@ import {
   findJobs,
 } from '../../formats/protocol/queues/queue-jobs.ts'
 import { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
-import { JOB_IDS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import { requireFinalized } from '../cluster/require-finalized.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { mayRead } from '../queues/native-shares.ts'
 import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
@@ -23,24 +21,19 @@ export function jobsFeature(
   parts: Omit<JobLookupContext, keyof BrokerContext> & { readonly timers: TimerCoordinator },
 ): BrokerFeature {
   const context = { ...broker, ...parts }
-  const requireSupport = (): Promise<void> =>
-    requireFinalized(context, JOB_IDS_METADATA_VERSION, 'Finding or cancelling a job')
   const copies = new JobCopies(broker, parts.inspector)
   return {
     addHandlers(router) {
-      router.handle(findJobs, async ({ body }, permissions) => {
-        await requireSupport()
-        return { body: await lookUpJobs(context, body, mayRead(context, permissions, body.topicId)) }
-      })
+      router.handle(findJobs, async ({ body }, permissions) => ({
+        body: await lookUpJobs(context, body, mayRead(context, permissions, body.topicId)),
+      }))
       router.handle(findJobCopies, async ({ body }) => ({ body: await copies.find(body) }))
-      router.handle(cancelQueueJobs, async ({ body }) => {
-        await requireSupport()
-        return { body: { cancelledCount: await cancelOffsets(context, body) } }
-      })
-      router.handle(cancelDelayedJob, async ({ body }) => {
-        await requireSupport()
-        return { body: { isCancelled: await cancelTimer(context, body) } }
-      })
+      router.handle(cancelQueueJobs, async ({ body }) => ({
+        body: { cancelledCount: await cancelOffsets(context, body) },
+      }))
+      router.handle(cancelDelayedJob, async ({ body }) => ({
+        body: { isCancelled: await cancelTimer(context, body) },
+      }))
       router.handle(updateJobTimers, async ({ body, payload }) => ({
         body: await parts.timers.updateJobTimers({
           ...body,

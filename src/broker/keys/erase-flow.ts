@@ -6,9 +6,6 @@ import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
 import { erasureMarker } from '../../formats/record/erasure-marker.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
-import { ERASURE_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import { requireFinalized } from '../cluster/require-finalized.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
 import { handleAppend } from './append-flow.ts'
 import type { ItemValidator } from './append-item.ts'
 import { indexRequiredError, type KeyServices, requireKeyCount, requireKeyPartition } from './key-requests.ts'
@@ -24,12 +21,10 @@ const UNCONDITIONAL = {
 
 export async function handleErase(
   services: KeyServices & { readonly timerErasure: TimerErasure },
-  context: Pick<BrokerContext, 'image' | 'freshImage'>,
   request: RequestOf<typeof eraseKeys>,
 ): Promise<ResponseOf<typeof eraseKeys>> {
   const { clock, cpu } = services.environment
   requireKeyCount(request.partitions.reduce((sum, { items }) => sum + items.length, 0))
-  await requireFinalized(context, ERASURE_METADATA_VERSION, 'An erasure')
   const timestampMs = Math.max(0, Math.floor(clock.wallMs()))
   const batches: Uint8Array[] = []
   const partitions = request.partitions.map((target) => ({

@@ -10,8 +10,6 @@ import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys/key-apis.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
-import { JOB_IDS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import { requireFinalized } from '../cluster/require-finalized.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { pollSlowestQueues } from '../queues/queue-progress-poll.ts'
 import { type JobTimer, type JobTimerRequest, requestJobTimers } from '../timers/job-timer-client.ts'
@@ -86,22 +84,12 @@ export class JobIds {
 
   /** Looks up the delayed jobs that have the ids of these items. Call before the index is searched. */
   async findTimers(all: readonly JobItem[]): Promise<void> {
-    const { image, environment } = this.#services
+    const { environment } = this.#services
     const shared = this.#shared
-    // `strict` are the jobs with `unique` or a delay. Unlike a plain id, they fail if their timers cannot be looked up.
-    const strict = all.filter(({ sendId }) => sendId !== null)
-    if (strict.length > 0)
-      await requireFinalized(
-        this.#services,
-        JOB_IDS_METADATA_VERSION,
-        'An id with "unique" or a delay',
-      ).catch((thrown: unknown) => this.#fail(strict, thrown))
+    // Unlike a plain id, a job with `unique` or a delay fails if its timer cannot be looked up.
+    const hasOnlyPlainIds = all.every(({ sendId }) => sendId === null)
     const nowMs = environment.clock.monotonicMs()
-    if (
-      image().metadataVersion < JOB_IDS_METADATA_VERSION ||
-      (strict.length === 0 && nowMs < shared.plainIdsSkipUntilMs)
-    )
-      return
+    if (hasOnlyPlainIds && nowMs < shared.plainIdsSkipUntilMs) return
     // `empty` remembers the partitions of the timer topic that had no delayed job for this topic, and they are skipped until `untilMs`.
     if (shared.empty === null || nowMs >= shared.empty.untilMs)
       shared.empty = { partitions: new Set(), untilMs: nowMs + EMPTY_TIMERS_TRUST_MS }
@@ -112,10 +100,9 @@ export class JobIds {
       items.map(({ request, id }) => ({ key: request.key, id })),
       {
         topicId: this.#role.topicId,
-        timeoutMs:
-          strict.length > 0
-            ? this.#remainingMs
-            : Math.min(PLAIN_ID_LOOKUP_MS, Math.ceil(this.#remainingMs / 2)),
+        timeoutMs: hasOnlyPlainIds
+          ? Math.min(PLAIN_ID_LOOKUP_MS, Math.ceil(this.#remainingMs / 2))
+          : this.#remainingMs,
         emptyPartitions: shared.empty.partitions,
       },
     )

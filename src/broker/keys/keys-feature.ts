@@ -65,7 +65,7 @@ export function keysFeature(
         ),
       }))
       router.handle(eraseKeys, async ({ body }) => ({
-        body: await parts.erasedJobs.afterErase(body, await handleErase(erasing, context, body)),
+        body: await parts.erasedJobs.afterErase(body, await handleErase(erasing, body)),
       }))
       router.handle(eraseTimers, async ({ body }) => ({
         body: await parts.timers.eraseTimers({

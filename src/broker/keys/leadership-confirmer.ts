@@ -44,7 +44,7 @@ export class LeadershipConfirmer {
    * Resolves if the role's high watermark covers every record that was committed before this call. That takes two things. The high
    * watermark must cover what earlier leaders have committed, and no later leader may exist. The possible successors are the replicas that
    * a clean election could choose: while all of them follow this leader, none of them has led a later epoch.
-   * @throws VltavaError LEADER_NOT_AVAILABLE, which makes clients of every release refresh their metadata and retry
+   * @throws VltavaError LEADER_NOT_AVAILABLE, which makes clients refresh their metadata and retry
    */
   async confirm(role: LeaderRole, timeoutMs = Number.POSITIVE_INFINITY): Promise<void> {
     if (role.hasEnded) throw this.#failure(role, 'its leader epoch has ended')
@@ -107,7 +107,7 @@ export class LeadershipConfirmer {
     return query
   }
 
-  /** A witness that is unreachable, or too old for the request, confirms nothing. */
+  /** A witness that is unreachable confirms nothing. */
   async #send(witness: Witness, roles: readonly LeaderRole[]): Promise<readonly boolean[]> {
     const { peers, settings, freshImage } = this.#context
     for (const role of roles) this.#unsentQueries.get(witness)!.delete(role)

@@ -24,7 +24,6 @@ import {
   LOOKUPS_IN_FLIGHT_MAX,
   logChangedError,
 } from './key-requests.ts'
-import { refuseKeysWithTimers } from './older-timer-leader.ts'
 
 /**
  * The longest wait for a key's timers to end, unless half of the request's timeout is less. The other keys of the request wait too, so the
@@ -202,14 +201,8 @@ export class TimerErasure {
     try {
       if (timeoutMs <= 0) throw new VltavaError('REQUEST_TIMED_OUT')
       const leader = { topicId: this.#timerTopic!.topicId, partition }
-      return await peers.toLeader(leader, eraseTimers, { partition, items }, { timeoutMs }).then(
-        ({ body }) => body.remaining.map((isRemaining) => (isRemaining ? body.endOffset : null)),
-        (thrown: unknown) => {
-          if (!(thrown instanceof VltavaError) || thrown.code !== 'UNSUPPORTED_VERSION') throw thrown
-          // A leader of release 0.5.0 cannot end a key's timers, but it can list them. Only the keys that have one there are refused.
-          return refuseKeysWithTimers(this.#context, leader, items, deadlineMs)
-        },
-      )
+      const { body } = await peers.toLeader(leader, eraseTimers, { partition, items }, { timeoutMs })
+      return body.remaining.map((isRemaining) => (isRemaining ? body.endOffset : null))
     } catch (cause) {
       if (!(cause instanceof VltavaError)) throw cause
       const detail = `The key was not erased: partition ${partition} of ${TIMERS_TOPIC} may hold its delayed records, and is not available. ${cause.message}`

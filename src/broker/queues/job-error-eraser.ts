@@ -1,8 +1,8 @@
 // A queue's stored state has the error texts of failed jobs, which may quote their records. This file removes the texts of erased jobs,
 // whether or not a worker runs (ADR 117).
 //
-// The rule needs no memory of what was erased: an error goes if the log no longer shows a record that failed with it. So a new leader, or
-// one that was upgraded, finishes the work of any earlier one.
+// The rule needs no memory of what was erased: an error goes if the log no longer shows a record that failed with it. So a new leader
+// finishes the work of any earlier one.
 //
 // A *pass* checks all queues of one partition that this broker leads. A *letter* is a dead letter, or a copy of one that is replayed.
 import type { TaskRun } from '../../base/async/task-monitor.ts'

@@ -12,7 +12,6 @@ import { HeldPermits, type PermitDemand } from '../../core/queues/held-permits.t
 import type { SharePartition } from '../../core/queues/share-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { SLOW_PERMITS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { hasLimits, type PermitGrant, type PermitReport } from '../../model/queues/permits.ts'
 import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'
 import type { ShareHold } from '../../model/queues/share-state.ts'
@@ -145,11 +144,7 @@ export class QueueControls {
   onWriteConfirmed(grant: PermitGrant | undefined): void {
     this.#confirmedAtMs = this.#nowMs
     this.#options.core.order?.onWriteConfirmed()
-    if (grant !== undefined) {
-      // From this version on, every coordinator accepts a longer timeout for the permits of a leader whose writes are slow.
-      const canExtend = this.#options.image().metadataVersion >= SLOW_PERMITS_METADATA_VERSION
-      this.#permits?.onGrant(grant, this.#confirmedAtMs, canExtend)
-    }
+    if (grant !== undefined) this.#permits?.onGrant(grant, this.#confirmedAtMs)
     this.#followPolicy()
   }
 

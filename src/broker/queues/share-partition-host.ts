@@ -30,7 +30,6 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { SHARE_ORDERED_RECORDS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
-import { QUEUE_PATCHES_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { JOB_HISTORY_ENTRIES } from '../../model/queues/jobs.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import {
@@ -633,7 +632,6 @@ export class SharePartitionHost implements PartitionWatcher {
     return this.#patcher.next(
       { ...core.stateToStore, history: core.history.state, leaderEpoch, epochs: log.epochs.entries },
       this.#snapshotContext,
-      this.#context.image().metadataVersion >= QUEUE_PATCHES_METADATA_VERSION,
     )
   }
 

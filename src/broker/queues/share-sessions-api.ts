@@ -36,7 +36,7 @@ export interface ShareFetchRequest {
   readonly extraWaitMs: number
   /** Under a concurrency or rate limit, the partitions with the lowest value get permits first. Default 0. */
   readonly priority?: number | undefined
-  /** How many more jobs the member could start. Only native members from 0.5.0 on send it. */
+  /** How many more jobs the member could start. Only native members send it. */
   readonly freeSlots?: number | undefined
   /** Whether the response has whole stored batches, or copies with only the acquired records. */
   readonly mode: AcquireMode

@@ -64,7 +64,7 @@ export class ShareStateClient {
 
   /**
    * Resolves to the queue's policy, and rejects if the state epoch has ended. The coordinator answers from memory, so the answer may be
-   * outdated and gives no lease. A coordinator of an older release takes the check for a write without changes.
+   * outdated and gives no lease.
    */
   async check(
     write: SharePartitionId & Pick<ShareStateWrite, 'stateEpoch' | 'attempts'>,

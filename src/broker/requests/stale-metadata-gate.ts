@@ -1,7 +1,7 @@
 // Decides whether a broker that is cut off from the controller, so that its metadata may name former leaders, responds to metadata
 // requests.
 //
-// Clients of all releases prefer a connected broker for metadata, and try the others only after an error. So a cut-off broker must refuse,
+// Clients prefer a connected broker for metadata, and try the others only after an error. So a cut-off broker must refuse,
 // or they would never find the new leader. It cannot refuse for good: a new client needs the list of brokers, and if the others are really
 // down, this metadata is the best there is. So each connection gets refusals and responses in turns.
 import type { Clock } from '../../base/clock.ts'

@@ -5,17 +5,12 @@ import { invalid, type Refusal } from '../../core/timers/target-topic.ts'
 import type { TimerIndex } from '../../core/timers/timer-index.ts'
 import type { ScheduleUpsert } from '../../core/timers/timer-intake.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { JOB_IDS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import { requireFinalized } from '../cluster/require-finalized.ts'
-import type { VersionGate } from '../cluster/version-gate.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { ScheduleCalculator, TimeCache } from './schedule-calculator.ts'
 import type { TimerClock } from './timer-clock.ts'
 
-export interface ScheduleUpsertOptions extends Pick<BrokerContext, 'image' | 'freshImage'> {
+export interface ScheduleUpsertOptions {
   readonly timerClock: TimerClock
   readonly calculator: ScheduleCalculator
-  readonly scheduleGate: VersionGate
 }
 
 /** The first run of each schedule, by the index of its record. A refusal fails the whole batch, so the others may then be missing. */
@@ -30,14 +25,7 @@ export async function planFirstRuns(
   index: TimerIndex,
   upserts: readonly ScheduleUpsert[],
 ): Promise<FirstRuns> {
-  const { timerClock, calculator, scheduleGate } = options
-  // With `skipIfUnfinished`, a schedule skips a run while the job of its previous run is unfinished. That needs a newer metadata version
-  // than schedules as such.
-  const unique = upserts.find(({ schedule }) => schedule.skipIfUnfinished)
-  const notFinalized =
-    unique &&
-    (await toRefusal(requireFinalized(options, JOB_IDS_METADATA_VERSION, 'Skipping unfinished runs')))
-  if (notFinalized) return new Map([[unique.recordIndex, notFinalized]])
+  const { timerClock, calculator } = options
   const nowMs = timerClock.scheduleStartMs()
   if (nowMs === null)
     throw new VltavaError(
@@ -54,19 +42,5 @@ export async function planFirstRuns(
     if (typeof run === 'string') return new Map([[recordIndex, invalid(run)]])
     runs.set(recordIndex, run)
   }
-  // Opening the gate locks out releases without schedules for good. So it comes last: an invalid pattern must not rule out a downgrade.
-  const refusal = scheduleGate.isOpen ? null : await toRefusal(scheduleGate.open())
-  return refusal === null ? runs : new Map(upserts.map(({ recordIndex }) => [recordIndex, refusal]))
-}
-
-async function toRefusal(versionCheck: Promise<void>): Promise<Refusal | null> {
-  try {
-    await versionCheck
-    return null
-  } catch (error) {
-    if (!(error instanceof VltavaError)) throw error
-    const { code, message } = error
-    if (code !== 'UNSUPPORTED_VERSION') throw new VltavaError('NOT_ENOUGH_REPLICAS', message)
-    return { code, problem: `cannot be stored. ${message.replace(/\.$/, '')}` }
-  }
+  return runs
 }

@@ -10,7 +10,6 @@ import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import { TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import { jobControl, VersionGate } from '../cluster/version-gate.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -27,7 +26,7 @@ const HOLD_MAX_MS = 2_000
 
 export type TimerCoordinatorOptions = Omit<
   TimerShardOptions,
-  'timerClock' | 'counts' | 'memory' | 'calculator' | 'scheduleGate'
+  'timerClock' | 'counts' | 'memory' | 'calculator'
 > &
   TimerClockOptions
 
@@ -43,7 +42,6 @@ export class TimerCoordinator implements BatchConverter {
       ...options,
       timerClock: new TimerClock(options),
       calculator: new ScheduleCalculator(options.environment.clock),
-      scheduleGate: new VersionGate(options, jobControl('Schedules')),
       counts: this.counts,
       memory: () => this.memory,
     }

@@ -8,7 +8,6 @@ import { TimerSelection } from '../../core/timers/timer-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'
-import type { VersionGate } from '../cluster/version-gate.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TimerClock } from './timer-clock.ts'
 import type { TimerCounts } from './timer-dispatcher.ts'
@@ -24,8 +23,6 @@ const CLOCK_RECORD_KEY = 'clock'
 export interface TimerUpkeepOptions extends BrokerContext {
   readonly timerClock: TimerClock
   readonly counts: TimerCounts
-  /** Opening it raises the metadata version, which locks out the releases that cannot read schedules (repeating timers). */
-  readonly scheduleGate: VersionGate
 }
 
 export class TimerUpkeep {
@@ -74,9 +71,6 @@ export class TimerUpkeep {
     }
     if (hasWorked) return 1
     await this.#keepClockTrusted()
-    // A restore brings schedules into a cluster that has not locked out the releases which cannot read them.
-    const { scheduleGate } = this.#options
-    if (index.schedules.size > 0 && !scheduleGate.isOpen) await scheduleGate.open()
     const hasChanged = topics !== this.#options.newestImage().topics
     if (index.scatteredBatches.length > 0) return COMMIT_POLL_MS
     return hasChanged || deleted.length > 0 ? RETRY_MS : IDLE_MS

@@ -121,6 +121,5 @@ export class ClockCheck {
 }
 
 function formatVoterWallClock(response: VoterWallClockReply['response']): string {
-  if (response === null) return 'no answer'
-  return response.wallMs === null ? 'not reported by its release' : utcText(response.wallMs)
+  return response === null ? 'no answer' : utcText(response.wallMs)
 }

@@ -148,12 +148,11 @@ export class CompactionPeers {
 
   #logUnavailable(brokerId: NodeId, partitions: number, { code }: VltavaError): void {
     if (this.#blockers.some((known) => known.brokerId === brokerId && known.reason === 'unavailable')) return
-    const remedy = code === 'UNSUPPORTED_VERSION' ? 'is upgraded' : 'returns, or its replicas are reassigned'
     this.#options.environment.log.warn('compaction-held-back', {
       brokerId,
       partitions,
       code,
-      next: `expired tombstones and transaction markers stay until broker ${brokerId} ${remedy}`,
+      next: `expired tombstones and transaction markers stay until broker ${brokerId} returns, or its replicas are reassigned`,
     })
   }
 }

@@ -137,8 +137,7 @@ function conflictAdvice(
   nodeId: NodeId,
   { isOffline, isStandby }: Record<'isOffline' | 'isStandby', boolean>,
 ): string {
-  if (!isOffline)
-    return 'The active controller compares the logs by itself; upgrade it if it runs an older release.'
+  if (!isOffline) return 'The active controller compares the logs by itself.'
   return isStandby
     ? `Start the replicas that are down. If the partition stays offline, keep these records with \`vltava standby promote ${nodeId}\`, and then elect it with \`--to ${nodeId}\`.`
     : 'Start the replicas that are down. If the partition stays offline, no log contains the others: save what you need with `vltava log dump PATH --records`, and choose a log with `--to`.'

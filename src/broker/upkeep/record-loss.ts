@@ -147,7 +147,7 @@ async function requireNoCopy(
   const kept = await findKeptRange(options, brokerId, target, ranges)
   if (kept instanceof VltavaError)
     throw refusal(
-      `The replica on broker ${brokerId} may have the records, but did not report them (${kept.code}). Start or upgrade that broker, and the log is repaired by itself.`,
+      `The replica on broker ${brokerId} may have the records, but did not report them (${kept.code}). Start that broker, and the log is repaired by itself.`,
     )
   if (kept !== undefined)
     throw refusal(

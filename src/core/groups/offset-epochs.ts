@@ -23,7 +23,7 @@ export interface EpochReport {
   readonly leaderEpoch: LeaderEpoch
   readonly highWatermark: Offset
   readonly logEndOffset: Offset
-  /** Where the records of later epochs than the committed offset's begin. A leader of release 0.4.0 does not report it. */
+  /** Where the records of later epochs than the committed offset's begin. Absent if the offset has no epoch to ask about. */
   readonly epochEndOffset?: Offset | undefined
 }
 

@@ -61,7 +61,7 @@ const OFFSET_VALUE = struct({
   committedAtMs: int64(),
   topicId: uuid({ tag: 0, default: '' }),
   // The partition's leader epoch at the time of the commit, stored if the client's `leaderEpoch` cannot reveal lost records. The field is
-  // Vltava's own, so its tag is far above Kafka's. Older releases skip it.
+  // Vltava's own, so its tag is far above Kafka's. Releases up to 0.4.0 stored offsets without it.
   storedInEpoch: int32({ tag: 10_000, default: -1 }),
 })
 const EPOCH_VALUE = struct({ epoch: INT32 })

@@ -23,8 +23,8 @@ export interface VoterWallClockReply {
   readonly nodeId: NodeId
   /** null if the voter did not respond. */
   readonly response: {
-    /** The voter's wall clock; null if its release does not send it. */
-    readonly wallMs: number | null
+    /** The voter's wall clock. */
+    readonly wallMs: number
     /** Local monotonic times of the request and the response. The voter read its clock between them. */
     readonly requestedAtMs: number
     readonly respondedAtMs: number
@@ -71,7 +71,7 @@ export class WallClockValidator {
   }
 }
 
-type VoterClockComparison = 'agrees' | 'differs' | 'not-reported' | 'inconclusive'
+type VoterClockComparison = 'agrees' | 'differs' | 'inconclusive'
 
 /** Whether most voters report about the same wall clock time as this node, which may itself be one of them. */
 export function majorityAgreesWithClock(
@@ -86,11 +86,8 @@ function checkAgainstVoterClocks(
   voters: readonly VoterWallClockReply[],
 ): ClockDistrustReason | null {
   if (voters.length === 0 || majorityAgreesWithClock(now, voters)) return null
-  const verdicts = voters.map((voter) => compareWithVoterClock(now, voter))
-  if (verdicts.includes('differs')) return 'controllers show another time'
-  // During a rolling upgrade, older controllers do not report their time; that must not block retention.
-  const mayAgree = verdicts.filter((verdict) => verdict === 'agrees' || verdict === 'not-reported').length
-  return 2 * mayAgree > voters.length ? null : 'too few controllers tell the time'
+  const isContradicted = voters.some((voter) => compareWithVoterClock(now, voter) === 'differs')
+  return isContradicted ? 'controllers show another time' : 'too few controllers tell the time'
 }
 
 /** A slow response is inconclusive, because the voter may have read its clock at any time during the round trip. */
@@ -99,7 +96,6 @@ function compareWithVoterClock(
   { response }: VoterWallClockReply,
 ): VoterClockComparison {
   if (response === null) return 'inconclusive'
-  if (response.wallMs === null) return 'not-reported'
   const aheadMaxMs = now.wallMs - (response.wallMs + now.monotonicMs - response.respondedAtMs)
   const aheadMinMs = now.wallMs - (response.wallMs + now.monotonicMs - response.requestedAtMs)
   if (aheadMinMs >= -CLOCK_SKEW_MAX_MS && aheadMaxMs <= CLOCK_SKEW_MAX_MS) return 'agrees'

@@ -118,8 +118,8 @@ function choosePrefix(cut: PartitionCut, uploaded: StablePrefix | null, log: Bac
  */
 function isReusable(prefix: StablePrefix, cut: PartitionCut, log: BackupLogView): boolean {
   const isOfThisCut = prefix.highWatermark === cut.highWatermark && prefix.lastEpoch === cut.lastEpoch
-  // A broker of release 0.3.0 that runs the backup drops `tieredManifest`, the root of the tiered objects, between two steps. A prefix of
-  // this cut is accepted without it, or each step would start over.
+  // Release 0.3.0 stored prefixes without `tieredManifest`, the root of the tiered objects. Such a prefix is accepted only for its own cut,
+  // so that a backup which that release left half done goes on.
   const hasSameRoot =
     prefix.tieredManifest === undefined ? isOfThisCut : prefix.tieredManifest === cut.tiered?.manifest
   return (

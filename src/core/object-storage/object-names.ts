@@ -76,7 +76,7 @@ export function parseObjectName(name: string): ParsedObjectName | null {
   return { baseOffset: Number(match[1]), leaderEpoch: Number(match[2]), version }
 }
 
-/** The writer id in a name. If the name was written without one, the result is random. */
+/** The writer id in a name. Releases up to 0.4.0 wrote names without one, for which the result is random. */
 export function writerIdOf(name: string): number {
   const start = name.lastIndexOf('-') + 1
   return Number.parseInt(name.slice(start, start + WRITER_ID_DIGITS), 16)

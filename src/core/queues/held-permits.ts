@@ -164,19 +164,12 @@ export class HeldPermits {
     return report
   }
 
-  /**
-   * Takes the response to the last report.
-   * @param canExtend whether every broker that may become the coordinator knows the longer timeout
-   */
-  onGrant(
-    { count, reportAfterMs, rateWaitMs, sparesMax = 0 }: PermitGrant,
-    nowMs: number,
-    canExtend: boolean,
-  ): void {
+  /** Takes the response to the last report. */
+  onGrant({ count, reportAfterMs, rateWaitMs, sparesMax = 0 }: PermitGrant, nowMs: number): void {
     const { report, usedCount, atMs } = this.#sent!
     if (this.#count === 0 || this.#usedCount > 0) this.#heldSinceMs = nowMs
     this.#writeMs = nowMs - atMs
-    this.#isSlow = canExtend && this.#writeMs > SLOW_WRITE_MS
+    this.#isSlow = this.#writeMs > SLOW_WRITE_MS
     // If this write was slow, but its report did not ask for the longer timeout, the new permits might expire before their renewal. They
     // are not taken then, and the next report gives them back.
     if (report.isSlow || !this.#isSlow) this.#count += count

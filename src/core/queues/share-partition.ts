@@ -100,7 +100,7 @@ export interface RecordCounts {
 export interface SharePartitionState {
   readonly endOffset: Offset
   readonly ranges: readonly RecordRange[]
-  /** Absent after a reset, and in the snapshots of earlier releases. */
+  /** Absent if the stored snapshot has none, as after a reset. */
   readonly history?: JobHistoryState | undefined
 }
 

@@ -88,7 +88,6 @@ export function encodeShareState(
       writer.bytes(bytes)
     }
   }
-  // Earlier releases stop reading here.
   if (snapshot.history !== undefined) writer.bytes(encodeHistory(snapshot.history, cpu))
   return {
     startOffset: ranges[0]?.firstOffset ?? endOffset,
@@ -153,6 +152,7 @@ export function decodeShareState(
       reason: stored === 'archiving' ? reason : null,
     })
   }
+  // Releases up to 0.4.0 stored no history.
   const history = reader.isAtEnd ? null : reader.bytes()
   return { endOffset, ranges, leaderEpoch, epochs, ...(history && { history: decodeHistory(history, cpu) }) }
 }

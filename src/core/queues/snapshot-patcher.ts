@@ -35,13 +35,12 @@ export class SnapshotPatcher {
     return this.#sent?.snapshot.length ?? 0
   }
 
-  /** @param isEnabled whether every coordinator understands patches */
-  next(snapshot: ShareSnapshot, context: SnapshotContext, isEnabled: boolean): ShareStateChange {
+  next(snapshot: ShareSnapshot, context: SnapshotContext): ShareStateChange {
     // After a write without a confirmation, it is unknown which snapshot the coordinator has.
     const base = this.#isConfirmed ? this.#sent : null
     this.#sent = null
     this.#isConfirmed = false
-    if (!isEnabled || !snapshot.history?.outcomes.entries.some(({ outcome }) => outcome === 'cancelled'))
+    if (!snapshot.history?.outcomes.entries.some(({ outcome }) => outcome === 'cancelled'))
       return encodeShareState(snapshot, context)
     const { cpu, nowMs, wallMs } = context
     const timeBaseMs =

@@ -14,7 +14,7 @@ export function quorumTimeBounds(voters: readonly VoterWallClockReply[]): TimeBo
   const lower: number[] = []
   const upper: number[] = []
   for (const { response } of voters) {
-    if (response === null || response.wallMs === null) continue
+    if (response === null) continue
     // The controller read its clock at some moment between the request and the response, which gives the two bounds of its offset.
     lower.push(response.wallMs - response.respondedAtMs)
     upper.push(response.wallMs - response.requestedAtMs)

@@ -21,12 +21,7 @@ export interface TargetTopic {
 }
 
 export interface Refusal {
-  readonly code:
-    | 'INVALID_RECORD'
-    | 'MESSAGE_TOO_LARGE'
-    | 'TOPIC_AUTHORIZATION_FAILED'
-    | 'POLICY_VIOLATION'
-    | 'UNSUPPORTED_VERSION'
+  readonly code: 'INVALID_RECORD' | 'MESSAGE_TOO_LARGE' | 'TOPIC_AUTHORIZATION_FAILED' | 'POLICY_VIOLATION'
   /** Worded to follow "Record 0 of the batch" or "The timer". */
   readonly problem: string
 }

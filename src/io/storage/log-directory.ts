@@ -362,8 +362,8 @@ export class LogDirectory {
   }
 
   /**
-   * Raises the metadata version in meta.json, in the background; older releases then refuse to start. After a failure, such as a
-   * full disk, the next call retries.
+   * Raises the metadata version in meta.json, in the background. A release that cannot read that version then refuses to start. After
+   * a failure, such as a full disk, the next call retries.
    */
   raiseMetadataVersion(metadataVersion: number): void {
     if (metadataVersion <= this.#files.meta.metadataVersion) return
@@ -379,8 +379,8 @@ export class LogDirectory {
   }
 
   /**
-   * Lets small appends use the journal. Call once every node of the cluster supports it, because older releases refuse the
-   * directory from then on. Resolves when the attempt has ended; after a failure, such as a full disk, `checkpoint` retries.
+   * Lets small appends use the journal. Resolves when the attempt has ended; after a failure, such as a full disk, `checkpoint`
+   * retries.
    */
   enableJournal(): Promise<void> {
     return this.#journalManager.enable()

@@ -84,13 +84,13 @@ export const remoteLogSchema = struct({
   restoredEpoch: optional(leaderEpochSchema),
   /** What the operator chose for restored records that are read in place: `kept` there, or `downloading` to the replicas. */
   inPlace: optional(oneOf(['kept', 'downloading'])),
-  /** Who committed the latest versions, oldest first. It identifies the objects of a lost manifest. Release 0.4.0 drops the whole list. */
+  /** Who committed the latest versions, oldest first. It identifies the objects of a lost manifest. Releases up to 0.4.0 stored none. */
   writers: optional(
     list(
       struct({
         /** The first version that it committed. */
         fromVersion: count,
-        /** null for a leader of release 0.4.0 or older. */
+        /** null for the versions that a release up to 0.4.0 committed. */
         writerId: nullable(writerIdSchema),
       }),
       REMEMBERED_WRITERS_MAX,

@@ -92,7 +92,7 @@ export const restoreStateSchema = struct({
   sizeBytes: count,
   /**
    * Where the records of topics that are not tiered go, unless they must be downloaded. `download-if-fits` downloads them if the disks have
-   * space, and `in-place` leaves them in the object store. If absent, as with older nodes, they stay in place without being asked to.
+   * space, and `in-place` leaves them in the object store. Release 0.3.0 stored restores without it, whose records stay in place.
    */
   history: optional(oneOf(['download-if-fits', 'in-place'])),
   /** Present if a single topic is restored with the progress of its consumer groups and queues. The first step fills in the result. */

@@ -85,13 +85,6 @@ export function overrideLimits(base: QueueLimits, override: QueueLimits): QueueL
   }
 }
 
-/** Whether the options use jitter, order by key or a limit (the job controls), which a node of an older release would ignore. */
-export function needsJobControls(options: QueueOptions): boolean {
-  return Boolean(
-    options.backoffJitterPercent || options.ordersByKey || options.concurrencyLimit || options.rateLimit?.max,
-  )
-}
-
 export function deadLetterTopicOf(options: QueueOptions, config: QueueConfig): TopicName | null {
   // An empty name means no dead letters. In the options, it also overrides a topic that the config names.
   return (options.deadLetterTopic ?? config.deadLetterTopic) || null

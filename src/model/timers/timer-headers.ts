@@ -20,7 +20,7 @@ export const TIMER_HEADERS = {
   /** In place of a pattern: a duration with a unit. */
   every: 'vltava-every',
   skipIfLate: 'vltava-skip-if-late',
-  /** `until-finished` skips a run while the last one is unfinished. The prefix makes an earlier release refuse it. */
+  /** `until-finished` skips a run while the last one is unfinished. */
   unique: 'vltava-target-unique',
 } as const
 

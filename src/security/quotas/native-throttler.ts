@@ -145,7 +145,6 @@ export class NativeThrottler {
       throttled.serve({ ...(throttled.body as FetchRequestLimits), maxBytes: 0, minBytes: 0, maxWaitMs: 0 })
     else if (frame.kind === FRAME_KIND.request) {
       const detail = `${this.#account.principal} is over its quota (${QUOTA_NAMES_BY_USAGE[quotaUsage(quota)]}). Slow down, or raise it with "vltava quota set".`
-      // 0.1.0 clients retry SERVER_BUSY, but would fail on a new error code.
       connection.respondError(
         frame,
         new VltavaError('SERVER_BUSY', detail),

@@ -9,9 +9,9 @@ import { shareStateAt } from '../../../src/model/queues/share-state.ts'
 const topicId = 'id' as TopicId
 const UNKNOWN: GroupReading = { lag: null, lagMs: null, backoff: null, offsets: null, retryEnds: new Map() }
 
-/** `failed` is the leader's total, and null from an older leader. */
-function write(stateEpoch: number, failed: number | null, { hasState = true, partition = 0 } = {}) {
-  const attempts = failed === null ? undefined : { succeeded: 2 * failed, failed }
+/** `failed` is the leader's total. */
+function write(stateEpoch: number, failed: number, { hasState = true, partition = 0 } = {}) {
+  const attempts = { succeeded: 2 * failed, failed }
   return { topicId, partition, stateEpoch, state: hasState ? shareStateAt(0) : null, attempts }
 }
 
@@ -31,8 +31,6 @@ describe('the history of one group', () => {
     ['a new leader', [write(1, 0), write(1, 5), write(2, 1)], 6],
     ['a leader that counted before the history began', [write(1, 40), write(1, 41)], null],
     ['such a leader, idle at first', [write(1, 40, { hasState: false }), write(1, 41)], 1],
-    ['an older leader', [write(1, 0), write(1, 5), write(1, null, { partition: 1 })], null],
-    ['an idle older leader', [write(1, null, { hasState: false })], 0],
   ])('%s -> its attempts once, or unknown; the next step is known', (_name, writes, failed) => {
     const series = new GroupSeries(0)
     for (const one of writes) series.onWrite(one, 't')

@@ -13,7 +13,6 @@ import { leaveQueue, queueHeartbeat } from '../../../src/formats/protocol/queues
 import { shareFetch } from '../../../src/formats/protocol/queues/share-fetch.ts'
 import { loadShareState, writeShareState } from '../../../src/formats/protocol/queues/share-peer-apis.ts'
 import { SHARE_SNAPSHOT_MAX_BYTES } from '../../../src/model/limits.ts'
-import { SHARE_GROUPS_METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-config.ts'
 import { shareStateAt } from '../../../src/model/queues/share-state.ts'
 import { expectRefusal, groupId, Wire, WiredGroup } from './wired-group.ts'
@@ -76,12 +75,11 @@ class WiredQueue extends WiredGroup {
   }
 }
 
-it('a queue -> locks older releases out, is hidden from the APIs of consumer groups, and loses a worker with its connection', async () => {
-  const queue = await new WiredQueue({ 'auto.finalize': 'never' }).start()
+it('a queue -> is hidden from the APIs of consumer groups, and loses a worker with its connection', async () => {
+  const queue = await new WiredQueue().start()
   const { virtual, wire } = queue
   const { broker } = queue.coordinator.server!
   const { partition } = queue.store
-  expect(broker!.image.metadataVersion).toBeLessThan(SHARE_GROUPS_METADATA_VERSION)
   const second = await new Wire(virtual).connect(queue.coordinator)
   await queue.join('w', second)
   expect(await wire.ask(listQueues, { partition })).toEqual({ queues: [{ groupId, members: 1 }] })
@@ -99,7 +97,6 @@ it('a queue -> locks older releases out, is hidden from the APIs of consumer gro
   await expectRefusal(wire.ask(deleteQueue, { groupId, topics: null }), 'NON_EMPTY_GROUP')
   second.connection.abort()
   await virtual.pass(1_200)
-  expect(broker!.image.metadataVersion).toBeGreaterThanOrEqual(SHARE_GROUPS_METADATA_VERSION)
   await wire.ask(deleteQueue, { groupId, topics: null })
   const { groupsMemoryUse, membersMemoryUse } = broker!.groups.memory
   expect([groupsMemoryUse.usedBytes, membersMemoryUse.usedBytes]).toEqual([0, 0])

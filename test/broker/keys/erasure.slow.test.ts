@@ -113,13 +113,10 @@ describe('erase', () => {
     expect(await client.admin.queues.describe('q')).toMatchObject({ waiting: 0, active: 0, dead: 0 })
   })
 
-  it.each([
-    ['no key index', { 'key.index': 'false' }, {}, /erase needs a key index/],
-    ['an upgrade that is not finalized', {}, { 'auto.finalize': 'never' }, /vltava cluster finalize/],
-  ])('%s -> refused', async (_, configs, settings, message) => {
-    const { topic, withTombstones } = await start(configs, settings)
+  it('no key index -> refused', async () => {
+    const { topic, withTombstones } = await start({ 'key.index': 'false' })
     await expect(topic.erase('ada')).rejects.toMatchObject({
-      message: expect.stringMatching(message),
+      message: expect.stringContaining('erase needs a key index'),
       definite: true,
     })
     expect(await valuesOf(withTombstones)).toEqual([])

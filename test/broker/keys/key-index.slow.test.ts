@@ -104,7 +104,7 @@ describe('an indexed topic', () => {
     expect(await run(topic.get('a'))).toMatchObject({ value: 1, offset: 1 })
   })
 
-  it('a raw send with a job as its options -> stored, as in earlier releases', async () => {
+  it('a raw send with a job as its options -> stored', async () => {
     const { run, client } = await start({ nodes: 1 })
     const job = { id: 'job-1', signal: new AbortController().signal }
     expect((await run(client.producer().send({ topic: 't', value: '1' }, job))).offset).toBe(0)

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { QueueControls } from '../../../src/broker/queues/queue-controls.ts'
-import { SLOW_PERMITS_METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { Queue } from '../../core/queues/partitions.ts'
 
@@ -15,7 +14,7 @@ describe('JOB-21: a leader whose coordinator stops responding', () => {
     const expiriesMs: number[] = []
     const controls = new QueueControls({
       environment: { clock } as never,
-      image: () => ({ groupConfigs: new Map(), metadataVersion: SLOW_PERMITS_METADATA_VERSION }) as never,
+      image: () => ({ groupConfigs: new Map() }) as never,
       groupId: 'mail',
       core: queue.core,
       stateWriter: { isIdle: false, requestWrite: () => {} },

@@ -366,21 +366,6 @@ describe('an erasure without the leader of the timers', () => {
     })
     expect(await stage.values(topic)).toEqual([])
   })
-
-  it('that leader runs an older release -> only a key with a timer is refused, until the timer is cancelled', async () => {
-    const { stage, users, run } = await start()
-    intercept('erase-timers', () => Promise.reject(new VltavaError('UNSUPPORTED_VERSION')))
-    const timerId = await run(users.send('secret', { key, delay: '1h' }))
-    await run(users.send('kept', { key: 'other', delay: '1h' }))
-    expect(await run(users.erase(key).catch((error) => error))).toMatchObject({
-      code: 'UNSUPPORTED_VERSION',
-      message: expect.stringContaining('Cancel them'),
-    })
-    expect(await stage.values(topic)).toEqual([])
-    await run(users.cancelTimer(timerId))
-    await run(users.erase(key))
-    expect(await stage.values(topic)).toEqual([null])
-  })
 })
 
 describe('an erasure at a broker that knows no timer topic', () => {

@@ -15,7 +15,6 @@ describe('offset 50', () => {
     ['its epoch ends there', 3, { epochEndOffset: 50 }, { kind: 'valid' }],
     ['its epoch ends earlier', 3, { epochEndOffset: 49 }, { kind: 'rewind', offset: 49 }],
     ['the leader is no newer', 5, { epochEndOffset: 0 }, { kind: 'unknown' }],
-    ['an older release has a shorter log', 3, { logEndOffset: 7 }, { kind: 'rewind', offset: 7 }],
     ['it has no epoch', undefined, {}, { kind: 'stamp', offset: 50 }],
     ['it has no epoch, and no records yet', undefined, { highWatermark: 49 }, { kind: 'beyond-end' }],
   ])('%s', (_, storedInEpoch, report, verdict) => {

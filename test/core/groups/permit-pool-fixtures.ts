@@ -61,7 +61,7 @@ export function checkRandomReports(seedCount: number): void {
             pool.nowMs,
           ),
         )
-        if (random.below(5) > 0) permits.onGrant(grant, pool.nowMs, true)
+        if (random.below(5) > 0) permits.onGrant(grant, pool.nowMs)
       } else if (step < 230) leader.lockCount = Math.max(0, lockCount - 1)
       else if (permits.count > 0) {
         leader.lockCount += permits.count

@@ -4,13 +4,13 @@ import { Coordinator, checkRandomReports } from './permit-pool-fixtures.ts'
 
 const DEMAND = { lockCount: 0, readyCount: 1, slotCount: 1, hasLastAttempts: false }
 
-function leaderOfOneLock(canExtend: boolean) {
+function leaderOfOneLock() {
   const pool = new Coordinator({ concurrencyLimit: 1 })
   const permits = new HeldPermits(0)
   const write = (durationMs: number) => {
     const grant = pool.report('a', permits.report(DEMAND, pool.nowMs))
     pool.nowMs += durationMs
-    permits.onGrant(grant, pool.nowMs, canExtend)
+    permits.onGrant(grant, pool.nowMs)
   }
   return { permits, write }
 }
@@ -28,7 +28,7 @@ describe('JOB-21: permits', () => {
   })
 
   it('writes of 20 s -> the first grant is given back, and the next one outlasts its renewal', () => {
-    const { permits, write } = leaderOfOneLock(true)
+    const { permits, write } = leaderOfOneLock()
     write(20_000)
     expect([permits.count, permits.nextReportMs(DEMAND)]).toEqual([0, 0])
     write(20_000)
@@ -36,18 +36,11 @@ describe('JOB-21: permits', () => {
   })
 
   it('writes are fast again -> the short timeout holds before its report is confirmed', () => {
-    const { permits, write } = leaderOfOneLock(true)
+    const { permits, write } = leaderOfOneLock()
     write(20_000)
     write(10)
     permits.report(DEMAND, 20_010)
     expect(permits.expiresAtMs(0)).toBe(50_010)
-  })
-
-  it('slow writes, and an older broker may become the coordinator -> the short timeout', () => {
-    const { permits, write } = leaderOfOneLock(false)
-    write(12_000)
-    write(12_000)
-    expect([permits.count, permits.expiresAtMs(0)]).toEqual([1, 42_000])
   })
 
   it.each([

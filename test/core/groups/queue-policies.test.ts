@@ -1,7 +1,4 @@
 import { describe, expect, it } from 'vitest'
-import { decideAlterGroupConfigs } from '../../../src/core/metadata/decisions/decide-alter-group-configs.ts'
-import type { GroupConfigBounds } from '../../../src/core/metadata/settings/group-configs.ts'
-import { clusterOf, contextOf } from '../metadata/cluster-fixture.ts'
 import { TestShareGroup } from './test-share-group.ts'
 
 const CONTROLS = { ordersByKey: true, concurrencyLimit: 7, rateLimit: { max: 10, perMs: 1_000, burst: 30 } }
@@ -54,21 +51,6 @@ describe('order and limits', () => {
     expect(() => new TestShareGroup().configure({ [name]: value })).toThrow(
       /must be "none", or .* set share.paused/,
     )
-  })
-
-  it('a config of a job control -> refused with an older node, and else locks such nodes out', () => {
-    const context = contextOf(clusterOf([1, 2, 3]))
-    const request = { groupId: 'g', changes: [{ name: 'share.paused', value: 'true' }], validateOnly: false }
-    const decide = (outdated: number[]) =>
-      decideAlterGroupConfigs(
-        { ...context, nodesBelowVersion: () => outdated },
-        request,
-        {} as GroupConfigBounds,
-      )
-    expect(() => decide([2])).toThrow(
-      'share.paused needs a newer release on every node. Upgrade these nodes first: 2.',
-    )
-    expect(decide([]).records[0]).toEqual({ type: 'job-controls-enabled' })
   })
 })
 

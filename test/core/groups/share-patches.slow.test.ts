@@ -27,10 +27,10 @@ class Stage {
     return { cpu, nowMs: this.queue.nowMs, wallMs: this.queue.nowMs }
   }
 
-  next(isEnabled = true): ShareStateChange {
+  next(): ShareStateChange {
     const { core } = this.queue
     const snapshot = { ...core.state, history: core.history.state, leaderEpoch: 0, epochs: [] }
-    return this.patcher.next(snapshot, this.context, isEnabled)
+    return this.patcher.next(snapshot, this.context)
   }
 
   write(state = this.next()): ShareStateChange {
@@ -96,7 +96,7 @@ describe('the patches of a share partition', () => {
     stage.expectStored()
   })
 
-  it('no cancellation, no finalized upgrade or no confirmation -> the whole snapshot', () => {
+  it('no cancellation or no confirmation -> the whole snapshot', () => {
     const stage = new Stage()
     stage.queue.take('w', 400)
     for (let offset = 0; offset < 400; offset += 2) {
@@ -105,7 +105,6 @@ describe('the patches of a share partition', () => {
     }
     stage.cancel(2, { from: 1_000 })
     expect([stage.next().isPatch, stage.write().isPatch]).toEqual([true, undefined])
-    expect(stage.write(stage.next(false)).isPatch).toBeUndefined()
   })
 
   it('a state has lost an error text -> compaction leaves no record with it', () => {

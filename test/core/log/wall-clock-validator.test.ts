@@ -67,8 +67,8 @@ const HOUR_MS = 3_600_000
 const NOW = { wallMs: T0, monotonicMs: 1_000_000, newestRecordMs: T0 - 5_000 }
 const [ANOTHER, TOO_FEW] = ['controllers show another time', 'too few controllers tell the time']
 
-/** How far the clock of each voter is ahead of this broker's; 'old': its release tells no time; 'silent': no response. */
-function votersOf(aheads: readonly (number | 'old' | 'silent')[], tookMs = 2): VoterWallClockReply[] {
+/** How far the clock of each voter is ahead of this broker's; 'silent': no response. */
+function votersOf(aheads: readonly (number | 'silent')[], tookMs = 2): VoterWallClockReply[] {
   const respondedAtMs = NOW.monotonicMs - 500
   return aheads.map((ahead, i) => ({
     nodeId: i + 1,
@@ -76,7 +76,7 @@ function votersOf(aheads: readonly (number | 'old' | 'silent')[], tookMs = 2): V
       ahead === 'silent'
         ? null
         : {
-            wallMs: ahead === 'old' ? null : T0 - 500 + ahead,
+            wallMs: T0 - 500 + ahead,
             requestedAtMs: respondedAtMs - tookMs,
             respondedAtMs,
           },
@@ -99,11 +99,6 @@ describe('clock trust: the voters of the quorum', () => {
     ['all are gone', ['silent', 'silent', 'silent'], TOO_FEW],
     ['two voters that differ: one of them is no majority', [0, HOUR_MS], ANOTHER],
     ['two voters, one gone', [0, 'silent'], TOO_FEW],
-    ['an upgrade, and no other node tells the time yet', [0, 'old', 'old'], null],
-    ['an upgrade, and this broker goes first', ['old', 'old', 'old'], null],
-    ['an upgrade, and the first that tells it shows another time', [0, 'old', HOUR_MS], ANOTHER],
-    ['an upgrade, and one of three is gone', [0, 'old', 'silent'], null],
-    ['an upgrade, and two of three are gone', ['old', 'silent', 'silent'], TOO_FEW],
   ] as const)('%s', (_, aheads, doubt) => {
     expect(new WallClockValidator().check(NOW, votersOf(aheads))).toBe(doubt)
   })

@@ -68,7 +68,7 @@ describe('planBackupStep', () => {
       { cut: { tiered: range(0, 30) }, prefix: { tieredBelow: 30, tieredManifest: 'm' } },
     ],
     [
-      'release 0.3.0 passes on the last step',
+      'release 0.3.0 has left the backup half done',
       'extend 0-40',
       { cut: { tiered: range(0, 30) }, prefix: { ...OF_THIS_CUT, tieredBelow: 30 } },
     ],

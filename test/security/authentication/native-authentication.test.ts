@@ -50,7 +50,7 @@ async function showToken(channel: FakeChannel): Promise<void> {
 }
 
 describe('the handshake of a node that requires logins', () => {
-  it('SEC-32: the hello of release 0.1.0 -> refused with the remedy', () => {
+  it('SEC-32: a hello that announces no login -> refused with the remedy', () => {
     const channel = greeted(['x', null, null])
     expect(channel.takeFrames()).toMatchObject([
       { errorCode: 58, body: expect.stringContaining('the option auth') },

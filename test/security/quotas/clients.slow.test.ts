@@ -38,7 +38,7 @@ describe('a producer over its quota', () => {
   it.each([
     ['with timeouts far below its backlog', true, { deliveryTimeoutMs: 5_000, requestTimeoutMs: 2_000 }],
     ['with acks=0', true, { acks: 0 }],
-    ['that ignores throttle times, as 0.1.0 does', false, { idempotence: false, requestTimeoutMs: 2_000 }],
+    ['that ignores throttle times', false, { idempotence: false, requestTimeoutMs: 2_000 }],
   ] as const)('%s -> each record once, in order, at the rate', async (_, obeys, options) => {
     if (!obeys) {
       const deaf = vi.spyOn(Connection.prototype, 'onThrottle').mockReturnValue(() => {})

@@ -1,4 +1,4 @@
-// The clients of these tests ignore throttle times, as those of 0.1.0 do.
+// The clients of these tests ignore throttle times.
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { AnyApi, RequestOf } from '../../../src/formats/protocol/api.ts'
 import { leaveGroup } from '../../../src/formats/protocol/groups/membership.ts'

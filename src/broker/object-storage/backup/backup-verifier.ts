@@ -173,7 +173,7 @@ export class BackupVerifier {
     })
   }
 
-  /** A failure to record is only logged, because a verification is also useful without a controller, and during an upgrade. */
+  /** A failure to record is only logged, because a verification is also useful without a controller. */
   async #tryToRecord(record: () => Promise<void>): Promise<void> {
     await record().catch((error: unknown) => {
       if (!(error instanceof VltavaError)) throw error

@@ -100,8 +100,8 @@ export class Backups {
     }))
   }
 
-  /** Lists the backups in the store at a URL. A client that does not know partial backups sees them as unreadable. */
-  async #listStored({ url, knowsPartial }: RequestOf<typeof listStoredBackups>): Promise<StoredBackups> {
+  /** Lists the backups in the store at a URL. */
+  async #listStored({ url }: RequestOf<typeof listStoredBackups>): Promise<StoredBackups> {
     const { stores, environment } = this.#options
     const store = stores.open(url)
     const { backups, unreadable } = await new BackupCatalog(store, environment.cpu).list()
@@ -110,17 +110,11 @@ export class Backups {
         'INVALID_REQUEST',
         `${store.url} has ${backups.length} backups, and ${STORED_BACKUPS_MAX} can be listed. Give each cluster a URL of its own.`,
       )
-    const hidden = new Set(backups.filter(({ omissions }) => !knowsPartial && omissions !== undefined))
     return {
-      backups: backups.filter((manifest) => !hidden.has(manifest)),
-      unreadable: [
-        ...unreadable.map(({ error, ...ref }) => ({ ...ref, problem: problemText(error.message) })),
-        ...[...hidden].map(({ clusterId, backupId, omissions }) => ({
-          clusterId,
-          backupId,
-          problem: problemText(describeOmissions(omissions!)),
-        })),
-      ].slice(0, BACKUPS_MAX),
+      backups,
+      unreadable: unreadable
+        .slice(0, BACKUPS_MAX)
+        .map(({ error, ...ref }) => ({ ...ref, problem: problemText(error.message) })),
     }
   }
 
@@ -155,7 +149,7 @@ export class Backups {
   }
 }
 
-/** Lists a partial backup as failed, because a client of 0.3.0 must not take it for complete. Newer clients see its omissions. */
+/** Lists a partial backup as failed. A client of 0.6.0 recognizes it only by that status together with its omissions. */
 function asListed(backup: BackupState): BackupState {
   const omissions = backup.status === 'complete' ? backup.manifest?.omissions : undefined
   if (omissions === undefined) return backup

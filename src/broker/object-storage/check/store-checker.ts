@@ -65,8 +65,8 @@ export class StoreChecker {
   }
 
   get #isOnDuty(): boolean {
-    const { stores, tasks, damage, image, nodeId } = this.#context
-    return stores.own !== null && !tasks.isStopped && isChoreBroker(image(), nodeId) && damage.canRecord
+    const { stores, tasks, image, nodeId } = this.#context
+    return stores.own !== null && !tasks.isStopped && isChoreBroker(image(), nodeId)
   }
 
   get #msUntilDue(): number {

@@ -12,7 +12,6 @@ import type { ReadContext } from '../../../io/object-storage/log/object-loads.ts
 import { RangeCheck } from '../../../io/object-storage/log/range-check.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'
-import { STORE_CHECK_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
 import { describeRanges, type OffsetRange, subtract } from '../../../model/object-storage/offset-ranges.ts'
 import type { DamageReport } from '../../../model/object-storage/store-check.ts'
@@ -46,15 +45,6 @@ export class DamageReporter {
     )
   }
 
-  /** Whether the metadata can record damage. That is false until a rolling upgrade has reached every broker. */
-  get canRecord(): boolean {
-    const { brokers, metadataVersion } = this.#options.image()
-    return (
-      metadataVersion >= STORE_CHECK_METADATA_VERSION ||
-      [...brokers.values()].every((broker) => broker.metadataVersion >= STORE_CHECK_METADATA_VERSION)
-    )
-  }
-
   /** The offsets of the partition that the metadata already lists as damaged or lost. */
   knownDamage(target: TopicPartition): OffsetRange[] {
     return untrustedRanges(partitionOf(this.#options.image(), target)?.remoteLog?.damage)
@@ -65,7 +55,7 @@ export class DamageReporter {
     const isKnown = this.knownDamage({ topicId, partition }).some(
       ({ startOffset, endOffset }) => offset === null || (startOffset <= offset && offset < endOffset),
     )
-    if (isKnown || !this.canRecord) return
+    if (isKnown) return
     this.#suspicions.set(partitionKey(topicId, partition), { topicId, partition, offset })
     this.#loop.wake()
   }

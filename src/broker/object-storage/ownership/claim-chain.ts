@@ -95,7 +95,7 @@ export class ClaimChain {
   /**
    * Writes a claim whose generation is higher than `above`, the highest generation in the store when the claim was proposed. Resolves to
    * the listing after the write, which has rivals only if the claim has failed. A rival up to `above` is outbid, and does not count.
-   * @throws VltavaError UNSUPPORTED_VERSION while a node is too old for claims, and the errors of the store and the controller
+   * @throws VltavaError if the store or the controller fails
    */
   async claim(before: ClaimListing, { kind, ...request }: ClaimRequest): Promise<ClaimListing> {
     const proposal = this.#proposalFor(before, kind)

@@ -165,7 +165,7 @@ export class PrefixOwnership implements StoreGate {
     const { generation, waitingSince, sites } = listing.ownership
     const pauseMs = RENEWAL_PAUSE_MS * (listing.claims.length - 1) ** 2
     const isDue =
-      // After an upgrade, the cluster must not depend on the one broker that made the first claim.
+      // Every broker records its site, so that the cluster's ownership does not depend on one of them.
       !sites.some(({ brokerId }) => brokerId === this.#options.nodeId) ||
       (waitingSince !== null && plan.kind === 'firm') ||
       (generation <= this.#changedAtGeneration && this.#nowMs >= this.#claimedAtMs + pauseMs)
@@ -286,18 +286,11 @@ export class PrefixOwnership implements StoreGate {
   }
 
   async #claim({ listing, plan }: Inspection): Promise<ClaimListing> {
-    const { site, image } = this.#options
+    const site = await this.#options.site()
     const unknownObjects = plan.keepsUnknown ? 'keep' : 'unchanged'
-    try {
-      const after = await this.#chain.claim(listing, { kind: plan.kind, site: await site(), unknownObjects })
-      this.#claimedAtMs = this.#nowMs
-      return after
-    } catch (error) {
-      // Until every node is upgraded, the cluster uses its prefix as release 0.3.0 does.
-      const isTooOld = error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION'
-      if (isTooOld && image().storeOwnership === undefined) return listing
-      throw error
-    }
+    const after = await this.#chain.claim(listing, { kind: plan.kind, site, unknownObjects })
+    this.#claimedAtMs = this.#nowMs
+    return after
   }
 
   #accept(listing: ClaimListing): void {

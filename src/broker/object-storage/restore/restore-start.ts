@@ -9,11 +9,6 @@ import { newTopicId } from '../../../core/metadata/decisions/decide-create-topic
 import { checkRestoreTarget, nameList } from '../../../core/metadata/object-storage/decide-restore.ts'
 import { checkTopicIsNew, originalConfigs } from '../../../core/metadata/object-storage/restore-step.ts'
 import {
-  finalizedVersion,
-  metadataVersionNeeded,
-  notFinalizedError,
-} from '../../../core/metadata/readable-records.ts'
-import {
   type ConfigEntry,
   checkTopicConfigs,
   isTiered,
@@ -32,7 +27,6 @@ import type { BackupCatalog } from '../../../io/object-storage/backups/backup-ca
 import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
-import { JOB_IDS_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { BackupManifest } from '../../../model/object-storage/backup-state.ts'
 import type { RestoreChange, RestoredTopicPart } from '../../../model/object-storage/restore-change.ts'
 import {
@@ -45,7 +39,6 @@ import { mayBeFailureTopicOf } from '../../../model/queues/dead-letter-format.ts
 import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { Permissions } from '../../../security/acl/permissions.ts'
 import { requireFinalized } from '../../cluster/require-finalized.ts'
-import { INDEXED_TOPICS, jobControl, VersionGate } from '../../cluster/version-gate.ts'
 import { gapWarnings } from './backup-gaps.ts'
 import {
   activeBrokerIds,
@@ -112,7 +105,10 @@ export async function beginRestore(
   await checkRequiredSpace(context, steps, { download, hasStore })
   const progress = await planProgress(context, { ...request, clusterId, topic, contents }, permissions)
   const parts = steps.flatMap((step) => (step.type === 'topics' ? step.topics : []))
-  await enableFeatures(context, parts, topic === null ? contents.image : null)
+  for (const part of parts) checkRestoredConfigs(part)
+  // The internal topics arrive as they are, so they may have every format that the original cluster could write.
+  if (topic === null)
+    await requireFinalized(context, contents.image.metadataVersion, 'Restoring the whole of this backup')
   const partitions = parts.flatMap((part) => part.partitions)
   const startedAtMs = environment.clock.wallMs()
   const isNamed = request.backupId !== null
@@ -184,38 +180,10 @@ async function planProgress(
   }
 }
 
-/**
- * Makes sure that this cluster supports every feature that the restored data may use, or throws.
- * @param cluster the backup's metadata, if all of it is restored
- */
-async function enableFeatures(
-  context: RestoreContext,
-  parts: readonly RestoredTopicPart[],
-  cluster: ClusterImage | null,
-): Promise<void> {
-  const gates = parts.flatMap((part) => {
-    const restored = { overrides: toConfigMap(part.overrides), configs: originalConfigs(part) }
-    const verdict = checkTopicChange({ name: part.name, before: restored, after: restored })
-    if (verdict.refusals[0] !== undefined) throw new VltavaError('INVALID_CONFIG', verdict.refusals[0])
-    return verdict.gates
-  })
-  const tooNew = gates.find(
-    ({ gate }) => metadataVersionNeeded({ type: gate }) > finalizedVersion(context.image()),
-  )
-  if (tooNew !== undefined) throw notFinalizedError(tooNew.feature)
-  // The internal topics arrive as they are, with any delayed jobs, schedules and queue policies.
-  if (cluster !== null && cluster.metadataVersion >= JOB_IDS_METADATA_VERSION)
-    await requireFinalized(
-      context,
-      JOB_IDS_METADATA_VERSION,
-      'Restoring the whole backup of a finalized cluster',
-    )
-  const controls = jobControl('The schedules and queue policies that this backup may have')
-  if (cluster !== null && cluster.metadataVersion >= controls.metadataVersion)
-    await new VersionGate(context, controls).open()
-  // Lock out older releases first, because an older controller would create the topics without checking their configs.
-  if (gates.some(({ gate }) => gate === 'key-index-enabled'))
-    await new VersionGate(context, INDEXED_TOPICS).open()
+function checkRestoredConfigs(part: RestoredTopicPart): void {
+  const restored = { overrides: toConfigMap(part.overrides), configs: originalConfigs(part) }
+  const [refusal] = checkTopicChange({ name: part.name, before: restored, after: restored }).refusals
+  if (refusal !== undefined) throw new VltavaError('INVALID_CONFIG', refusal)
 }
 
 /**
@@ -313,7 +281,7 @@ async function checkBrokers(
         if (error.retriable) throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', problem)
         throw new VltavaError(
           'RESTORE_REFUSED',
-          `${problem} Every broker must run this release and see the same store at ${source.url}.`,
+          `${problem} Every broker must see the same store at ${source.url}.`,
         )
       }
     }),

@@ -32,7 +32,6 @@ import type { ObjectStore } from '../../../io/object-storage/store/object-store.
 import { ignoreRefusal, unavailableError } from '../../../io/object-storage/store/store-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
-import { TIERING_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { BrokerSite } from '../../../model/object-storage/store-ownership.ts'
 import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
@@ -308,9 +307,7 @@ export class StoreProbe {
     }
   }
 
-  async #ask({ brokerId, brokerEpoch, metadataVersion }: BrokerImage, key: string): Promise<string | null> {
-    if (metadataVersion < TIERING_METADATA_VERSION)
-      return `broker ${brokerId} runs a release without object storage. Upgrade it.`
+  async #ask({ brokerId, brokerEpoch }: BrokerImage, key: string): Promise<string | null> {
     try {
       const timeout = { timeoutMs: REQUEST_TIMEOUT_MS }
       const { body } = await this.#options.peers.toBroker(brokerId, probeObjectStore, { key }, timeout)

@@ -47,7 +47,6 @@ export function encodeProducers(
     endOffset,
     leaderEpoch,
     producers,
-    // These are separate fields, because release 0.2.0 rejects a producer entry with extra array elements.
     ...(producers.length > 0 && { maxTimestamps }),
     ...(appendTimes.length > 0 && { appendTimes }),
     ...(evicted.length > 0 && { evicted: evicted.map((range) => encodeEvictedIdRange(range, nowMs)) }),

@@ -227,8 +227,8 @@ export class DirectoryLock {
   }
 
   /**
-   * A second sign of life: the inode of `recovery-points`, which a running broker replaces every 5 s. It is needed because releases before
-   * 0.5.0 ignore probes, and because the probe of a dry run never reaches the disk.
+   * A second sign of life: the inode of `recovery-points`, which a running broker replaces every 5 s. It is needed because the probe
+   * of a dry run never reaches the disk, and because the owner of a lock that a release before 0.5.0 wrote ignores probes.
    */
   async #checkpointVersion(): Promise<string | undefined> {
     const identity = await this.#options.fileSystem

@@ -1,8 +1,7 @@
 // The file `applied-metadata`: the last committed entry of the metadata log that this node's broker or controller has applied. With it, a
 // restarted node can notice that the controllers have lost metadata that it has already acted on, for example because their disks were
 // rolled back (ADR 93).
-// The stored position is only a lower bound, and is written in the background. So no commit waits for it, and it stays true while an
-// earlier release, which ignores the file, runs on the directory.
+// The stored position is only a lower bound, and is written in the background. So no commit waits for it.
 import { WakeTimer } from '../../../base/async/wake-timer.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'

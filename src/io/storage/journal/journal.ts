@@ -91,7 +91,7 @@ export class Journal {
   #overflowAppends = 0
   #active: { readonly file: JournalFile; readonly writer: JournalWriter } | null = null
   #startSequence = 0
-  /** No sector below this one is left in the file. It starts at 0, because a crash or an older release wipes nothing. */
+  /** No sector below this one is left in the file. It starts at 0, because a crash wipes nothing. */
   #wipedSequence = 0
   #checkpointTimer: Timer | null = null
   #isCheckpointDue = false

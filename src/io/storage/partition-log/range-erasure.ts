@@ -1,5 +1,5 @@
 // Gives up a corrupt range of a log that no replica can repair. The range is "repaired" with empty batches. The log then looks as if
-// compaction had removed the records, which every reader, replica and key index already handles, in older releases too.
+// compaction had removed the records, which every reader, replica and key index already handles.
 // In this file, to erase means only that. It has nothing to do with the erasure of a key.
 import { concatBytes } from '../../../base/bytes.ts'
 import { TransactionScan } from '../../../core/log/transaction-state.ts'

@@ -9,8 +9,7 @@
 //   i64 -2 | u32 CRC-32C of all entries before
 //
 // Batches that do not raise the max timestamp add no entry, so the entries alone cannot show whether a power loss has kept an
-// older version of the file. Its last entry may therefore repeat the timestamp before it, to say how far the file reaches. Older
-// releases stop reading at that entry.
+// older version of the file. Its last entry may therefore repeat the timestamp before it, to say how far the file reaches.
 import { equalBytes, viewOf } from '../../../base/bytes.ts'
 import { countWhile } from '../../../base/count-while.ts'
 import { crc32c } from '../../../base/crc32c.ts'

@@ -126,14 +126,6 @@ describe('a backup beside a partition without a leader', () => {
     },
   )
 
-  it('it is a transaction coordinator, and the upgrade is not finalized -> the backup fails, and names the command', async () => {
-    const { stage, loseLeader } = await start({ 'auto.finalize': 'never' })
-    await stage.done(stage.client.transaction((tx) => tx.send({ topic: 'online', value: 'first' })))
-    await stage.place(TRANSACTIONS_TOPIC, [2])
-    await loseLeader()
-    await expect(stage.done(stage.backups.create())).rejects.toThrow(/no leader.*cluster finalize/)
-  })
-
   it('scheduled backups go on -> the last complete one stays', async () => {
     const { stage, loseLeader } = await start({ 'backup.interval.ms': 2_000, 'backup.retention.count': 1 })
     await stage.virtual.pass(3_000)

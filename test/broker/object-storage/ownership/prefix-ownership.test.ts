@@ -8,7 +8,6 @@ import { applyBatch } from '../../../../src/core/metadata/image-apply.ts'
 import { decideClaim } from '../../../../src/core/metadata/object-storage/decide-store-ownership.ts'
 import { MemoryBuckets } from '../../../../src/io/object-storage/store/memory-bucket.ts'
 import { MemoryObjectStore } from '../../../../src/io/object-storage/store/memory-store.ts'
-import { VltavaError } from '../../../../src/model/errors.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
 import { clusterOf } from '../../../core/metadata/cluster-fixture.ts'
@@ -22,7 +21,6 @@ const KEY = `${UNCLAIMED.clusterId}/logs/object`
 /** A cluster of one broker, which runs in the same place as all its copies. */
 function startCluster(buckets: MemoryBuckets, image: ClusterImage, seed: number) {
   const request = async (_: unknown, { change }: { change: Parameters<typeof decideClaim>[1] }) => {
-    if (cluster.hasOldNode) throw new VltavaError('UNSUPPORTED_VERSION')
     const nextOffset = cluster.image.metadataOffset + 1
     const { records, response } = decideClaim({ image: cluster.image, nextOffset } as DecisionContext, change)
     cluster.image = applyBatch(cluster.image, records, nextOffset)
@@ -47,29 +45,26 @@ function startCluster(buckets: MemoryBuckets, image: ClusterImage, seed: number)
     if (established !== null) await ownership.renew(established)
     return established !== null
   }
-  const cluster = { image, hasOldNode: false, ownership, check }
+  const cluster = { image, ownership, check }
   return cluster
 }
 
-test('a node runs 0.3.0 -> the prefix is used without a claim, until an upgraded cluster has made one', async () => {
+test('a prefix of 0.3.0 -> the first cluster claims it, and its copy may change nothing', async () => {
   const buckets = new MemoryBuckets()
-  const mixed = Object.assign(startCluster(buckets, UNCLAIMED, 1), { hasOldNode: true })
-  expect([await mixed.check(), buckets.get('store').keys()]).toEqual([true, []])
-  await mixed.ownership.admit('delete', KEY)
-  expect(await startCluster(buckets, UNCLAIMED, 2).check()).toBe(true)
-  expect(await mixed.check()).toBe(false)
+  const first = startCluster(buckets, UNCLAIMED, 1)
+  expect(await first.check()).toBe(true)
+  await first.ownership.admit('delete', KEY)
+  const copy = startCluster(buckets, UNCLAIMED, 2)
+  expect(await copy.check()).toBe(false)
   for (const key of [KEY, 'other-cluster/pins/b/r'])
-    await expect(mixed.ownership.admit('delete', key)).rejects.toThrow('does not own')
+    await expect(copy.ownership.admit('delete', key)).rejects.toThrow('does not own')
 })
 
-test('another broker makes the first claim after an upgrade -> this one records its site too', async () => {
-  const buckets = new MemoryBuckets()
-  const cluster = Object.assign(startCluster(buckets, UNCLAIMED, 1), { hasOldNode: true })
+test('the metadata has only the site of another broker -> this one records its site too', async () => {
+  const cluster = startCluster(new MemoryBuckets(), UNCLAIMED, 1)
   await cluster.check()
-  const other = startCluster(buckets, UNCLAIMED, 2)
-  await other.check()
-  const storeOwnership = { ...other.image.storeOwnership!, sites: [{ brokerId: 2, site: SITE }] }
-  Object.assign(cluster, { hasOldNode: false, image: { ...other.image, storeOwnership } })
+  const storeOwnership = { ...cluster.image.storeOwnership!, sites: [{ brokerId: 2, site: SITE }] }
+  cluster.image = { ...cluster.image, storeOwnership }
   await cluster.check()
   expect(cluster.image.storeOwnership!.sites).toContainEqual({ brokerId: 1, site: SITE })
 })

@@ -5,7 +5,6 @@ import {
   encodeSubscription,
 } from '../../../../src/formats/kafka-wire/apis/consumer-protocol.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
-import { JOB_CONTROLS_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { UNRESTRICTED } from '../../../../src/security/acl/permissions.ts'
 import { PROFILE } from '../../../core/groups/test-group.ts'
 import { NEW, OLD, Site } from './site.ts'
@@ -54,7 +53,7 @@ async function joinClassic(site: Site, groupId: string) {
 }
 
 describe('the groups of a restored cluster', () => {
-  it('a paused queue with order and limits -> all are in force, and older nodes are locked out', async () => {
+  it('a paused queue with order and limits -> all are in force', async () => {
     const old = await Site.start({ url: OLD })
     await old.fill('t')
     const options = {
@@ -68,7 +67,6 @@ describe('the groups of a restored cluster', () => {
     await old.backUp()
     const site = await Site.start({ url: NEW, after: old })
     await site.restore({ from: OLD })
-    expect(site.image.metadataVersion).toBeGreaterThanOrEqual(JOB_CONTROLS_METADATA_VERSION)
     const { topics } = await site.done(site.admin.queues.describe('q'))
     expect(topics.find(({ topic }) => topic === 't')!.policy).toMatchObject({
       ordersByKey: true,

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
-import { KEY_INDEX_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { NEW, OLD, Site, writeTransactions } from './site.ts'
 
 async function backedUp() {
@@ -19,7 +18,6 @@ describe('the restore of an indexed topic', () => {
     const site = await Site.start({ url: NEW, nodes: 3, after: old })
     const { warnings } = await site.restore({ from: OLD, download: false })
     expect(warnings.join()).toContain('A key index needs the whole log on disk')
-    expect(site.image.metadataVersion).toBeGreaterThanOrEqual(KEY_INDEX_METADATA_VERSION)
     expect([...topicNamed(site.image, 't').overrides]).toEqual([['key.index', 'true']])
     const topic = site.topic('t')
     const found = await site.done(
@@ -40,16 +38,14 @@ describe('the restore of an indexed topic', () => {
     expect(await site.done(topic.get('ada'))).toMatchObject({ value: 'new' })
   })
 
-  it('jobs with ids -> once it is finalized, the new cluster has their states, and publishes the delayed one', async () => {
+  it('jobs with ids -> the new cluster has their states, and publishes the delayed one', async () => {
     const old = await Site.start({ url: OLD })
     await old.done(old.topic('t').create({ queue: true, keyIndex: true }))
     const jobs = [{ id: 'waiting' }, { id: 'cancelled' }, { id: 'delayed', delay: 30_000 }]
     await old.done(old.topic('t').sendAll(jobs.map((job) => ({ ...job, value: job.id }))))
     await old.done(old.topic('t').job({ queue: 'q', id: 'cancelled' }).cancel())
     await old.backUp()
-    const site = await Site.start({ url: NEW, after: old, settings: { 'auto.finalize': 'never' } })
-    await expect(site.restore({ from: OLD })).rejects.toThrow('cluster finalize')
-    await site.done(site.admin.cluster.finalize())
+    const site = await Site.start({ url: NEW, after: old })
     await site.restore({ from: OLD })
     for (const { id } of jobs)
       expect((await site.done(site.topic('t').job({ queue: 'q', id }).status())).state).toBe(id)

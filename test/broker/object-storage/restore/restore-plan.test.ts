@@ -7,7 +7,6 @@ import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decid
 import type { MetadataRecord } from '../../../../src/core/metadata/metadata-records.ts'
 import { decideRestoreChange } from '../../../../src/core/metadata/object-storage/decide-restore.ts'
 import { inPlaceTopics } from '../../../../src/core/metadata/object-storage/in-place-history.ts'
-import { EXTENDED_RESTORES_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { RESTORES_MAX } from '../../../../src/model/object-storage/restore-state.ts'
 import {
   apply,
@@ -166,19 +165,5 @@ describe('where a restored topic goes', () => {
     )
     expect(inPlace(image)).toEqual(expected)
     expect(image.restores.get(RESTORE.restoreId)!.warnings).toHaveLength(expected.length)
-  })
-
-  it('a node of an older release -> no new metadata, a warning, and the topic is reported as left in place', () => {
-    const context = { ...placing(THREE), nodesBelowVersion: () => [2] }
-    const begun = decided(
-      THREE,
-      decideRestoreChange(context, { restoreId: RESTORE.restoreId, change: BEGIN }),
-    )
-    const image = changesFor(original).reduce((before, change) => commit(before, change), begun)
-    expect(image.metadataVersion).toBeLessThan(EXTENDED_RESTORES_METADATA_VERSION)
-    expect(image.restores.get(RESTORE.restoreId)!.warnings).toEqual([
-      expect.stringContaining('Nodes 2 run an older'),
-    ])
-    expect(inPlace(image)).toEqual(['left'])
   })
 })

@@ -1,7 +1,8 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
 import { restoringPartitions } from '../../../../src/core/metadata/object-storage/decide-restore.ts'
-import { JOB_CONTROLS_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
+import { BackupCatalog } from '../../../../src/io/object-storage/backups/backup-catalog.ts'
+import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { toArray } from '../../../client/typed/stage.ts'
 import { backedUp, blockCopies, COMPACTED, error } from './restore-stage.ts'
 import { NEW, OLD, Site, TIERED, writeTransactions } from './site.ts'
@@ -105,7 +106,7 @@ describe('the restore of a cluster', () => {
     expect(site.image.producerIdBase).toBeGreaterThan(between.image.producerIdBase)
   })
 
-  it('JOB-10: a schedule -> one run for the time since the backup, then as before; older nodes are locked out', async () => {
+  it('JOB-10: a schedule -> one run for the time since the backup, then as before', async () => {
     const old = await Site.start({ url: OLD })
     await old.fill('jobs')
     await old.done(old.topic('jobs').schedule('s', 'run', { every: '5s' }))
@@ -120,7 +121,6 @@ describe('the restore of a cluster', () => {
     const gaps = runs.slice(1).map((dueMs, i) => dueMs - runs[i]!)
     expect(gaps.filter((ms) => ms !== 5_000)).toEqual([expect.toSatisfy((ms: number) => ms >= 25_000)])
     expect([gaps[0], gaps.at(-1)]).toEqual([5_000, 5_000])
-    expect(site.image.metadataVersion).toBeGreaterThanOrEqual(JOB_CONTROLS_METADATA_VERSION)
   })
 
   it('users and ACLs -> in force; current passwords stay, and a caller who would be locked out is refused', async () => {
@@ -238,6 +238,24 @@ describe('the restore of a cluster', () => {
     await expect(old.restore({ from: OLD })).rejects.toMatchObject(
       error('RESTORE_REFUSED', 'this very cluster'),
     )
+  })
+
+  it('a backup with a higher metadata version than the cluster -> refused, and nothing changes', async () => {
+    const { old } = await backedUp()
+    const site = await Site.start({ url: NEW, after: old })
+    const read = Reflect.get(BackupCatalog.prototype, 'readContents')
+    const spy = vi.spyOn(BackupCatalog.prototype, 'readContents').mockImplementation(async function (
+      this: BackupCatalog,
+      manifest,
+    ) {
+      const contents = await read.call(this, manifest)
+      return { ...contents, image: { ...contents.image, metadataVersion: METADATA_VERSION + 1 } }
+    })
+    onTestFinished(() => spy.mockRestore())
+    await expect(site.restore({ from: OLD })).rejects.toMatchObject(
+      error('UNSUPPORTED_VERSION', 'cluster finalize'),
+    )
+    expect([site.image.restores.size, site.image.topics.size, site.pins]).toEqual([0, 0, []])
   })
 
   it('two restores at once -> one is refused, and leaves no pin', async () => {

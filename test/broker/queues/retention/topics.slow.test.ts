@@ -1,9 +1,7 @@
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { workerTopicGrants } from '../../../../src/client/common/acl-shorthands.ts'
-import { AdminHandlers } from '../../../../src/controller/admin-flows.ts'
 import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
 import { text } from '../../../../src/index.ts'
-import { VltavaError } from '../../../../src/model/errors.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
 import { Stage, WAIT } from './stage.ts'
 
@@ -45,32 +43,6 @@ describe('create({ queue: true })', () => {
       'cannot both wait',
     )
     expect(site.image.restores.size).toBe(0)
-  })
-
-  it.each([
-    [
-      'controller',
-      new VltavaError('INVALID_CONFIG', `Unknown topic setting "${WAIT}". Known are retention.ms.`),
-    ],
-    ['broker', new VltavaError('UNSUPPORTED_VERSION', 'Upgrade these nodes first: 2.')],
-  ])('an older %s -> refused, but a worker still gets its retry topic', async (_name, refusal) => {
-    const stage = await Stage.start()
-    const { site } = stage
-    const original = Reflect.get(AdminHandlers.prototype, 'createTopic')
-    const spy = vi.spyOn(AdminHandlers.prototype, 'createTopic').mockImplementation(function (
-      this: AdminHandlers,
-      call,
-    ) {
-      return call.body.configs.some(({ name }) => name === WAIT)
-        ? Promise.reject(refusal)
-        : original.call(this, call)
-    })
-    onTestFinished(() => spy.mockRestore())
-    await expect(site.done(site.topic('t').create({ queue: true }))).rejects.toMatchObject({
-      code: 'UNSUPPORTED_VERSION',
-    })
-    await stage.work('a')
-    expect(waits(stage, 'retry.jobs.a')).toBe(false)
   })
 })
 
