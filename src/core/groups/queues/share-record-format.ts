@@ -78,6 +78,7 @@ const TOPIC_VALUE = struct({
   deadLetterTopic: nullable(STRING),
   isolation: int8(),
   startRule: nullable(struct({ topicId: UUID, partitionCount: INT32, timestampMs: INT64 })),
+  // Release 0.3.0 stored none of the tagged fields.
   backoffJitterPercent: int8({ tag: 0, default: UNSET }),
   ordersByKey: bool({ tag: 1 }),
   concurrencyLimit: int32({ tag: 2 }),

@@ -236,7 +236,7 @@ export class CompactionState {
 
 export function decodeCompaction(data: unknown): CompactionProgress | null {
   if (!isObject(data)) return null
-  // A file without `firstExpiringOffset` belongs to a log that may have a tombstone anywhere.
+  // Releases up to 0.2.0 stored neither `removedBelow` nor `firstExpiringOffset`. Such a log may have a tombstone anywhere.
   const { compactedBelow, cleanedBelow, removedBelow = 0, firstExpiringOffset = 0 } = data
   if (
     !isNonNegativeInteger(compactedBelow) ||
