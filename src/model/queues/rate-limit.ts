@@ -23,8 +23,3 @@ export function parseRate(text: string): QueueRateLimit | undefined {
 export function burstSuffix({ burst }: QueueRateLimit): string {
   return burst === undefined ? '' : ` burst ${burst}`
 }
-
-/** Whether release 0.4.0 can parse this valid rate. That release treats any other spelling as no limit at all. */
-export function isRateOfOlderReleases(text: string): boolean {
-  return /^(?:none|-1|\d+ ?\/[\d.\ssmhdw]+)$/i.test(text)
-}
