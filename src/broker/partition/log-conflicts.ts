@@ -32,11 +32,6 @@ export interface LogConflictsOptions {
 }
 
 export class LogConflicts {
-  /**
-   * Whether the controller compares logs, by its last response to a heartbeat that reported a conflict. If it does not, no follower is held
-   * back, because that follower would wait forever.
-   */
-  controllerComparesLogs = true
   readonly #options: LogConflictsOptions
   /** The truncations that this broker's followers have refused. Each entry lasts until the partition has its next leader. */
   readonly #refusals = new Map<PartitionKey, RefusedTruncation>()
@@ -101,7 +96,7 @@ export class LogConflicts {
    */
   holdsBack(key: PartitionKey, leader: PartitionLeader, follower: DivergingFollower): boolean {
     const unconfirmed = this.#unconfirmed.get(key)
-    if (unconfirmed === undefined || !this.controllerComparesLogs) return false
+    if (unconfirmed === undefined) return false
     const { image, log } = unconfirmed
     const { replicaId, diverging } = follower
     const isOverruled = diverging.epoch < discardableBelowEpoch(image, replicaId)

@@ -85,16 +85,13 @@ export const produce = defineApi({
           [],
         ),
         /**
-         * With INVALID_PRODUCER_EPOCH: the partition has evicted this producer's state and cannot detect a duplicate. That error
-         * makes every client get a new producer id, and resend the batch only if no earlier attempt can have stored it.
+         * The error is UNKNOWN_PRODUCER_ID: the partition has evicted this producer's state, and cannot detect a duplicate. A broker of
+         * 0.6.0 sends this flag with the code INVALID_PRODUCER_EPOCH.
          */
         producerEvicted: withOmittedFallback(boolean(), false),
         /** On a topic with LogAppendTime, the timestamp of all records (of the original, for a duplicate); else -1. */
         logAppendTimeMs: withOmittedFallback(integer(-1, Number.MAX_SAFE_INTEGER), -1),
-        /**
-         * With INVALID_RECORD: the error is INVALID_TIMESTAMP. Clients that do not know that code would fail the whole batch with
-         * an unknown outcome, whereas INVALID_RECORD makes them split it.
-         */
+        /** The error is INVALID_TIMESTAMP. A broker of 0.6.0 sends this flag with the code INVALID_RECORD. */
         invalidTimestamp: withOmittedFallback(boolean(), false),
         /** With INVALID_RECORD: every record of the batch breaks the same rule, so splitting the batch would not help. */
         allRecordsInvalid: withOmittedFallback(boolean(), false),

@@ -262,10 +262,6 @@ export class LogDirectory {
     return { tailCache: tailCacheBudget, indexes: cache.indexBudget, producers: producerBudget, journal }
   }
 
-  get wantsJournal(): boolean {
-    return this.#options.settings.journal.fileBytes > 0
-  }
-
   /** Whether a journal file exists that is not in use, so that `checkpointJournal` does not wipe it. */
   get hasUnusedJournal(): boolean {
     return this.#files.meta.hasJournal && !this.#journalManager.journal.isStarted

@@ -17,7 +17,7 @@ import {
   topicConfigOf,
 } from '../../../core/metadata/settings/topic-configs.ts'
 import { isSameConfigs } from '../../../core/metadata/settings/topic-defaults.ts'
-import { checkTopicChange } from '../../../core/metadata/settings/topic-rules.ts'
+import { topicRefusals } from '../../../core/metadata/settings/topic-rules.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
 import {
   checkRestoreSource,
@@ -182,7 +182,7 @@ async function planProgress(
 
 function checkRestoredConfigs(part: RestoredTopicPart): void {
   const restored = { overrides: toConfigMap(part.overrides), configs: originalConfigs(part) }
-  const [refusal] = checkTopicChange({ name: part.name, before: restored, after: restored }).refusals
+  const [refusal] = topicRefusals({ name: part.name, before: restored, after: restored })
   if (refusal !== undefined) throw new VltavaError('INVALID_CONFIG', refusal)
 }
 

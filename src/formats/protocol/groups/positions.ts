@@ -67,7 +67,7 @@ export const commitPositions = defineApi({
         leaderEpoch: leaderEpochOrNoneSchema,
         /** Whether the offset may decrease, as after a seek. Otherwise a lower one is a stale commit and a no-op. */
         rewind: boolean(),
-        /** Stored with the offset until the next commit. Send it only if `fetch-positions` reports `keepsMetadata`. */
+        /** Stored with the offset until the next commit. */
         metadata: optional(text(OFFSET_METADATA_MAX_CHARACTERS)),
       }),
       PARTITIONS_PER_REQUEST_MAX,
@@ -138,7 +138,7 @@ export const fetchPositions = defineApi({
     ),
     /** Whether an earlier group of this name left progress in a retry topic. An initial commit for that topic takes it over. */
     hasRetryProgress: withOmittedFallback(boolean(), false),
-    /** Sent if every broker that may become the coordinator stores and returns the `metadata` of this group. */
+    /** Always true for the group of a replay. A client of 0.6.0 stores no `metadata` without it. */
     keepsMetadata: optional(boolean()),
     /** Lets a member find out later whether a recovery has undone these offsets. */
     coordinatorPosition: optional(coordinatorPositionSchema),

@@ -99,7 +99,7 @@ export const listStoredBackups = defineApi({
     token: backupTokenSchema,
     /** The store. */
     url: storeUrlSchema,
-    /** If not, partial backups are listed as unreadable. */
+    /** Send true. A broker of 0.6.0 otherwise lists partial backups as unreadable. */
     knowsPartial: withFallback(boolean(), false),
   }),
   response: struct({
