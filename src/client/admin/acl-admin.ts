@@ -93,8 +93,7 @@ export class AclAdmin {
 
   /**
    * Adds ACLs atomically. An ACL that already exists is not an error.
-   * @throws VltavaError INVALID_ARGUMENT; POLICY_VIOLATION if no user could change ACLs afterwards; UNSUPPORTED_VERSION for a
-   * CIDR range while a node runs a release without them
+   * @throws VltavaError INVALID_ARGUMENT; POLICY_VIOLATION if no user could change ACLs afterwards
    */
   async add(newAcls: NewAcl | readonly NewAcl[], options: TimeoutOptions = {}): Promise<void> {
     const acls = toListWithinLimit(newAcls, 'acls.add').map(resolveAcl)

@@ -28,7 +28,7 @@ export function startCall(context: ClientContext, options: TimeoutOptions, metho
 
 /**
  * Sends one request to one broker, without retries, and returns the response or the error. The call's deadline also limits the time for
- * connecting, so a frozen broker cannot hold up the caller. If the broker lacks the API, the error is UNSUPPORTED_VERSION.
+ * connecting, so a frozen broker cannot hold up the caller.
  * @throws VltavaError ABORTED, CLOSED
  */
 export async function queryBroker<Request, Response>(
@@ -43,10 +43,7 @@ export async function queryBroker<Request, Response>(
     `No response within ${timeoutMs} ms.`,
   )
   const sent = call
-    .exchange(toBroker(broker), ({ connection, send }) => {
-      if (!connection.supports(api)) throw new VltavaError('UNSUPPORTED_VERSION')
-      return send(api, body)
-    })
+    .exchange(toBroker(broker), ({ send }) => send(api, body))
     .catch(toVltavaError)
     .then((result) => {
       outcome = result

@@ -27,7 +27,6 @@ import {
 import { retryAction } from '../cluster/retry.ts'
 import { CONTROLLER, fetchTopic, type TopicSnapshot } from '../cluster/routes.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
-import { resolveSignal } from '../common/abort.ts'
 import { requireTopicName, resolveOptions, showValue } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { AclAdmin } from './acl-admin.ts'
@@ -276,7 +275,7 @@ export class Admin {
   /**
    * Creates a topic, and waits up to 5 s until every reachable broker knows it and its leaders.
    * @throws VltavaError TOPIC_ALREADY_EXISTS (not `definite` if an earlier attempt of this call may have created it),
-   * INVALID_TOPIC, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_CONFIG, INVALID_ARGUMENT, UNSUPPORTED_VERSION
+   * INVALID_TOPIC, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_CONFIG, INVALID_ARGUMENT
    */
   async createTopic(options: CreateTopicOptions): Promise<CreatedTopic> {
     const { timeoutMs, signal, ...topic } = resolveCreateTopic(options)
@@ -323,8 +322,8 @@ export class Admin {
   /**
    * Raises or lowers a topic's replication factor while it is in use, and records that its owner wants this factor. The controller
    * reassigns ten partitions at a time, and keeps only replicas that are in sync. Observers stay as they are.
-   * @throws VltavaError INVALID_REPLICATION_FACTOR, UNKNOWN_TOPIC_OR_PARTITION, INVALID_ARGUMENT; UNSUPPORTED_VERSION while a node
-   * runs an older release; with `wait`, REASSIGNMENT_IN_PROGRESS if somebody else ends the change
+   * @throws VltavaError INVALID_REPLICATION_FACTOR, UNKNOWN_TOPIC_OR_PARTITION, INVALID_ARGUMENT; with `wait`,
+   * REASSIGNMENT_IN_PROGRESS if somebody else ends the change
    */
   alterReplicationFactor(options: AlterReplicationFactorOptions): Promise<ReplicationFactorAltered> {
     return changeReplicationFactor(this.#context, options)
@@ -364,7 +363,7 @@ export class Admin {
   /**
    * Compares the replicas of partitions that have no leader, and returns which an unclean election would choose and what the
    * others would lose. Changes nothing. The timeout applies to each 1,000 partitions.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT, UNSUPPORTED_VERSION
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async planUncleanElections(
     options: PlanUncleanElectionsOptions = {},
@@ -378,7 +377,7 @@ export class Admin {
    * Carries out plans from `planUncleanElections`, and so accepts the loss that they list. A partition is left as it is if it
    * would now lose more, or if a replica that was down has returned with more. Per-partition errors are returned in the results.
    * The timeout applies to each 1,000 partitions.
-   * @throws VltavaError INVALID_ARGUMENT, UNSUPPORTED_VERSION
+   * @throws VltavaError INVALID_ARGUMENT
    */
   async electUncleanLeaders(
     plans: readonly UncleanElectionPlan[],
@@ -544,11 +543,7 @@ export class Admin {
       const detail = `describeTopics: needs a list of names, got ${showValue(names)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    const call = startCall(
-      this.#context,
-      { signal: resolveSignal(options, 'describeTopics') },
-      'describeTopics',
-    )
+    const call = startCall(this.#context, options, 'describeTopics')
     return call.abort.step(() => Promise.all(names.map((name) => this.describeTopic(name, options))))
   }
 

@@ -67,7 +67,7 @@ export interface BrokerListing extends MaybeStale {
   readonly isActiveController?: true
   /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
-  /** The broker's `broker.host`, which is by default the name of its machine. Absent if it is unknown, as for a broker before 0.6.0. */
+  /** The broker's `broker.host`, which is by default the name of its machine. Absent if it is unknown. */
   readonly host?: string | undefined
   /** A cordoned broker is assigned no new replicas. Also true for a standby, which is assigned none. */
   readonly isCordoned: boolean

@@ -45,7 +45,7 @@ export class ClusterAdmin {
    * Finalizes an upgrade: the cluster starts to use the formats of its release, and can no longer be rolled back. It changes
    * nothing in a cluster that is finalized already. The client needs `alter` on the cluster.
    * @returns the metadata version that a node must support from now on
-   * @throws VltavaError UNSUPPORTED_VERSION while a node runs an earlier release than another. If that node is the active
+   * @throws VltavaError UNSUPPORTED_VERSION while some nodes are upgraded and one is not. If that node is the active
    * controller, it has finalized its own release, and the error is not `definite`. INVALID_ARGUMENT
    */
   async finalize(options: TimeoutOptions = {}): Promise<{ readonly metadataVersion: number }> {
@@ -78,7 +78,7 @@ export class ClusterAdmin {
    * working cluster, and can be repeated. The client needs `alter` on the cluster.
    * @throws VltavaError before any change, or if the obstacle lasts for a minute later on: VOTER_NOT_READY if a node is stopped, runs
    * no controller, or is a standby without a recent point; LEADER_NOT_AVAILABLE if a partition is offline; REASSIGNMENT_IN_PROGRESS.
-   * At once: INVALID_REQUEST for an unknown node or an exceeded limit, UNSUPPORTED_VERSION, INVALID_ARGUMENT
+   * At once: INVALID_REQUEST for an unknown node or an exceeded limit, INVALID_ARGUMENT
    */
   moveTo(options: MoveToOptions): Promise<MoveProgress> {
     return moveTo(this.#context, options)

@@ -12,8 +12,13 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, MetadataResponse } from '../cluster/cluster-view.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
 import { ANY_BROKER, fetchMetadata, toBroker } from '../cluster/routes.ts'
-import { type AbortOptions, resolveSignal } from '../common/abort.ts'
-import { requireNonNegativeInteger, requireTopicName } from '../common/options.ts'
+import { type AbortOptions, SIGNAL_OPTION } from '../common/abort.ts'
+import {
+  booleanOption,
+  requireNonNegativeInteger,
+  requireTopicName,
+  resolveOptions,
+} from '../common/options.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import { requireGroupId } from './config-calls.ts'
@@ -22,6 +27,9 @@ import { freshestMetadata } from './metadata-freshness.ts'
 
 /** Timeout per request; short, because the console polls again soon. */
 const TIMEOUT_MS = 5_000
+
+const SURVEY_OPTIONS = { signal: SIGNAL_OPTION } as const
+const LAGS_OPTIONS = { withQueues: booleanOption(false), ...SURVEY_OPTIONS } as const
 
 /** The resource usage and traffic of one broker. */
 export type BrokerStats = ResponseOf<typeof surveyBroker>
@@ -85,9 +93,7 @@ export class ClusterSummaryAdmin {
       last === null
         ? null
         : requireNonNegativeInteger(last.metadataOffset, 'surveys.topics: last.metadataOffset')
-    return await call.exchange(ANY_BROKER, async ({ connection, send }) => {
-      if (!connection.supports(surveyTopics))
-        throw new VltavaError('BROKER_FENCED', 'The broker runs an earlier release. Finish the upgrade.')
+    return await call.exchange(ANY_BROKER, async ({ send }) => {
       const body = await send(surveyTopics, { knownOffset })
       call.view.rejectStaleMetadata(body)
       call.view.observeMetadataOffset(body.metadataOffset)
@@ -117,10 +123,7 @@ export class ClusterSummaryAdmin {
     )
   }
 
-  /**
-   * Asks one broker for the size of every replica that it hosts. The list is empty if the broker is not registered. A broker
-   * that cannot measure its followers responds with per-topic rows, whose `partition` is null.
-   */
+  /** Asks one broker for the size of every replica that it hosts. The list is empty if the broker is not registered. */
   async replicas(
     broker: NodeId,
     options: AbortOptions = {},
@@ -138,37 +141,31 @@ export class ClusterSummaryAdmin {
   async lags(
     options: AbortOptions & { readonly withQueues?: boolean } = {},
   ): Promise<readonly BrokerResult<GroupLagSummary>[]> {
-    const request = options?.withQueues === true ? { withQueues: true } : {}
-    const brokers = await this.#queryBrokers(surveyLags, request, {
-      options,
+    const { withQueues, ...rest } = resolveOptions(LAGS_OPTIONS, options, 'surveys.lags')
+    const brokers = await this.#queryBrokers(surveyLags, withQueues ? { withQueues } : {}, {
+      options: rest,
       method: 'surveys.lags',
       isAsked: mayLead,
     })
     return brokers.map((broker) => ({ ...broker, answer: broker.answer && toGroupLagSummary(broker.answer) }))
   }
 
-  /**
-   * Asks every broker for its traffic in the last hour, of one topic or, with null, of all. A broker of an earlier release
-   * reports the counters of all topics without `steps`, and has the error UNSUPPORTED_VERSION for one topic.
-   */
+  /** Asks every broker for its traffic in the last hour, of one topic or, with null, of all. */
   async traffic(
     topic: string | null,
     options: AbortOptions = {},
   ): Promise<readonly BrokerResult<BrokerTraffic>[]> {
     const request = { topic: topic === null ? null : requireTopicName(topic, 'surveys.traffic') }
     const call = this.#startCall(options, 'surveys.traffic')
-    return await askBrokers(call, async ({ connection, send }) => {
-      const body =
-        topic === null && !connection.supports(surveyTraffic)
-          ? await send(surveyBroker, {})
-          : await send(surveyTraffic, request)
-      return { steps: [], ...body, receivedAtMs: this.#context.environment.clock.wallMs() }
+    return await askBrokers(call, async ({ send }) => {
+      const body = await send(surveyTraffic, request)
+      return { ...body, receivedAtMs: this.#context.environment.clock.wallMs() }
     })
   }
 
   /**
    * Asks the coordinator of a group or a queue for its last hour.
-   * @throws VltavaError GROUP_ID_NOT_FOUND, or UNSUPPORTED_VERSION if the coordinator runs 0.5.0 or an earlier release
+   * @throws VltavaError GROUP_ID_NOT_FOUND
    */
   async groupHistory(group: string, options: AbortOptions = {}): Promise<GroupHistoryResponse> {
     const groupId = requireGroupId(group, 'surveys.groupHistory')
@@ -181,7 +178,8 @@ export class ClusterSummaryAdmin {
   }
 
   #startCall(options: AbortOptions, method: string): Call {
-    return startCall(this.#context, { timeoutMs: TIMEOUT_MS, signal: resolveSignal(options, method) }, method)
+    const { signal } = resolveOptions(SURVEY_OPTIONS, options, method)
+    return startCall(this.#context, { timeoutMs: TIMEOUT_MS, signal }, method)
   }
 
   async #queryBrokers<Request, Response>(

@@ -2,8 +2,8 @@ import { createTopic } from '../../formats/protocol/topics.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { addKeyIndexCommand } from '../../model/key-check.ts'
-import { hasKeyIndex, KEY_INDEX } from '../../model/keys.ts'
-import { WAIT_FOR_QUEUES, waitForQueuesCommand, waitsForQueues } from '../../model/queues/queue-retention.ts'
+import { hasKeyIndex } from '../../model/keys.ts'
+import { waitForQueuesCommand, waitsForQueues } from '../../model/queues/queue-retention.ts'
 import type { Call } from '../cluster/call.ts'
 import { CONTROLLER, fetchTopic } from '../cluster/routes.ts'
 import { withPlainNumbers } from '../common/config-units.ts'
@@ -35,9 +35,6 @@ export async function requestTopicCreation(
   onExisting?: (partitions: PartitionReplicas) => Promise<void>,
 ): Promise<CreatedTopic> {
   const configs = Object.entries(withPlainNumbers(topic.configs)).map(([name, value]) => ({ name, value }))
-  // Brokers of 0.4.0 apply the default retention to an indexed topic, which deletes every key that is quiet for a week.
-  if (keyIndex && !queue && !('retention.ms' in topic.configs))
-    configs.push({ name: 'retention.ms', value: '-1' })
   try {
     const response = await call.send(createTopic, { ...topic, configs, isAutomatic: false }, CONTROLLER)
     const { metadataOffset, topicId, partitions, replicationFactor } = response
@@ -45,15 +42,7 @@ export async function requestTopicCreation(
     await awaitPropagation(call, metadataOffset, { awaitLeadersOf: topic.name })
     return { topicId, partitions, replicationFactor }
   } catch (error) {
-    const { code, message } = toVltavaError(error)
-    const unknown = [WAIT_FOR_QUEUES, KEY_INDEX].find((name) =>
-      message.includes(`Unknown topic setting "${name}"`),
-    )
-    if (unknown !== undefined) {
-      const detail = `${unknown} needs a newer release on every node. The active controller is not upgraded yet.`
-      throw new VltavaError('UNSUPPORTED_VERSION', detail, { cause: error })
-    }
-    if (!(topic.ifNotExists && code === 'TOPIC_ALREADY_EXISTS')) throw error
+    if (!(topic.ifNotExists && toVltavaError(error).code === 'TOPIC_ALREADY_EXISTS')) throw error
     const { topicId, partitions, configs: existing } = (await fetchTopic(call, topic.name)).topic
     if (queue && !waitsForQueues(existing))
       throw new VltavaError(

@@ -32,7 +32,7 @@ export async function finalizeCluster(call: Call): Promise<{ readonly metadataVe
   )
   const remedy = unfinishedUpgradeRemedy(new Map(releases), controllerId, VERSION)
   if (remedy === null) return { metadataVersion }
-  const detail = `The upgrade is not finalized. The active controller runs an earlier release, and has finalized only that one, at metadata version ${metadataVersion}. ${remedy}`
+  const detail = `The upgrade is not finalized. The active controller is not upgraded yet, and has finalized only its own release, at metadata version ${metadataVersion}. ${remedy}`
   throw new VltavaError('UNSUPPORTED_VERSION', detail, { definite: false })
 }
 
@@ -53,7 +53,7 @@ export function unfinishedUpgradeRemedy(
   const brokersWith = (test: (release: string | null) => boolean): NodeId[] =>
     [...releases].flatMap(([id, release]) => (test(release) ? id : []))
   const old = brokersWith((release) => release !== null && release !== newest)
-  // The controller is known to be old, so list it even if it is no broker, or has not reported its release.
+  // The controller is known to be behind, so list it even if it is no broker, or has not reported its release.
   if (controllerId !== null && !releases.get(controllerId)) old.push(controllerId)
   const unknown = brokersWith((release) => release === null).filter((id) => !old.includes(id))
   const list = (ids: readonly NodeId[]): string => ids.toSorted((a, b) => a - b).join(', ')

@@ -147,7 +147,7 @@ export class GroupAdmin {
 
   /**
    * Lists the configs of a group, including defaults, sorted by name. The group need not exist.
-   * @throws VltavaError INVALID_GROUP_ID; UNSUPPORTED_VERSION if the broker's release has no group configs
+   * @throws VltavaError INVALID_GROUP_ID
    */
   async describeConfigs(group: string, options: TimeoutOptions = {}): Promise<readonly ConfigDescription[]> {
     const name = requireGroupId(group, 'groups.describeConfigs')
@@ -157,8 +157,7 @@ export class GroupAdmin {
 
   /**
    * Lists the configs that are set for any group or queue, by group name and without defaults.
-   * @throws VltavaError CLUSTER_AUTHORIZATION_FAILED without `describe` and `describe-configs` on the cluster; UNSUPPORTED_VERSION
-   * if the broker's release cannot list them
+   * @throws VltavaError CLUSTER_AUTHORIZATION_FAILED without `describe` and `describe-configs` on the cluster
    */
   async listConfigs(options: TimeoutOptions = {}): Promise<ReadonlyMap<string, ReadonlyMap<string, string>>> {
     return await fetchGroupConfigs(startCall(this.#context, options, 'groups.listConfigs'))
@@ -167,8 +166,7 @@ export class GroupAdmin {
   /**
    * Changes the configs of a group atomically, such as `consumer.session.timeout.ms`. Members follow at their next heartbeat. The
    * group need not exist, and deleting it keeps its configs.
-   * @throws VltavaError INVALID_CONFIG, INVALID_GROUP_ID, INVALID_ARGUMENT; POLICY_VIOLATION if too many groups have configs;
-   * UNSUPPORTED_VERSION until every node runs a release with group configs
+   * @throws VltavaError INVALID_CONFIG, INVALID_GROUP_ID, INVALID_ARGUMENT; POLICY_VIOLATION if too many groups have configs
    */
   async alterConfigs(options: AlterGroupConfigsOptions): Promise<void> {
     const { timeoutMs, signal, ...request } = resolveAlterGroupConfigs(options)

@@ -111,9 +111,6 @@ async function step(call: Call, nodeIds: readonly NodeId[]): Promise<MoveProgres
     const error = toVltavaError(thrown)
     // ELECTION_NOT_NEEDED means that an election, or an earlier attempt, has already made that node the active controller.
     if (OBSTACLES.includes(error.code) || error.code === 'ELECTION_NOT_NEEDED') return error
-    if (error.code !== 'UNSUPPORTED_VERSION' || !error.message.includes(moveCluster.name)) throw thrown
-    const detail =
-      'A move of the cluster needs release 0.6.0 or newer on every node. Upgrade the nodes first.'
-    throw new VltavaError('UNSUPPORTED_VERSION', `${detail} ${error.message}`, { cause: error })
+    throw error
   }
 }

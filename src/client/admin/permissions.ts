@@ -1,10 +1,8 @@
-import { OPERATIONS_BY_RESOURCE } from '../../core/security/operations.ts'
-import { describePermissions, LISTED_RESOURCES } from '../../formats/protocol/security/permissions.ts'
+import { describePermissions } from '../../formats/protocol/security/permissions.ts'
 import type { AclOperation, AclResource } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
-import { ANONYMOUS_PRINCIPAL } from '../../model/login.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -61,25 +59,9 @@ export async function queryPermissions(
 ): Promise<Permissions> {
   const {
     deletableThroughCluster,
-    partlyHidden: reported,
+    partlyHidden = [],
     ...response
-  } = await call.exchange(ANY_BROKER, async ({ connection, send }) => {
-    if (connection.supports(describePermissions)) return await send(describePermissions, names)
-    // Brokers without this API have no ACLs.
-    return {
-      principal: ANONYMOUS_PRINCIPAL,
-      isEnforced: false,
-      isAuthorizerOn: false,
-      cluster: [...OPERATIONS_BY_RESOURCE.cluster],
-      mayCreateTopics: true,
-      topics: names.topics.map(() => [...OPERATIONS_BY_RESOURCE.topic]),
-      groups: names.groups.map(() => [...OPERATIONS_BY_RESOURCE.group]),
-      deletableThroughCluster: [],
-      partlyHidden: [],
-    }
-  })
-  // Older brokers do not report it.
-  const partlyHidden = reported ?? (response.isEnforced ? [...LISTED_RESOURCES] : [])
+  } = await call.send(describePermissions, names, ANY_BROKER)
   return {
     ...response,
     ...(partlyHidden.length > 0 && { partlyHidden }),

@@ -1,3 +1,4 @@
+import type { ResponseOf } from '../../formats/protocol/api.ts'
 import {
   addVoter,
   describeQuorum,
@@ -53,15 +54,12 @@ export interface QuorumDescription {
   readonly members: readonly QuorumMember[]
   /** The metadata version that a node must support to join the cluster. */
   readonly metadataVersion: number
-  /**
-   * Nodes on an older release, which block the upgrade of the metadata version. null if the responding broker or the active
-   * controller is too old to report this.
-   */
-  readonly heldBackBy: readonly NodeId[] | null
-  /** The learners, and the expected controllers that are absent. null if the responding broker or the active controller is too old. */
-  readonly nonVoters?: readonly NonVoter[] | null
-  /** False from an upgrade until `cluster.finalize`. null if the responding broker or the active controller is too old. */
-  readonly isFinalized?: boolean | null
+  /** The nodes that do not support the metadata version of the active controller's release yet. They block `cluster.finalize`. */
+  readonly heldBackBy: readonly NodeId[]
+  /** The learners, and the expected controllers that are absent. */
+  readonly nonVoters?: readonly NonVoter[]
+  /** False from an upgrade until `cluster.finalize`. */
+  readonly isFinalized?: boolean
 }
 
 /** The options of `quorum.addVoter` and `quorum.removeVoter`. */
@@ -102,7 +100,7 @@ export class QuorumAdmin {
    */
   async describe(options: TimeoutOptions = {}): Promise<QuorumDescription> {
     const call = startCall(this.#context, options, 'quorum.describe')
-    return await call.send(describeQuorum, {}, CONTROLLER)
+    return toQuorumDescription(await call.send(describeQuorum, {}, CONTROLLER))
   }
 
   /**
@@ -168,6 +166,17 @@ export class QuorumAdmin {
       const { voters } = await call.send(api, { nodeId, directoryId }, CONTROLLER)
       return voters.map((voter) => voter.nodeId)
     }, alreadyDoneError)
+  }
+}
+
+/** The wire schema allows null in three fields that every controller fills. */
+export function toQuorumDescription(response: ResponseOf<typeof describeQuorum>): QuorumDescription {
+  const { heldBackBy, nonVoters, isFinalized } = response
+  return {
+    ...response,
+    heldBackBy: heldBackBy ?? [],
+    nonVoters: nonVoters ?? [],
+    isFinalized: isFinalized ?? true,
   }
 }
 

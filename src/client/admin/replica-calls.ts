@@ -53,8 +53,7 @@ interface LeaderReport {
 }
 
 /**
- * Queries each leader once; the leader comes first in each list. Never rejects: partitions whose leader fails or does not support
- * the request are omitted.
+ * Queries each leader once; the leader comes first in each list. Never rejects: partitions whose leader fails are omitted.
  * @param isResponsive whether the partition's leader has just responded to another request; others are skipped
  */
 export async function fetchReplicaStates(

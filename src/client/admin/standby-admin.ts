@@ -50,18 +50,6 @@ export interface AddStandbysOptions extends TimeoutOptions {
 }
 
 /**
- * Lets `add` take `{ nodeIds }` without breaking the mocks that users wrote for release 0.5.0, whose `add` took only `{ nodeId }`. Both
- * `add({ nodeIds: [4, 5] })` and the mock `{ add: async ({ nodeId }) => {} }` must compile, and a plain union would reject the mock.
- * In a call, `Ids` is inferred from `nodeIds`, and the result is `AddStandbysOptions`. In a mock nothing is inferred, so `Ids` is its
- * constraint, `NonNullable<unknown>`, and the result is `StandbyOptions`.
- */
-type IfSeveral<Ids> = Ids extends unknown
-  ? NonNullable<unknown> extends Ids
-    ? StandbyOptions
-    : AddStandbysOptions & { readonly nodeIds: Ids }
-  : never
-
-/**
  * Manages standbys: `client.admin.standbys`. A standby keeps a copy of every partition, usually in another region. It never leads,
  * votes or delays a write.
  * @example
@@ -84,25 +72,21 @@ export class StandbyAdmin {
   /**
    * Makes a node a standby, or several. Call it before the node first starts. It does nothing for a node that is a standby already.
    * If one of the nodes is refused, none is added.
-   * @throws VltavaError INVALID_REQUEST if the node has a vote or a synchronous replica; UNSUPPORTED_VERSION until an upgrade is
-   * finalized; REASSIGNMENT_IN_PROGRESS, INVALID_ARGUMENT
+   * @throws VltavaError INVALID_REQUEST if the node has a vote or a synchronous replica; REASSIGNMENT_IN_PROGRESS, INVALID_ARGUMENT
    */
-  add<Ids extends NonNullable<unknown> = never>(options: StandbyOptions | IfSeveral<Ids>): Promise<void>
   async add(options: StandbyOptions | AddStandbysOptions): Promise<void> {
     const method = 'standbys.add'
     const given = requireObject(options, method)
     if (!('nodeIds' in given)) return await this.#change('add', given)
     const { nodeIds, ...rest } = given
     requireNodeIds(nodeIds, STANDBYS_MAX, method)
-    await startCall(this.#context, rest, method).run(async (call) => {
-      // The first request adds all nodes. The others change nothing, unless a node of release 0.5.0 has ignored `otherNodeIds`.
-      for (const [i, nodeId] of nodeIds.entries())
-        await call.send(
-          changeStandby,
-          { nodeId, change: 'add', otherNodeIds: nodeIds.slice(i + 1) },
-          CONTROLLER,
-        )
-    })
+    await startCall(this.#context, rest, method).run((call) =>
+      call.send(
+        changeStandby,
+        { nodeId: nodeIds[0]!, change: 'add', otherNodeIds: nodeIds.slice(1) },
+        CONTROLLER,
+      ),
+    )
   }
 
   /**
@@ -137,11 +121,8 @@ export class StandbyAdmin {
       const viaController = part.send(describeStandbys, {}, CONTROLLER)
       return Promise.race([viaController, askStandbys(part).catch(() => viaController)])
     })
-    if (!(response instanceof VltavaError))
-      return response.standbys.map((standby) => ({ ...standby, ...staleFlag(response) }))
-    // No standby can be added while a node runs a release without them.
-    if (response.code === 'UNSUPPORTED_VERSION') return []
-    throw response
+    if (response instanceof VltavaError) throw response
+    return response.standbys.map((standby) => ({ ...standby, ...staleFlag(response) }))
   }
 
   async #change(change: 'add' | 'remove' | 'promote', options: StandbyOptions): Promise<void> {

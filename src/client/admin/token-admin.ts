@@ -86,7 +86,7 @@ export class TokenAdmin {
   /**
    * Creates a token with this client's permissions, limited to the scopes. Changing the user's password invalidates it.
    * @throws VltavaError INVALID_ARGUMENT; CLUSTER_AUTHORIZATION_FAILED if this client is anonymous or uses such a token itself;
-   * INVALID_REQUEST if the cluster does not accept tokens; UNSUPPORTED_VERSION if the node is too old for a `topic-key` scope
+   * INVALID_REQUEST if the cluster does not accept tokens
    */
   async create(options: CreateTokenOptions): Promise<CreatedToken> {
     const { scopes: input, lifetimeMs, ...rest } = resolveOptions(TOKEN_OPTIONS, options, CALL_NAME)

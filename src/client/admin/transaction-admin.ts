@@ -189,7 +189,7 @@ async function sendAbort(
   }
 }
 
-/** Repeats the request at all brokers that may lead until each has responded. A release without transactions has none to report. */
+/** Repeats the request at all brokers that may lead until each has responded. */
 function askAllBrokers<Request, Response>(
   call: Call,
   query: {
@@ -210,7 +210,7 @@ function askAllBrokers<Request, Response>(
     let error: VltavaError | null = null
     for (const [i, result] of results.entries()) {
       if (!(result instanceof VltavaError)) responses.push({ ...result, brokerId: brokers[i]!.brokerId })
-      else if (result.code !== 'UNSUPPORTED_VERSION') error = result
+      else error = result
     }
     if (error === null && brokers.length > 0 && query.isComplete(responses)) return responses
     const detail = `A partition of ${TRANSACTIONS_TOPIC} has no leader, or is still loading. "vltava cluster health" shows what is missing.`

@@ -14,8 +14,8 @@ export interface ReplicaInElection {
   /** The broker that hosts the replica. */
   readonly brokerId: NodeId
   /**
-   * `reported`: the log is known. Otherwise the broker is `down`, is `starting`, runs but is `silent`, has a log that is
-   * `unreadable`, or runs a release that is `too-old` to report. The numbers are then null.
+   * `reported`: the log is known. Otherwise the broker is `down`, is `starting`, runs but is `silent`, or has a log that is
+   * `unreadable`. The numbers are then null. `too-old` is reserved, and never reported.
    */
   readonly state: 'reported' | 'down' | 'starting' | 'silent' | 'unreadable' | 'too-old'
   /** Whether the replica is an observer, which becomes a synchronous replica if it is elected. */

@@ -153,7 +153,7 @@ export class DeadLetters {
    * The copies and the progress commit together in transactions. After any failure the next call resumes, and repeats no letter.
    * @throws VltavaError UNRELEASED_INSTANCE_ID while another replay of the topic runs; UNKNOWN_TOPIC_OR_PARTITION, also if a letter
    * has no retry topic; OFFSET_OUT_OF_RANGE if `letter` does not exist; TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED,
-   * TRANSACTIONAL_ID_AUTHORIZATION_FAILED; UNSUPPORTED_VERSION until every node supports transactions; TRANSACTION_ABORTED,
+   * TRANSACTIONAL_ID_AUTHORIZATION_FAILED; TRANSACTION_ABORTED,
    * TRANSACTION_OUTCOME_UNKNOWN, ABORTED; or the error of a send.
    * POLICY_VIOLATION if a letter may be forged, unless `topic` and `group` name its source.
    * The message names the letter that failed, and says what was done until then.

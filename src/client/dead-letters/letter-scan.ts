@@ -65,8 +65,6 @@ export interface ScannedPartition {
   /** The committed offset of the topic's progress group; 0 if it has none. */
   readonly committedOffset: Offset
   readonly marks: LetterMarks
-  /** Whether the coordinator can store marks. False until an upgrade from a release without them is finalized. */
-  readonly canMark: boolean
   /** The last stable offset. */
   readonly endOffset: Offset
   /** Whether an open transaction hides records that were stored before the scan began. */
@@ -86,10 +84,7 @@ export interface LetterPage {
   readonly expired: number
 }
 
-interface CommittedOffsets {
-  readonly offsets: ReadonlyMap<PartitionIndex, ProgressOffset>
-  readonly keepsMetadata: boolean
-}
+type CommittedOffsets = ReadonlyMap<PartitionIndex, ProgressOffset>
 
 export interface ProgressOffset {
   readonly offset: Offset
@@ -190,8 +185,7 @@ export class LetterScan {
     const isPending =
       offset >= committedOffset &&
       marks.get(offset) !== leaderEpoch &&
-      (source === null ||
-        offset >= ((await this.#offsetsOfSource(source)).offsets.get(partition)?.offset ?? 0))
+      (source === null || offset >= ((await this.#offsetsOfSource(source)).get(partition)?.offset ?? 0))
     return { topic, partition, offset, leaderEpoch, timestampMs, key, value, headers, source, isPending }
   }
 
@@ -223,8 +217,8 @@ export async function startScan(call: DeadLetterCall, topic: TopicView, waitMs =
   const heldBack = new Set(blocked.map(({ partition }) => partition))
   const partitions = topic.partitions.map(({ partition }): ScannedPartition => {
     const { logStartOffset, lastStableOffset: endOffset, logEndOffset } = logs.get(partition)!
-    const { offset: committedOffset = 0, metadata } = committed.offsets.get(partition) ?? {}
-    const progress = { committedOffset, marks: decodeMarks(metadata), canMark: committed.keepsMetadata }
+    const { offset: committedOffset = 0, metadata } = committed.get(partition) ?? {}
+    const progress = { committedOffset, marks: decodeMarks(metadata) }
     if (committedOffset <= logEndOffset)
       return { partition, logStartOffset, ...progress, endOffset, isHeldBack: heldBack.has(partition) }
     const detail = `Replay has reached offset ${committedOffset} in partition ${partition} of "${topic.name}", but the log lost records and ends at ${logEndOffset}. Choose where to continue: vltava group reset ${group} --topic ${topic.name}/${partition} --to beginning`
@@ -281,11 +275,9 @@ async function fetchCommittedOffsets(
   const coordinator = new Coordinator(context, groupId, { create: false })
   try {
     const body = await new Call(context, undefined, abort).send(fetchPositions, request, coordinator)
-    const offsets = new Map(body.positions.map((one) => [one.partition, one]))
-    return { offsets, keepsMetadata: body.keepsMetadata === true }
+    return new Map(body.positions.map((one) => [one.partition, one]))
   } catch (thrown) {
-    if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND')
-      return { offsets: new Map(), keepsMetadata: false }
+    if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND') return new Map()
     throw thrown
   } finally {
     coordinator.close()

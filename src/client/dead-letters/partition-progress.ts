@@ -16,16 +16,9 @@ export class PartitionProgress {
   readonly #sourcesWithPendingLetter = new Set<string>()
   readonly #sourceOffsets = new Map<string, Offset>()
   readonly #marks: Map<Offset, LeaderEpoch>
-  /** False until the upgrade from a release whose coordinators cannot store marks is finalized. */
-  readonly #canMark: boolean
 
-  constructor({
-    committedOffset,
-    marks,
-    canMark,
-  }: Pick<ScannedPartition, 'committedOffset' | 'marks' | 'canMark'>) {
+  constructor({ committedOffset, marks }: Pick<ScannedPartition, 'committedOffset' | 'marks'>) {
     this.#marks = new Map(marks)
-    this.#canMark = canMark
     this.#topicOffset = committedOffset
   }
 
@@ -56,7 +49,6 @@ export class PartitionProgress {
 
   /** Notes that a letter is done, where `finish` cannot. Returns false if the mark cannot be stored. */
   mark({ offset, leaderEpoch }: Pick<DeadLetter, 'offset' | 'leaderEpoch'>): boolean {
-    if (!this.#canMark) return false
     this.#marks.set(offset, leaderEpoch)
     if (this.topicOffset.metadata!.length <= OFFSET_METADATA_MAX_CHARACTERS) return true
     this.#marks.delete(offset)
@@ -81,7 +73,6 @@ export class PartitionProgress {
     const copy = new PartitionProgress({
       committedOffset: this.#topicOffset,
       marks: this.#marks,
-      canMark: this.#canMark,
     })
     for (const sourceGroup of this.#sourcesWithPendingLetter) copy.leavePending(sourceGroup)
     return copy

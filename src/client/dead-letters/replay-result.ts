@@ -16,7 +16,7 @@ export interface ReplayResult extends MaybeHeldBack {
   readonly hasMore: boolean
   /**
    * Whether the single `letter` was replayed, but is still pending, so that a later replay copies it again. That happens only to a
-   * letter after a pending one: until an upgrade from 0.4.0 is finalized, or once about 1,000 such letters of a partition are done.
+   * letter after a pending one, once about 1,000 such letters of a partition are done.
    */
   readonly staysPending: boolean
   /** How many records were deleted, usually by retention, before the progress had passed them. An upper bound on a shared topic. */

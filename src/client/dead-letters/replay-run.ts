@@ -53,7 +53,7 @@ export class ReplayRun {
   /** null in a dry run. */
   readonly #writer: ReplayWriter | null
   /** The committed progress in the partition that is being scanned. */
-  #progress = new PartitionProgress({ committedOffset: 0, marks: new Map(), canMark: false })
+  #progress = new PartitionProgress({ committedOffset: 0, marks: new Map() })
   /** The number of letters that this call has chosen to replay or skip, whether or not that is committed yet. */
   #started = 0
   #heldBack: MaybeHeldBack = {}

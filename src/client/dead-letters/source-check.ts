@@ -71,29 +71,22 @@ export class SourceCheck {
 
   /**
    * Whether a letter must match the source in the dead-letter topic's name. The name protects where the broker's check of the ACLs cannot:
-   * against writers with tokens, against ACLs that were removed since, and on an older broker.
+   * against writers with tokens, and against ACLs that were removed since.
    * @param isDefaultName whether the group in the name has a retry topic, which shows that the name is that group's default one
    */
-  #isNameBinding(isDefaultName: boolean): Promise<boolean> {
-    return this.#newCall().exchange(ANY_BROKER, async ({ connection, send }) => {
-      // A name such as dlq.orders.all only resembles that of a group's own topic.
-      if (!isDefaultName && connection.supports(checkReplay)) return false
-      if (!connection.supports(describePermissions)) return true
-      const { isAuthorizerOn, principal } = await send(describePermissions, { topics: [], groups: [] })
-      // Without ACLs, an anonymous caller has no permission that others lack.
-      return isAuthorizerOn || principal !== ANONYMOUS_PRINCIPAL
-    })
+  async #isNameBinding(isDefaultName: boolean): Promise<boolean> {
+    // A name such as dlq.orders.all only resembles that of a group's own topic.
+    if (!isDefaultName) return false
+    const request = { topics: [], groups: [] }
+    const { isAuthorizerOn, principal } = await this.#newCall().send(describePermissions, request, ANY_BROKER)
+    // Without ACLs, an anonymous caller has no permission that others lack.
+    return isAuthorizerOn || principal !== ANONYMOUS_PRINCIPAL
   }
 
-  #isTrustedByBroker({ topic, group }: DeadLetterInfo, readsSource: boolean): Promise<boolean> {
+  async #isTrustedByBroker({ topic, group }: DeadLetterInfo, readsSource: boolean): Promise<boolean> {
     const { deadLetterTopic } = this.#selection
     const request = { deadLetterTopic, topic, group, toSource: this.#toSource, readsSource }
-    // An older broker cannot tell, and replays must go on during an upgrade.
-    return this.#newCall().exchange(
-      ANY_BROKER,
-      async ({ connection, send }) =>
-        !connection.supports(checkReplay) || (await send(checkReplay, request)).isTrusted,
-    )
+    return (await this.#newCall().send(checkReplay, request, ANY_BROKER)).isTrusted
   }
 
   #newCall(): Call {

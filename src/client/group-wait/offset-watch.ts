@@ -6,7 +6,6 @@ import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import { awaitOffsets } from '../../formats/protocol/groups/await-offsets.ts'
 import { measureLag } from '../../formats/protocol/groups/measure-lag.ts'
-import { fetchPositions } from '../../formats/protocol/groups/positions.ts'
 import { backoffMs } from '../../io/net/backoff.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -66,7 +65,6 @@ export class OffsetWatch {
   #lastPollAtMs = 0
   /** Consecutive polls that call for a backoff. */
   #backoffSteps = 0
-  #canLongPoll = true
   #isCheckingLag = false
   #lastError: VltavaError | null = null
 
@@ -154,33 +152,26 @@ export class OffsetWatch {
   async #request(poll: Poll, connection: Connection, timeoutMs: number): Promise<Committed> {
     const { group: groupId, topicId } = this.#watched
     const offsets = Array.from(poll.offsets, ([partition, offset]) => ({ partition, offset }))
-    const topics = [{ topicId, partitions: [...poll.offsets.keys()] }]
     // After a failure, an immediate response clears the error, so that a timeout is not blamed on it.
     const maxWaitMs =
       this.#lastError === null ? Math.max(0, Math.ceil(poll.endMs - this.#clock.monotonicMs())) : 0
-    this.#canLongPoll = connection.supports(awaitOffsets)
-    const { body } = this.#canLongPoll
-      ? await this.#context.connections.longPolls.send(connection, {
-          lane: 'group-wait',
-          maxWaitMs,
-          send: (waitMs) =>
-            connection.request(awaitOffsets, { groupId, topicId, offsets, maxWaitMs: waitMs }, { timeoutMs }),
-        })
-      : await connection.request(fetchPositions, { groupId, topics, requireStable: false }, { timeoutMs })
+    const { body } = await this.#context.connections.longPolls.send(connection, {
+      lane: 'group-wait',
+      maxWaitMs,
+      send: (waitMs) =>
+        connection.request(awaitOffsets, { groupId, topicId, offsets, maxWaitMs: waitMs }, { timeoutMs }),
+    })
     return new Map(body.positions.map((position) => [position.partition, position]))
   }
 
-  /**
-   * Drops the targets that are reached. The next poll backs off if this one returned early without progress, or the broker has no long
-   * polls.
-   */
+  /** Drops the targets that are reached. The next poll backs off if this one returned early without progress. */
   #handleResponse(poll: Poll, committed: Committed): void {
     const hasProgress = this.#dropTargets(this.#waiters.keys(), (target) =>
       hasPassed(committed.get(target.partition), target),
     )
     const wasHeld = poll !== this.#coveringPoll || this.#clock.monotonicMs() >= poll.endMs
     if (hasProgress || this.#lastError !== null) this.#backoffSteps = 0
-    this.#backoffSteps = this.#canLongPoll && (hasProgress || wasHeld) ? 0 : this.#backoffSteps + 1
+    this.#backoffSteps = hasProgress || wasHeld ? 0 : this.#backoffSteps + 1
     this.#lastError = null
     this.#checkLagIfDue(poll, committed)
   }

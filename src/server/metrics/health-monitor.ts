@@ -11,7 +11,7 @@ import { closeClientContext, createClientContext } from '../../client/cluster/cr
 import { LongPolls } from '../../client/cluster/long-polls.ts'
 import { resolveCreateClientOptions } from '../../client/common/client-options.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
-import type { AnyApi } from '../../formats/protocol/api.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { describePermissions } from '../../formats/protocol/security/permissions.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -35,6 +35,18 @@ const CHECK_IS_LATE: ClusterProblem = {
   message: 'The health check waits for a node',
   advice: 'Check again.',
   command: null,
+}
+
+/** ACLs do not apply to peers, so the check's question about its own permissions is answered here. */
+const PEER_PERMISSIONS: ResponseOf<typeof describePermissions> = {
+  principal: '',
+  isEnforced: false,
+  isAuthorizerOn: false,
+  cluster: ['describe'],
+  mayCreateTopics: false,
+  topics: [],
+  groups: [],
+  deletableThroughCluster: [],
 }
 
 interface CheckResult {
@@ -114,14 +126,15 @@ function peerPool({ services }: BrokerNode): ConnectionPool {
     longPolls: new LongPolls(),
     async dial({ brokerId }) {
       const peer = await services.peers.connect(brokerId ?? services.nodeId)
-      const lent: Pick<Connection, 'supports' | 'request'> = {
-        // ACLs do not apply to peers.
-        supports: (api: AnyApi) => api !== describePermissions && peer.supports(api),
-        // A combined node gives a peer's request to its own controller, even if that is not the active one.
-        request: async (api, body, options) =>
-          api.servedBy === 'controller through any broker'
-            ? { body: await services.forward(api, body), payload: new Uint8Array(0) }
-            : await peer.request(api, body, options),
+      const lent: Pick<Connection, 'request'> = {
+        async request(api, body, options) {
+          const payload = new Uint8Array(0)
+          if (api.key === describePermissions.key) return { body: PEER_PERMISSIONS as never, payload }
+          // A combined node gives a peer's request to its own controller, even if that is not the active one.
+          return api.servedBy === 'controller through any broker'
+            ? { body: await services.forward(api, body), payload }
+            : await peer.request(api, body, options)
+        },
       }
       return lent as Connection
     },

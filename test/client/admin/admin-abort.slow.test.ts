@@ -92,6 +92,14 @@ describe('admin calls with a signal', () => {
     expect(sent).toEqual([])
   })
 
+  it('an unknown option -> INVALID_ARGUMENT with its name; nothing is sent', async () => {
+    const options = { sginal: null } as never
+    const refusal = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('"sginal"') }
+    for (const [name, call] of CALLS) await expect(call(admin, options), name).rejects.toMatchObject(refusal)
+    await expect(admin.describeTopics([], options)).rejects.toMatchObject(refusal)
+    expect(sent).toEqual([])
+  })
+
   it('aborted while the cluster is down -> definite, and not sent when it is back', async () => {
     for (const node of virtual.cluster.nodes) node.kill()
     await virtual.pass(100)

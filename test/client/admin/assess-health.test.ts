@@ -36,7 +36,6 @@ const HEALTHY: ObservedCluster = {
   clusterId: 'c',
   quorum: QUORUM,
   groups: GROUPS,
-  stuckQueues: [],
   ...second(UP),
   ...topic({}),
 }
@@ -77,7 +76,6 @@ describe('assessHealth', () => {
     [{ isFinalized: false }, ['vltava cluster finalize']],
     [{ isFinalized: false, olderNodes: [2] }, []],
     [{ isFinalized: true }, []],
-    [{ isFinalized: null }, []],
   ])('an upgrade with %j -> notices that name %j', (change, commands) => {
     const { notices } = assessHealth({ ...HEALTHY, quorum: { ...QUORUM, ...change } }, true)
     expect(notices.map(({ command }) => command)).toEqual(commands)
@@ -129,19 +127,12 @@ describe('assessHealth', () => {
     ['a full leader', stats({ isDiskFull: true, isRoomScarce: true }), 'unavailable disk-full'],
     ['a full follower', stats({ isDiskFull: true, leaders: 0 }), 'degraded disk-full'],
     ['a damaged log', stats({ offlineLogs: 1 }), 'degraded logs-offline'],
-    ['stuck dead letters', { stuckQueues: [{ queue: 'q', error: 'no' }] }, 'healthy dead-letters-stuck'],
-    ['an older broker', second({ ...UP, problems: 'unsupported' }), 'healthy problems-unchecked'],
     ['a broker whose report fails', second({ ...UP, problems: 'no response' }), 'unknown problems-unchecked'],
     ["a later release's problem", reported('new-code', 'degraded'), 'degraded new-code'],
     ['a notice', reported('dead-letters-pending', 'notice'), 'healthy'],
     ['a filling disk', stats({ isRoomScarce: true }), 'healthy disk-low'],
     ['two versions', stats({ software: 'vltava/2' }), 'healthy mixed-versions'],
     ['an older controller', { quorum: { ...QUORUM, olderNodes: [9] } }, 'healthy mixed-versions'],
-    [
-      'a broker without surveys',
-      second({ ...UP, stats: 'unsupported' }),
-      'healthy disks-unchecked mixed-versions',
-    ],
     ['a stalled group', { groups: { ...GROUPS, stalled: ['g'] } }, 'healthy groups-stalled'],
     ['a slow group', { groups: { ...GROUPS, fallingBehind: ['g'] } }, 'healthy groups-falling-behind'],
     ['hidden groups', { groups: { ...GROUPS, gap: 'hidden' } }, 'healthy groups-unchecked'],
@@ -150,6 +141,30 @@ describe('assessHealth', () => {
     expect([status, ...problems.map(({ code }) => code)].join(' ')).toBe(expected)
     const strict = assessHealth({ ...HEALTHY, ...change }, true).status
     expect(strict).toBe(expected.startsWith('healthy ') ? 'degraded' : status)
+  })
+
+  it.each([true, false])(
+    'a broker of an incompatible version, fenced: %s -> the refusal, and not down',
+    (fenced) => {
+      const contact = { kind: 'silent', reason: 'The refusal.', isIncompatible: true } as const
+      const { problems, brokers } = assessHealth({ ...HEALTHY, ...second(contact, fenced) }, false)
+      expect(problems).toMatchObject([{ message: 'Broker 2 runs an incompatible version: The refusal.' }])
+      expect(brokers[1]!.state).toBe('unreachable')
+    },
+  )
+
+  it('the bootstrap broker is of an incompatible version -> the refusal, and advice to upgrade', () => {
+    const { problems } = assessHealth(
+      { error: new VltavaError('UNSUPPORTED_VERSION', 'The refusal.') },
+      false,
+    )
+    expect(problems).toMatchObject([
+      {
+        code: 'refused',
+        message: expect.stringContaining('The refusal.'),
+        advice: expect.stringMatching(/^Upgrade/),
+      },
+    ])
   })
 
   it.each([

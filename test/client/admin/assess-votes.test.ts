@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { nonVotersIn, voteProblems } from '../../../src/client/admin/health/assess-votes.ts'
-import type { QuorumDescription } from '../../../src/client/admin/quorum-admin.ts'
+import { voteProblems } from '../../../src/client/admin/health/assess-votes.ts'
 import type { NonVoterState } from '../../../src/model/non-voter-states.ts'
 import { severityOf } from '../../../src/model/problems.ts'
 
@@ -18,25 +17,11 @@ describe('the problems of votes', () => {
     [[1, 2, 3], 'joining', [1, 2, 3], ['voter-missing degraded']],
     [[1, 2], 'missing', [1, 2], ['voter-missing degraded']],
     [[1, 2, 3], 'other-address', [1, 2], ['voter-missing degraded']],
-    [[1, 2, 3], 'awaits-upgrade', [1, 2, 3], ['voter-missing degraded']],
-    [[1, 2], 'awaits-upgrade', [1, 2, 3], ['voter-missing warning']],
     [[1], 'not-started', [1], ['voter-missing warning']],
   ])('voters %j, controller 3 is %s, brokers %j -> %j', (voters, state, brokers, expected) => {
     const nonVoters = state === null ? [] : [{ nodeId: 3, state }]
     const learners = state === null || ABSENT.includes(state) ? [] : [3]
     const quorum = { leaderId: 1, voters, silentVoters: [], olderNodes: [], nonVoters, learners }
     expect(voteProblems(quorum, brokers).map((one) => `${one.code} ${severityOf(one)}`)).toEqual(expected)
-  })
-
-  it('an earlier release describes the quorum -> a second directory of a voter lacks its vote', () => {
-    const members = [
-      { nodeId: 3, isVoter: true },
-      { nodeId: 3, isVoter: false },
-      { nodeId: 4, isVoter: false },
-    ]
-    expect(nonVotersIn({ members, nonVoters: null } as unknown as QuorumDescription)).toEqual([
-      { nodeId: 3, state: 'awaits-upgrade' },
-      { nodeId: 4, state: 'removed' },
-    ])
   })
 })

@@ -285,14 +285,15 @@ describe('balancePlan on random clusters', () => {
 })
 
 describe('the input of a balance', () => {
-  it("sizes -> the largest replica, or the topic's mean from an older broker", () => {
+  it("sizes -> the largest replica, or the topic's mean for a partition without a row", () => {
     const row = { partitions: 1, offsets: 0 }
     const bytesOf = sizeLookup([
-      { ...row, topic: 'new', partition: 0, bytes: 70 },
-      { ...row, topic: 'new', partition: 0, bytes: 50 },
-      { ...row, topic: 'old', partition: null, partitions: 4, bytes: 400 },
+      { ...row, topic: 'a', partition: 0, bytes: 70 },
+      { ...row, topic: 'a', partition: 0, bytes: 50 },
+      { ...row, topic: 'b', partition: 0, bytes: 50 },
+      { ...row, topic: 'b', partition: 1, bytes: 150 },
     ])
-    expect([bytesOf('new', 0), bytesOf('old', 3), bytesOf('absent', 0)]).toEqual([70, 100, 0])
+    expect([bytesOf('a', 0), bytesOf('b', 3), bytesOf('absent', 0)]).toEqual([70, 100, 0])
   })
 
   const view = { brokerId: 1, rack: null, fenced: false, cordoned: false }

@@ -1,9 +1,8 @@
 // How clients treat erased letters and replays, mostly before the brokers have removed them.
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { findErasures } from '../../../src/formats/protocol/keys/erasure-apis.ts'
 import { text, VltavaError } from '../../../src/index.ts'
-import { Connection } from '../../../src/io/net/connection.ts'
 import { tap } from '../keys/stage.ts'
 import { startLetters } from './erasure-stage.ts'
 import { letter, sendAll } from './letters.ts'
@@ -139,26 +138,9 @@ describe('the source of a letter', () => {
     expect([(await client.deadLetters.describe(G)).total, requests]).toEqual([2, []])
   })
 
-  const WITHOUT_MARKERS: readonly [string, (stage: Stage) => unknown][] = [
-    ['is deleted', ({ client }) => client.admin.deleteTopic('t')],
-    [
-      'is on an older broker',
-      () => {
-        const supports = Reflect.get(Connection.prototype, 'supports')
-        const spy = vi.spyOn(Connection.prototype, 'supports').mockImplementation(function (
-          this: Connection,
-          ...args
-        ) {
-          return args[0] !== findErasures && supports.apply(this, args)
-        })
-        onTestFinished(() => spy.mockRestore())
-      },
-    ],
-  ]
-
-  it.each(WITHOUT_MARKERS)('%s -> its letters are replayed', async (_, change) => {
+  it('is deleted -> its letters are replayed', async () => {
     const stage = await startWithLetters()
-    await change(stage)
+    await stage.client.admin.deleteTopic('t')
     expect(await stage.client.deadLetters.replay(G)).toMatchObject({ count: 2 })
   })
 

@@ -16,14 +16,9 @@ it.each(['', '5', 'done:', 'done:1@0,x'])('the foreign metadata %j -> no marks',
   expect(decodeMarks(metadata).size).toBe(0)
 })
 
-it('a cluster that is not finalized -> no mark', () => {
-  const progress = new PartitionProgress({ committedOffset: 0, marks: new Map(), canMark: false })
-  expect([progress.mark({ offset: 1, leaderEpoch: 0 }), progress.topicOffset]).toEqual([false, { offset: 0 }])
-})
-
 it('full metadata -> no further mark, until the offset of a source replaces one', () => {
   const marks = new Map(Array.from({ length: 2_045 }, (_, i) => [i + 2, 0]))
-  const progress = new PartitionProgress({ committedOffset: 0, marks, canMark: true })
+  const progress = new PartitionProgress({ committedOffset: 0, marks })
   const letter = { offset: 2_047, leaderEpoch: 0 }
   progress.leavePending('mail')
   expect(progress.mark(letter)).toBe(false)

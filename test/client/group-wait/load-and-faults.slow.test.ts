@@ -1,7 +1,6 @@
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { WATCHES_MAX } from '../../../src/client/group-wait/group-waits.ts'
-import { Connection } from '../../../src/io/net/connection.ts'
 import { simulate } from '../../../src/testing/index.ts'
 import { errorOf, never, staged } from '../groups/stage.ts'
 import { Requests, textTopic } from '../transactions/stage.ts'
@@ -49,22 +48,6 @@ describe('waitForGroup under load', () => {
       await sim.sleep(2_500)
       projector(sim)
       await orders.waitForGroup('projector', receipt)
-    }),
-  )
-
-  it(
-    'a coordinator without await-offsets -> polls with backoff',
-    staged({}, async ({ client }, sim) => {
-      const supports = vi
-        .spyOn(Connection.prototype, 'supports')
-        .mockImplementation(({ name }) => name !== 'await-offsets')
-      onTestFinished(() => supports.mockRestore())
-      const orders = textTopic(client, 'orders')
-      await projector(sim, () => sim.sleep(5_000), { consumer: {} }).ready()
-      const requests = new Requests()
-      await orders.waitForGroup('projector', await orders.send('a'), { timeout: '6s' })
-      expect(countOf(requests, 'await-offsets')).toBe(0)
-      expect(countOf(requests, 'fetch-positions')).toBeLessThan(25)
     }),
   )
 })

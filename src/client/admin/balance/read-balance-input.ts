@@ -41,7 +41,6 @@ export async function readBalanceInput(call: Call): Promise<BalanceInput> {
     if (broker.fenced) return null
     const result = await queryBroker(surveys, broker, api, request)
     if (!(result instanceof VltavaError)) return result
-    if (result.code === 'UNSUPPORTED_VERSION') return null
     const detail = `Broker ${broker.brokerId} did not report its load, so no balance can be planned: ${result.message}`
     throw new VltavaError(result.code, detail, { cause: result })
   }
@@ -60,7 +59,7 @@ export async function readBalanceInput(call: Call): Promise<BalanceInput> {
   }
 }
 
-/** A partition has the size of its largest replica. Without a row of its own, as from an older broker, it gets its topic's mean. */
+/** A partition has the size of its largest replica. Without a row of its own, as when its brokers are fenced, it gets its topic's mean. */
 export function sizeLookup(rows: readonly LogRow[]): (topic: string, partition: number) => number {
   const exact = new Map<string, number>()
   const sums = new Map<string, { bytes: number; partitions: number }>()
@@ -76,7 +75,7 @@ export function sizeLookup(rows: readonly LogRow[]): (topic: string, partition: 
   }
 }
 
-/** @param stats null if the broker is fenced, or its release has no surveys */
+/** @param stats null if the broker is fenced */
 export function toBalanceBroker(
   {
     brokerId: id,

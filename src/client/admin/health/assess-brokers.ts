@@ -1,12 +1,12 @@
 // Turns what a health check has observed into findings about single brokers: their state, disks and versions. It does no I/O. A broker's
 // `contact` is the result of asking it directly: it is `silent`, `starting` or `serving`. Where a broker gave no stats or problems, a
-// string says why, such as `denied` by ACLs or `unsupported` by its release. The same goes for the quorum.
+// string says why, such as `denied` by ACLs. The same goes for the quorum.
 
 import { plural } from '../../../base/number-text.ts'
 import { printableLine } from '../../../base/printable.ts'
 import type { Finding } from '../../../model/problems.ts'
 import { brokerState, statsOf } from './broker-state.ts'
-import { DISK_SPACE_ADVICE, OFFLINE_LOGS_ADVICE } from './conditions.ts'
+import { DISK_SPACE_ADVICE, INCOMPATIBLE_VERSION_ADVICE, OFFLINE_LOGS_ADVICE } from './conditions.ts'
 import type { ObservedBroker, ObservedCluster } from './observation.ts'
 
 const LOOPBACK_URL = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\]):/
@@ -35,10 +35,7 @@ function areOtherCopiesKnown({ topics, brokers }: ObservedCluster): boolean {
     // A fenced broker leads nothing, so its logs do not matter here. Any other broker that is not up may lead with a damaged log.
     if (state !== 'up') return broker.fenced
     const problems = 'problems' in broker.contact ? (broker.contact.problems ?? []) : []
-    const isDamaged =
-      typeof problems === 'string'
-        ? problems === 'no response'
-        : problems.some(({ code }) => DAMAGE_CODES.has(code))
+    const isDamaged = problems === 'no response' || problems.some(({ code }) => DAMAGE_CODES.has(code))
     return statsOf(broker)?.offlineLogs === 0 && !isDamaged
   })
 }
@@ -53,6 +50,9 @@ function* stateProblems(broker: ObservedBroker, cluster: ObservedCluster): Itera
       ? `${start} If it is gone for good, replace or decommission it.`
       : `${start} It may hold the only copy of some records, so do not erase its disk or decommission it.`
     yield { code: 'broker-down', message: `${name} is down`, advice }
+  } else if (contact.kind === 'silent' && contact.isIncompatible) {
+    const message = `${name} runs an incompatible version: ${contact.reason}`
+    yield { code: 'broker-unreachable', message, advice: INCOMPATIBLE_VERSION_ADVICE }
   } else if (contact.kind === 'silent') {
     yield {
       code: 'broker-unreachable',
@@ -73,14 +73,6 @@ function* stateProblems(broker: ObservedBroker, cluster: ObservedCluster): Itera
 
 export function* diskProblems(broker: ObservedBroker): Iterable<Finding> {
   const name = `Broker ${broker.brokerId}`
-  if (broker.contact.kind === 'serving' && broker.contact.stats === 'unsupported') {
-    // This is only a warning. Otherwise the health check could not gate a rolling upgrade from that release.
-    yield {
-      code: 'disks-unchecked',
-      message: `${name} runs a release that does not report its disk`,
-      advice: 'Check its free disk space on its machine, and upgrade it.',
-    }
-  }
   const stats = statsOf(broker)
   if (stats === null) return
   if (stats.isDiskFull) {
@@ -107,13 +99,12 @@ export function* diskProblems(broker: ObservedBroker): Iterable<Finding> {
 
 export function* versionProblems({ brokers, standbys = [], quorum }: ObservedCluster): Iterable<Finding> {
   const versions = new Set(
-    [...brokers, ...standbys.flatMap(({ broker }) => broker ?? [])].flatMap(({ contact }) => {
-      if (contact.kind !== 'serving' || contact.stats === 'denied') return []
-      return contact.stats === 'unsupported' ? 'an earlier release' : contact.stats.software
-    }),
+    [...brokers, ...standbys.flatMap(({ broker }) => broker ?? [])].flatMap(
+      (broker) => statsOf(broker)?.software ?? [],
+    ),
   )
   const olderNodes = typeof quorum === 'string' ? [] : quorum.olderNodes
-  // An active controller of an earlier release finds no older nodes, although the upgrade has only begun.
+  // An active controller that is not upgraded yet finds no node behind its own release, so the brokers' versions count too.
   const isMixed = versions.size > 1 || olderNodes.length > 0
   if (!isMixed && typeof quorum !== 'string' && quorum.isFinalized === false) {
     yield {
@@ -129,7 +120,7 @@ export function* versionProblems({ brokers, standbys = [], quorum }: ObservedClu
     code: 'mixed-versions',
     message:
       olderNodes.length > 0
-        ? `These nodes run an earlier release: ${olderNodes.join(', ')}`
+        ? `These nodes are not upgraded yet: ${olderNodes.join(', ')}`
         : `The brokers run different versions: ${[...versions].sort((a, b) => (a < b ? -1 : 1)).join(', ')}`,
     advice: 'Finish the upgrade. Features that need new metadata wait for the last node.',
     command: 'quorum describe',

@@ -5,12 +5,11 @@ import { compareSeverities, type Finding, severityOf } from '../../../model/prob
 import { brokerProblems, versionProblems } from './assess-brokers.ts'
 import { groupProblems } from './assess-groups.ts'
 import { partitionProblems } from './assess-partitions.ts'
-import { queueProblems } from './assess-queues.ts'
 import { quorumProblems } from './assess-quorum.ts'
 import { reportedProblems } from './assess-reports.ts'
 import { standbyProblems } from './assess-standbys.ts'
 import { brokerHealth } from './broker-state.ts'
-import { sumField } from './conditions.ts'
+import { INCOMPATIBLE_VERSION_ADVICE, sumField } from './conditions.ts'
 import type { ClusterHealth, ClusterHealthStatus, ClusterNotice, ClusterProblem } from './health-report.ts'
 import type { Observation, ObservedCluster } from './observation.ts'
 
@@ -22,7 +21,6 @@ const AREAS: readonly ((cluster: ObservedCluster) => Iterable<Finding>)[] = [
   versionProblems,
   standbyProblems,
   groupProblems,
-  queueProblems,
   reportedProblems,
 ]
 
@@ -89,6 +87,7 @@ function contactProblem(error: VltavaError): Finding {
       'Wait until the brokers have started. They need a majority of the controllers for that. If a broker does not start, look for errors in its log, such as a file that it may not open.'
     return { code: 'broker-not-ready', severity: 'unavailable', message, advice }
   }
+  if (code === 'UNSUPPORTED_VERSION') return { code: 'refused', message, advice: INCOMPATIBLE_VERSION_ADVICE }
   return error.retriable
     ? {
         code: 'unreachable',

@@ -6,18 +6,10 @@ import type { ObservedCluster } from './observation.ts'
 
 export function* reportedProblems({ brokers }: Pick<ObservedCluster, 'brokers'>): Iterable<Finding> {
   for (const { brokerId, contact } of brokers) {
-    // Other parts of the health check report a broker that does not serve, whose state ACLs hide, or that is too old to have statistics.
-    if (contact.kind !== 'serving' || typeof contact.stats === 'string') continue
+    // Other parts of the health check report a broker that does not serve, or whose state ACLs hide.
+    if (contact.kind !== 'serving' || contact.stats === 'denied') continue
     const { problems = [] } = contact
-    if (problems === 'unsupported') {
-      // This is only a warning. Otherwise the health check could not gate a rolling upgrade from that release.
-      yield {
-        code: 'problems-unchecked',
-        message: `Broker ${brokerId} runs a release that does not report its problems`,
-        advice: 'Read its log, and upgrade it.',
-        brokerId,
-      }
-    } else if (problems === 'no response') {
+    if (problems === 'no response') {
       yield {
         code: 'problems-unchecked',
         severity: 'unknown',

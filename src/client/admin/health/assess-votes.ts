@@ -5,22 +5,8 @@ import type { NodeId } from '../../../model/ids.ts'
 import { FAULT_TOLERANT_COUNT } from '../../../model/limits.ts'
 import { NON_VOTER_REASONS } from '../../../model/non-voter-states.ts'
 import type { Finding } from '../../../model/problems.ts'
-import type { NonVoter, QuorumDescription } from '../quorum-admin.ts'
+import type { NonVoter } from '../quorum-admin.ts'
 import type { ObservedQuorum } from './observation.ts'
-
-/**
- * The controllers without a vote, each with the reason. An earlier release does not report the reasons, so they are then inferred: there, a
- * learner gets a vote only from an operator.
- */
-export function nonVotersIn({ members, nonVoters }: QuorumDescription): readonly NonVoter[] {
-  const voters = new Set(members.filter(({ isVoter }) => isVoter).map(({ nodeId }) => nodeId))
-  return (
-    nonVoters ??
-    members
-      .filter(({ isVoter }) => !isVoter)
-      .map(({ nodeId }) => ({ nodeId, state: voters.has(nodeId) ? 'awaits-upgrade' : 'removed' }))
-  )
-}
 
 export function voteProblems(quorum: ObservedQuorum, brokerIds: readonly NodeId[]): readonly Finding[] {
   const { voters, nonVoters = [] } = quorum
@@ -28,7 +14,7 @@ export function voteProblems(quorum: ObservedQuorum, brokerIds: readonly NodeId[
   const missing = nonVoters.flatMap((nonVoter) =>
     nonVoter.isFromBeforeRecovery
       ? leftBehindVoter(nonVoter.nodeId, leftBehind)
-      : (missingVoter(nonVoter, voters) ?? []),
+      : (missingVoter(nonVoter) ?? []),
   )
   // A missing voter is the cause of a small quorum, and has the better remedy.
   if (missing.length > 0 || voters.length >= FAULT_TOLERANT_COUNT) return missing
@@ -49,7 +35,7 @@ function leftBehindVoter(nodeId: NodeId, all: readonly NodeId[]): Finding {
   }
 }
 
-function missingVoter({ nodeId, state }: NonVoter, voters: readonly NodeId[]): Finding | null {
+function missingVoter({ nodeId, state }: NonVoter): Finding | null {
   const finding = {
     code: 'voter-missing',
     message: `Controller ${nodeId} has no vote: ${NON_VOTER_REASONS[state]}`,
@@ -69,28 +55,18 @@ function missingVoter({ nodeId, state }: NonVoter, voters: readonly NodeId[]): F
         ...finding,
         advice: `Start it, unless the cluster was recovered since it last ran. In that case, first run "vltava standby add ${nodeId}", or empty its disk. ${remove}`,
       }
-    // The next two cases are only warnings: the quorum has lost no vote, and the node may be waiting for a rolling restart, which a failing
-    // health check could stop. The exception is a node whose id is among the voters too, because it has lost the disk with which it voted.
+    // Only a warning: the quorum has lost no vote, and the node may be waiting for a rolling restart, which a failing health check
+    // could stop.
     case 'not-started':
       return { ...finding, severity: 'warning', advice: `Start it. ${remove}` }
-    case 'awaits-upgrade':
-      return voters.includes(nodeId)
-        ? { ...finding, advice: `Before you stop another node, ${replace}.` }
-        : {
-            ...finding,
-            severity: 'warning',
-            advice: 'Finish the upgrade, or add it now.',
-            command: `quorum add-voter ${nodeId}`,
-          }
     // The node has a new directory and the id of a voter, but is not at that voter's address.
     case 'other-address':
       return {
         ...finding,
         advice: `If it got that id by mistake, stop it and give it another one. If it replaces the voter, ${replace}.`,
       }
-    // Both are intended. Here `standby` means only that one more voter would not make the quorum safer.
-    case 'standby':
-    case 'removed':
+    // `standby` and `removed` are intended. Here `standby` means only that one more voter would not make the quorum safer.
+    default:
       return null
   }
 }

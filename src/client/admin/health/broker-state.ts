@@ -4,15 +4,15 @@ import type { BrokerStats } from '../cluster-summary-admin.ts'
 import type { BrokerHealth } from './health-report.ts'
 import type { ObservedBroker } from './observation.ts'
 
-/** null unless the broker serves and has sent its stats. In their place, a string says why it has not, such as `denied` by ACLs. */
+/** null unless the broker serves, and ACLs allow this client to read its stats. */
 export function statsOf({ contact }: ObservedBroker): BrokerStats | null {
-  return contact.kind === 'serving' && typeof contact.stats !== 'string' ? contact.stats : null
+  return contact.kind === 'serving' && contact.stats !== 'denied' ? contact.stats : null
 }
 
 export function brokerState(broker: ObservedBroker): BrokerHealth['state'] {
   const { contact, fenced } = broker
   // If the controller has not fenced a silent broker, the broker may be running, and only this client may be unable to reach it.
-  if (contact.kind === 'silent') return fenced ? 'down' : 'unreachable'
+  if (contact.kind === 'silent') return fenced && !contact.isIncompatible ? 'down' : 'unreachable'
   if (contact.kind === 'starting') return 'starting'
   if (statsOf(broker)?.isStopping) return 'stopping'
   if (!contact.hasController) return 'cut off'

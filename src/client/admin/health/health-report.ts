@@ -28,7 +28,7 @@ export interface ClusterProblem {
   readonly command: string | null
   /** The broker whose state or disk the problem is about; absent for other problems. */
   readonly brokerId?: NodeId
-  /** The topic, group, queue, transaction or node that the problem is about. Absent if it has none, or if an older broker reports it. */
+  /** The topic, group, queue, transaction or node that the problem is about. Absent if it has none. */
   readonly subject?: ProblemSubject
 }
 
@@ -45,11 +45,11 @@ export interface BrokerHealth {
   /** The address at which clients reach the broker. */
   readonly url: string
   /**
-   * `down`: fenced, and does not respond. `unreachable`: not fenced yet, but does not respond to this client. `cut off`: responds,
-   * but has no contact with an active controller.
+   * `down`: fenced, and does not respond. `unreachable`: not fenced yet, but does not respond to this client, or runs an
+   * incompatible version. `cut off`: responds, but has no contact with an active controller.
    */
   readonly state: 'up' | 'starting' | 'stopping' | 'cut off' | 'unreachable' | 'down'
-  /** The name and version of its software, such as `vltava/0.3.0`; null if it was not reported. */
+  /** The name and version of its software, such as `vltava/0.7.0`; null if it was not reported. */
   readonly software: string | null
   /** The size of its disk; null if it was not reported. */
   readonly diskBytes: number | null
@@ -107,6 +107,6 @@ export interface ClusterHealth {
   readonly standbys?: readonly StandbyDescription[]
   /** The partitions; null without current metadata, because stale counts would look healthy. */
   readonly partitions: PartitionCounts | null
-  /** The consumer groups; null if no broker that supports groups responded. */
+  /** The consumer groups; null if no broker responded. */
   readonly groups: GroupCounts | null
 }

@@ -14,16 +14,17 @@ import type { TopicCounts } from './conditions.ts'
 import type { GroupCounts, QuorumHealth } from './health-report.ts'
 
 export type BrokerContact =
-  | { readonly kind: 'silent'; readonly reason: string }
+  /** `isIncompatible`: the broker runs, but the handshake has failed because of its version. */
+  | { readonly kind: 'silent'; readonly reason: string; readonly isIncompatible?: true }
   /** The process runs, but has not registered or opened its logs yet. */
   | { readonly kind: 'starting' }
   | {
       readonly kind: 'serving'
       readonly hasController: boolean
-      /** `denied` by ACLs, or `unsupported` by release 0.1.0. */
-      readonly stats: BrokerStats | 'denied' | 'unsupported'
-      /** Absent unless there are stats. `unsupported` by releases before 0.4.0. */
-      readonly problems?: readonly ReportedProblem[] | 'unsupported' | 'no response' | undefined
+      /** `denied` by ACLs. */
+      readonly stats: BrokerStats | 'denied'
+      /** Absent unless there are stats. */
+      readonly problems?: readonly ReportedProblem[] | 'no response' | undefined
     }
 
 export interface ObservedBroker extends Pick<BrokerView, 'brokerId' | 'url' | 'fenced'> {
@@ -40,8 +41,7 @@ export interface ObservedStandby {
 export interface ObservedQuorum extends QuorumHealth {
   /** Nodes whose release holds back the metadata version. */
   readonly olderNodes: readonly NodeId[]
-  /** Null if an earlier release responded. */
-  readonly isFinalized?: boolean | null
+  readonly isFinalized?: boolean
   readonly nonVoters?: readonly NonVoter[]
   /** The non-voters that follow the quorum. */
   readonly learners?: readonly NodeId[]
@@ -71,12 +71,6 @@ export interface ObservedGroups extends GroupCounts {
   readonly gap: 'hidden' | 'truncated' | 'no response' | null
 }
 
-export interface StuckQueue {
-  readonly queue: string
-  /** Why the dead letters of one of its partitions cannot be written. */
-  readonly error: string
-}
-
 export interface ObservedCluster {
   readonly clusterId: ClusterId
   /** Without the standbys, which count toward no quorum, rack or copy. */
@@ -85,9 +79,8 @@ export interface ObservedCluster {
   readonly quorum: ObservedQuorum | 'no leader' | 'denied'
   /** Null if no broker served current metadata. */
   readonly topics: ObservedTopics | null
-  /** Null if no broker has the lag survey. */
+  /** Null if no broker serves. */
   readonly groups: ObservedGroups | null
-  readonly stuckQueues: readonly StuckQueue[]
 }
 
 /** `error`: why no broker served any metadata. */

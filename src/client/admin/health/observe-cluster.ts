@@ -17,8 +17,7 @@ import type { Call } from '../../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
 import { fetchMetadata } from '../../cluster/routes.ts'
 import { queryBroker, unlessCallEnded } from '../admin-call.ts'
-import type { QuorumDescription } from '../quorum-admin.ts'
-import { nonVotersIn } from './assess-votes.ts'
+import { type QuorumDescription, toQuorumDescription } from '../quorum-admin.ts'
 import type {
   BrokerContact,
   Observation,
@@ -27,7 +26,6 @@ import type {
   ObservedQuorum,
 } from './observation.ts'
 import { observeGroups } from './observe-groups.ts'
-import { observeQueues } from './observe-queues.ts'
 import { fetchStandbyStatuses, joinStandbys } from './observe-standbys.ts'
 import { observeTopics } from './observe-topics.ts'
 
@@ -94,17 +92,12 @@ export async function observeCluster(call: Call, timeoutMs: number): Promise<Obs
   )
   // Whether every unfenced broker serves, so that the groups of all coordinators can be seen.
   const isComplete = probes.every(({ broker, contact }) => broker.fenced || contact.kind === 'serving')
-  // Newer brokers report queues that cannot write their dead letters among their own problems. For older ones, the client must look.
-  const hasOlderBroker = serving.some(
-    ({ contact }) => 'problems' in contact && contact.problems === 'unsupported',
-  )
-  const [groups, stuckQueues, { quorum, current, topics }, statuses] = await Promise.all([
+  const [groups, { quorum, current, topics }, statuses] = await Promise.all([
     observeGroups(call.renewed(stepMs), {
       brokers: serving.map(({ broker }) => broker),
       isComplete,
       isRestricted,
     }),
-    hasOlderBroker && isComplete && first.controllerId !== null ? observeQueues(call.renewed(stepMs)) : [],
     observeMetadata(call, serving, { startMs, stepMs, isRestricted, silentBrokers }),
     observeStandbys(call.renewed(stepMs), allProbes),
   ])
@@ -120,7 +113,7 @@ export async function observeCluster(call: Call, timeoutMs: number): Promise<Obs
       allProbes,
     ),
   )
-  return { clusterId: first.clusterId, brokers, standbys, quorum, topics, groups, stuckQueues }
+  return { clusterId: first.clusterId, brokers, standbys, quorum, topics, groups }
 }
 
 function withContacts(brokers: readonly BrokerView[], probes: readonly Probe[]): readonly ObservedBroker[] {
@@ -137,7 +130,7 @@ function withContacts(brokers: readonly BrokerView[], probes: readonly Probe[]):
 /** Asks a broker that has contact with the controller, or else a standby: without a controller, only the standby knows its own point. */
 async function observeStandbys(call: Call, probes: readonly Probe[]): Promise<readonly StandbyStatus[]> {
   const sources = probes.flatMap(({ broker, contact }) =>
-    contact.kind === 'serving' && typeof contact.stats !== 'string' ? { ...contact, broker } : [],
+    contact.kind === 'serving' && contact.stats !== 'denied' ? { ...contact, broker } : [],
   )
   const source =
     sources.find(({ broker, hasController }) => hasController && !broker.isStandby) ??
@@ -153,40 +146,36 @@ async function probe(call: Call, broker: BrokerView): Promise<Probe> {
   const failed = ({ code, message }: VltavaError): Probe => ({
     ...silentProbe(broker, message),
     ...(code === 'BROKER_FENCED' && { contact: { kind: 'starting' } }),
+    ...(code === 'UNSUPPORTED_VERSION' && {
+      contact: { kind: 'silent', reason: message, isIncompatible: true },
+    }),
   })
   const [metadata, permissions] = await Promise.all([
     queryBroker(call, broker, clusterMetadata, { topics: [] }),
     queryBroker(call, broker, describePermissions, { topics: [], groups: [] }),
   ])
   if (metadata instanceof VltavaError) return failed(metadata)
-  // Brokers without this API have no ACLs.
-  const hasAcls = !(permissions instanceof VltavaError)
-  if (!hasAcls && permissions.code !== 'UNSUPPORTED_VERSION') return failed(permissions)
+  if (permissions instanceof VltavaError) return failed(permissions)
   const waitMs = Math.min(Math.floor(call.remainingMs / 2), PROBLEM_SURVEY_WAIT_MAX_MS)
   // Skip the request without permission: each denial would add a line to the audit log.
-  const [stats, report] =
-    hasAcls && !permissions.cluster.includes('describe')
-      ? (['denied', undefined] as const)
-      : await Promise.all([
-          queryBroker(call, broker, surveyBroker, {}),
-          queryBroker(call, broker, surveyProblems, { waitMs, isRelayed: false }),
-        ])
-  if (stats instanceof VltavaError && stats.code !== 'UNSUPPORTED_VERSION') return failed(stats)
+  const [stats, report] = !permissions.cluster.includes('describe')
+    ? (['denied', undefined] as const)
+    : await Promise.all([
+        queryBroker(call, broker, surveyBroker, {}),
+        queryBroker(call, broker, surveyProblems, { waitMs, isRelayed: false }),
+      ])
+  if (stats instanceof VltavaError) return failed(stats)
   return {
     broker,
     contact: {
       kind: 'serving',
       hasController: metadata.controllerId !== null,
-      stats: stats instanceof VltavaError ? 'unsupported' : stats,
-      problems: report instanceof VltavaError ? whyUnreported(report) : report?.problems,
+      stats,
+      problems: report instanceof VltavaError ? 'no response' : report?.problems,
     },
     metadataOffset: metadata.metadataOffset,
-    isRestricted: hasAcls && permissions.isEnforced,
+    isRestricted: permissions.isEnforced,
   }
-}
-
-function whyUnreported({ code }: VltavaError): 'unsupported' | 'no response' {
-  return code === 'UNSUPPORTED_VERSION' ? 'unsupported' : 'no response'
 }
 
 /** Steps 2 and 3. `current` and `topics` are null if no broker is known to have the committed metadata. */
@@ -234,7 +223,11 @@ async function readQuorum(
     const elapsedMs = environment.clock.monotonicMs() - startMs
     const read = await queryBroker(step, source.broker, describeQuorum, {})
     if (read instanceof VltavaError) throw read
-    return { quorum: observedQuorum(read, elapsedMs), source, committedOffset: read.committedOffset }
+    return {
+      quorum: observedQuorum(toQuorumDescription(read), elapsedMs),
+      source,
+      committedOffset: read.committedOffset,
+    }
   }
   let latest: QuorumRead = noLeader
   let voterWait: Call | null = null
@@ -254,7 +247,7 @@ async function readQuorum(
 
 /** @param elapsedMs the time from the start of the check to the request; a voter counts only if it has responded since that start */
 function observedQuorum(description: QuorumDescription, elapsedMs: number): ObservedQuorum {
-  const { leaderId, members, heldBackBy } = description
+  const { leaderId, members, heldBackBy, isFinalized = true, nonVoters = [] } = description
   const voters = members.filter(({ isVoter }) => isVoter)
   const silent = voters.filter(
     ({ silentMs, isCaughtUp }) => !isCaughtUp || (silentMs ?? Infinity) > elapsedMs,
@@ -263,9 +256,9 @@ function observedQuorum(description: QuorumDescription, elapsedMs: number): Obse
     leaderId,
     voters: voters.map(({ nodeId }) => nodeId),
     silentVoters: silent.map(({ nodeId }) => nodeId),
-    olderNodes: heldBackBy ?? [],
-    isFinalized: description.isFinalized ?? null,
-    nonVoters: nonVotersIn(description),
+    olderNodes: heldBackBy,
+    isFinalized,
+    nonVoters,
     learners: members.filter(({ isVoter }) => !isVoter).map(({ nodeId }) => nodeId),
   }
 }

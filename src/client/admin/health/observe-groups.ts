@@ -21,15 +21,12 @@ interface GroupCheck {
   readonly isRestricted: boolean
 }
 
-/** Returns null if the brokers' release has no groups. */
+/** Returns null if no broker serves. */
 export async function observeGroups(call: Call, check: GroupCheck): Promise<ObservedGroups | null> {
   const { brokers, isComplete, isRestricted } = check
+  if (brokers.length === 0) return null
   const results = await Promise.all(brokers.map((broker) => queryBroker(call, broker, surveyLags, {})))
-  const supported = results.filter(
-    (one) => !(one instanceof VltavaError && one.code === 'UNSUPPORTED_VERSION'),
-  )
-  if (supported.length === 0) return null
-  const surveys = supported.flatMap((one) => (one instanceof VltavaError ? [] : [one]))
+  const surveys = results.flatMap((one) => (one instanceof VltavaError ? [] : [one]))
   // Two brokers may report the same group while its coordinator changes.
   const byName = new Map(
     surveys.flatMap(({ groups }) => groups.map((group) => [group.groupId, group] as const)),
@@ -39,7 +36,7 @@ export async function observeGroups(call: Call, check: GroupCheck): Promise<Obse
   const names = (some: typeof groups): readonly string[] => some.map(({ groupId }) => groupId).sort()
   // The gap is the reason why the result may lack some groups. It stays null if all groups were seen.
   let gap: ObservedGroups['gap'] = null
-  if (!isComplete || surveys.length < supported.length) gap = 'no response'
+  if (!isComplete || surveys.length < results.length) gap = 'no response'
   else if (surveys.some(({ isTruncated }) => isTruncated)) gap = 'truncated'
   else if (isRestricted) gap = await findHiddenGroups(call, new Set(byName.keys()))
   const blocked = groups

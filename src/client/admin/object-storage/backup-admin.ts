@@ -309,7 +309,7 @@ function describeState(
   const { partitionCount, finishedPartitionCount, uploadedBytes, problem } = progress
   const stored = manifest === null ? { backupId, clusterId, ...NO_DETAILS } : describeManifest(manifest)
   const state = { ...stored, isScheduled, partitionCount, finishedPartitionCount, uploadedBytes, problem }
-  // For older clients, a partial backup is listed as failed.
+  // The wire has no status for a partial backup. It is listed as failed, with a manifest that has omissions.
   const listed = {
     ...state,
     status: status === 'failed' && manifest?.omissions ? ('partial' as const) : status,

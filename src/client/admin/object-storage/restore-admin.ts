@@ -173,7 +173,7 @@ export class RestoreAdmin {
   /**
    * Starts to download such a topic's restored records to all of its replicas. The topic stays available, and the download goes on
    * without the client. It does nothing if the replicas have the records.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; INVALID_CONFIG for a tiered topic; UNSUPPORTED_VERSION
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; INVALID_CONFIG for a tiered topic
    */
   async download(topic: string, options: TimeoutOptions = {}): Promise<void> {
     await this.#choose({ topic, download: true }, options, 'restores.download')
@@ -275,11 +275,7 @@ async function fetchInPlace(
   request: RequestOf<typeof listRestores>,
 ): Promise<readonly InPlaceHistory[]> {
   const { inPlace } = await call.send(listRestores, request, ANY_BROKER)
-  if (inPlace !== undefined) return inPlace
-  throw new VltavaError(
-    'UNSUPPORTED_VERSION',
-    'The broker runs a release that does not list the topics that are read in place. Upgrade all nodes first.',
-  )
+  return inPlace ?? []
 }
 
 async function fetchRestores(

@@ -102,7 +102,7 @@ export class StoreAdmin {
   /**
    * Makes this cluster the owner. Any other cluster with its id stops writing and deleting within a minute, and loses the history
    * that this one deletes from then on. For the owner, it does nothing except for `deleteUnknown`.
-   * @throws VltavaError as `planTakeover`; UNSUPPORTED_VERSION while a node runs an earlier release
+   * @throws VltavaError as `planTakeover`
    */
   async takeOver(options: TakeOverOptions = {}): Promise<void> {
     const { deleteUnknown, ...rest } = resolveOptions(TAKE_OVER_OPTIONS, options, 'store.takeOver')

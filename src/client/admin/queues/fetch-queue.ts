@@ -20,10 +20,3 @@ export async function fetchQueue(
     throw new VltavaError(cause.code, detail, { cause })
   }
 }
-
-export function olderNodeError(feature: string): VltavaError {
-  return new VltavaError(
-    'UNSUPPORTED_VERSION',
-    `${feature} needs a release newer than 0.3.0 on every node. Finish the upgrade first.`,
-  )
-}

@@ -25,9 +25,8 @@ import { requirePartitionExists } from '../../cluster/start-position.ts'
 import { showValue } from '../../common/options.ts'
 import { parseToken } from '../../common/token.ts'
 import type { TopicPartition } from '../../common/topic-partition.ts'
-import { jobIdsUnsupportedError } from '../../keys/key-errors.ts'
 import { unlessCallEnded } from '../admin-call.ts'
-import { fetchQueue, olderNodeError } from './fetch-queue.ts'
+import { fetchQueue } from './fetch-queue.ts'
 import {
   isJobAddress,
   type JobAddress,
@@ -189,18 +188,16 @@ export async function purgeJobs(call: Call, scope: JobScope, includesBackoff: bo
   return { purged: await sumOver(partitions, 'purged', purge), warnings }
 }
 
-/** Sends a request to the partition's leader, which must run a release with the API `find-jobs`. Otherwise throws UNSUPPORTED_VERSION. */
+/** Sends a request to the partition's leader. `exchange` gets the id of the queue's share partition there. */
 export function atJobLeader<Result>(
   call: Call,
   queue: string,
   { topic, partition }: TopicPartition,
   exchange: (send: Attempt['send'], id: SharePartitionId) => Promise<Result>,
 ): Promise<Result> {
-  return call.exchange(toLeader(topic, partition), ({ connection, send, target }) => {
-    const unsupported = jobIdsUnsupportedError(connection)
-    if (unsupported !== null) throw unsupported
-    return exchange(send, { groupId: queue, topicId: target.topicId, partition })
-  })
+  return call.exchange(toLeader(topic, partition), ({ send, target }) =>
+    exchange(send, { groupId: queue, topicId: target.topicId, partition }),
+  )
 }
 
 /** Runs `change` for every partition, and adds up the counts. If some fail, it still runs the others, and then throws the first error. */
@@ -266,13 +263,9 @@ async function atLeader<Result>(
   try {
     if (call.isExpired)
       throw new VltavaError('REQUEST_TIMED_OUT', 'The call ran out of time. Raise its timeout.')
-    return await call.exchange(toLeader(topic, partition), ({ connection, send, target }) => {
-      if (!connection.supports(describeQueueJob)) throw new VltavaError('UNSUPPORTED_VERSION')
-      return exchange(send, { groupId: queue, topicId: target.topicId, partition })
-    })
+    return await atJobLeader(call, queue, { topic, partition }, exchange)
   } catch (thrown) {
     const error = unlessCallEnded(thrown)
-    if (error.code === 'UNSUPPORTED_VERSION') throw olderNodeError('Showing or retrying jobs')
     // A leader gives this error both for a missing queue and for a topic that the queue does not read. Ask the coordinator which it is.
     if (error.code === 'GROUP_ID_NOT_FOUND') {
       const { topics } = (await fetchQueue(call, queue)).response

@@ -126,7 +126,7 @@ export class QueueAdmin {
    * Returns the state of one job, by the receipt of its send. It needs no running worker, and changes nothing.
    * @throws VltavaError OFFSET_OUT_OF_RANGE for an offset beyond the end, or a receipt of another record, as after the topic was
    * recreated; INVALID_ARGUMENT for the timer id of a delayed send; UNKNOWN_TOPIC_OR_PARTITION if the queue does not read the topic;
-   * GROUP_ID_NOT_FOUND, INCONSISTENT_GROUP_PROTOCOL, UNSUPPORTED_VERSION; the last error if the leader or the coordinator fails
+   * GROUP_ID_NOT_FOUND, INCONSISTENT_GROUP_PROTOCOL; the last error if the leader or the coordinator fails
    * until `timeoutMs`
    */
   async status(queue: string, receipt: JobAddress, options: TimeoutOptions = {}): Promise<QueueJob> {
@@ -137,7 +137,7 @@ export class QueueAdmin {
   /**
    * Lists a page of the jobs in one state. It needs no running worker, and changes nothing. The list is no snapshot: a job that
    * changes its state meanwhile may be missing.
-   * @throws VltavaError GROUP_ID_NOT_FOUND, INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_TOPIC_OR_PARTITION, UNSUPPORTED_VERSION; the last
+   * @throws VltavaError GROUP_ID_NOT_FOUND, INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_TOPIC_OR_PARTITION; the last
    * error if a leader or the coordinator fails until `timeoutMs`
    */
   async jobs(queue: string, options: ListJobsOptions = {}): Promise<JobList> {
@@ -161,7 +161,7 @@ export class QueueAdmin {
   /**
    * Cancels all waiting jobs, and resolves once that is stored. Workers may keep running. Active and delayed jobs stay, and other
    * queues of the topic still get every job.
-   * @throws VltavaError as `jobs` does; UNSUPPORTED_VERSION until an upgrade is finalized
+   * @throws VltavaError as `jobs` does
    */
   async purge(queue: string, options: PurgeJobsOptions = {}): Promise<PurgedJobs> {
     const { includeBackoff, topic, partition, ...rest } = resolveOptions(
@@ -176,7 +176,7 @@ export class QueueAdmin {
 
   /**
    * Pauses a queue. Once it resolves, after at least 1.25 s, the brokers hand out no more jobs. Workers finish those that they hold.
-   * @throws VltavaError GROUP_ID_NOT_FOUND, INCONSISTENT_GROUP_PROTOCOL, UNSUPPORTED_VERSION; REQUEST_TIMED_OUT if the pause is not
+   * @throws VltavaError GROUP_ID_NOT_FOUND, INCONSISTENT_GROUP_PROTOCOL; REQUEST_TIMED_OUT if the pause is not
    * known to be in effect
    */
   async pause(queue: string, options: TimeoutOptions = {}): Promise<void> {
@@ -274,11 +274,8 @@ export class QueueAdmin {
 }
 
 export async function fetchQueues(call: Call): Promise<readonly QueueListing[]> {
-  const { responses, ...staleness } = await queryGroupCoordinators(
-    call,
-    // A release without queues coordinates none.
-    async ({ connection, send }, partition) =>
-      connection.supports(listQueues) ? send(listQueues, { partition }) : { queues: [] },
+  const { responses, ...staleness } = await queryGroupCoordinators(call, ({ send }, partition) =>
+    send(listQueues, { partition }),
   )
   return responses
     .flatMap(({ queues }) =>

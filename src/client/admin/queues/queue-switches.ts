@@ -6,15 +6,15 @@ import { QUEUE_PAUSED_CONFIG, QUEUE_PINNED_CONFIG } from '../../../model/queues/
 import type { Call } from '../../cluster/call.ts'
 import { unlessCallEnded } from '../admin-call.ts'
 import { changeConfigs, fetchConfigs } from '../config-calls.ts'
-import { fetchQueue, olderNodeError } from './fetch-queue.ts'
+import { fetchQueue } from './fetch-queue.ts'
 import type { DescribeQueueResponse } from './queue-description.ts'
 
 /** Each state write gives a leader a lease: it may deliver jobs for 1 s after the write began. The rest is a margin for its clock. */
 const LEASE_WAIT_MS = 1_250
 const POLL_MS = 100
 
-export const PAUSE = { config: QUEUE_PAUSED_CONFIG, field: 'isPaused', feature: 'Pausing a queue' } as const
-export const PIN = { config: QUEUE_PINNED_CONFIG, field: 'isPinned', feature: 'Pinning a policy' } as const
+export const PAUSE = { config: QUEUE_PAUSED_CONFIG, field: 'isPaused' } as const
+export const PIN = { config: QUEUE_PINNED_CONFIG, field: 'isPinned' } as const
 
 type Switch = typeof PAUSE | typeof PIN
 
@@ -40,30 +40,21 @@ export async function pauseQueue(call: Call, queue: string): Promise<void> {
 export async function switchOn(
   call: Call,
   queue: string,
-  { config, field, feature }: Switch,
+  { config, field }: Switch,
   others: readonly ConfigChange[] = [],
 ): Promise<void> {
-  // Fetch the queue first: group configs can be set for any name, so a misspelt one would succeed. A coordinator whose release lacks the
-  // switch leaves its field out of the response.
-  if ((await fetchQueue(call, queue)).response[field] === undefined) throw olderNodeError(feature)
-  await alter(call, queue, [{ name: config, value: 'true' }, ...others]).catch((thrown: unknown) => {
-    const { code, message } = toVltavaError(thrown)
-    throw code === 'INVALID_CONFIG' && message.includes(`"${config}"`) ? olderNodeError(feature) : thrown
-  })
+  // Fetch the queue first: group configs can be set for any name, so a misspelt one would succeed.
+  await fetchQueue(call, queue)
+  await alter(call, queue, [{ name: config, value: 'true' }, ...others])
   await awaitEffect(call, queue, (response) => response[field] === true)
 }
 
-export async function switchOff(
-  call: Call,
-  queue: string,
-  { config, field, feature }: Switch,
-): Promise<void> {
+export async function switchOff(call: Call, queue: string, { config, field }: Switch): Promise<void> {
   const found = await fetchQueue(call, queue).catch(async (thrown: unknown) => {
     // The config outlives a deleted queue, and would apply to the next one of that name.
     if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND' && (await isSet(call, queue, config))) return null
     throw thrown
   })
-  if (found !== null && found.response[field] === undefined) throw olderNodeError(feature)
   await alter(call, queue, [{ name: config, value: null }])
   if (found !== null) await awaitEffect(call, queue, (response) => response[field] === false)
 }

@@ -12,7 +12,7 @@ import { toLeader } from '../../cluster/routes.ts'
 import { freshestMetadata } from '../metadata-freshness.ts'
 import type { PendingTimer, TimerCount } from './timer-types.ts'
 
-/** Empty before the first delayed record, and on a release without timers. Throws if ACLs hide them, or the target topic. */
+/** Empty before the first delayed record. Throws if ACLs hide them, or the target topic. */
 async function timerPartitions(call: Call, target: string | null): Promise<readonly PartitionIndex[]> {
   const { topics } = await freshestMetadata(call, target === null ? [TIMERS_TOPIC] : [target, TIMERS_TOPIC])
   for (const topic of topics) {
@@ -88,11 +88,8 @@ async function* readPartition(
   do {
     const body: RequestOf<typeof listTimers> = { ...request, after }
     const { timers, next } = await askLeader(nextCall(), listTimers, body)
-    for (const { topic, id, schedule, ...rest } of timers) {
-      // Only a leader of an older release ignores the filter, and it has no schedules.
-      if (request.schedulesOnly && schedule === undefined) return
+    for (const { topic, id, schedule, ...rest } of timers)
       yield { topic, timerId: id, ...rest, ...(schedule && { schedule }) }
-    }
     after = next
   } while (after !== null)
 }
