@@ -66,11 +66,7 @@ async function loadLags(client: Client, withQueues: boolean): Promise<GroupLags>
     queues: [...queues.values()].sort((a, b) => (a.groupId < b.groupId ? -1 : 1)),
     groups: [...groups.values()].sort((a, b) => (a.group < b.group ? -1 : 1)),
     isPartial: brokers.some(({ answer, fenced }) =>
-      answer === null
-        ? !fenced
-        : answer.isTruncated ||
-          answer.hasUnavailableGroups === true ||
-          (withQueues && answer.queues === undefined),
+      answer === null ? !fenced : answer.isTruncated || answer.hasUnavailableGroups === true,
     ),
     offsetCount: brokers.reduce((sum, { answer }) => sum + (answer?.positions ?? 0), 0),
   }

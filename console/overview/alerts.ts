@@ -35,10 +35,10 @@ interface Viewer extends LinkViewer {
 
 type Health = Pick<ClusterHealth, 'problems' | 'notices' | 'brokers'>
 
-/** A broker that rejects the request as unauthorized or unsupported has responded, so it counts as up. */
+/** A broker that rejects the request as unauthorized has responded, so it counts as up. */
 export function brokerStatus({ fenced, error }: BrokerResult<unknown>): 'up' | 'down' | 'no answer' {
   if (fenced) return 'down'
-  return error === null || /AUTHORIZATION|UNSUPPORTED/.test(error.code) ? 'up' : 'no answer'
+  return error === null || error.code.includes('AUTHORIZATION') ? 'up' : 'no answer'
 }
 
 /** Returns the cards, most urgent first. */

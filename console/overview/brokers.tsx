@@ -30,7 +30,7 @@ export function rolesText(
 }
 
 export function versionText({ answer, error }: Broker): string {
-  return answer?.software ?? (error?.code === 'UNSUPPORTED_VERSION' ? 'an earlier one' : '–')
+  return answer?.software ?? (error?.code === 'UNSUPPORTED_VERSION' ? 'incompatible' : '–')
 }
 
 export function brokerColumns(controllerId: number | null): readonly Column<Broker>[] {

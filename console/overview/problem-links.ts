@@ -135,7 +135,7 @@ export function problemLinks(
   return [...(target === null ? [] : linksTo(target, subject, viewer)), ...broker]
 }
 
-/** A summary of several problems has no subject, and neither has the report of an older broker. Those link to a list. */
+/** A summary of several problems has no subject, and links to a list. */
 function linksTo(
   target: Exclude<Target, 'node'>,
   subject: ProblemSubject,

@@ -1,22 +1,18 @@
 // What the pages of a group and of a queue share to chart the last hour.
 import type { VNode } from 'preact'
-import { type Client, VltavaError } from '../../src/client/browser.ts'
+import type { Client } from '../../src/client/browser.ts'
 import { Chart } from '../ui/chart.tsx'
 import type { GroupPoint, GroupSurvey } from './group-timeline.ts'
 
 const ABSENCES = {
   budget: 'The coordinator has no memory left for this history',
   acls: 'The history includes a topic that ACLs hide from you',
-  release: 'The coordinator runs an earlier release and keeps no history',
   error: 'The coordinator did not send its history',
 } as const
 
 /** Never rejects, because the page's own samples can stand in for the history. */
 export function surveyGroup({ surveys }: Client['admin'], group: string): Promise<GroupSurvey> {
-  return surveys.groupHistory(group).catch((error: unknown) => ({
-    history: null,
-    absence: error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION' ? 'release' : 'error',
-  }))
+  return surveys.groupHistory(group).catch(() => ({ history: null, absence: 'error' }))
 }
 
 export function GroupChart(props: {

@@ -10,7 +10,7 @@ const RATE_STEP_MIN_MS = 1_000
 
 export interface GroupSurvey {
   readonly history: GroupHistory | null
-  readonly absence?: GroupHistoryResponse['absence'] | 'release' | 'error'
+  readonly absence?: GroupHistoryResponse['absence'] | 'error'
 }
 
 /** null is unknown, and leaves a gap. The rates are per second since the previous point, and absent if there is none. */

@@ -53,11 +53,8 @@ export function TrafficCharts({ topic }: { readonly topic: string | null }): VNo
 function MissingTraffic({ brokers, lateBrokers }: Traffic): VNode | null {
   const zone = useTimeZone()
   const time = useMemo(() => timeFormat(zone), [zone])
-  const notes = brokers.flatMap(({ brokerId, answer, error }) => {
-    if (error?.code === 'UNSUPPORTED_VERSION')
-      return `Broker ${brokerId} runs an earlier release, so its traffic is missing.`
+  const notes = brokers.flatMap(({ brokerId, answer }) => {
     if (answer === null) return `Broker ${brokerId} does not respond, so its traffic is missing.`
-    if (answer.steps.length === 0) return `Broker ${brokerId} runs an earlier release and keeps no history.`
     const late = lateBrokers.find((one) => one.brokerId === brokerId)
     if (late === undefined) return []
     return `The shaded part lacks the traffic of broker ${brokerId}, whose history begins at ${time(late.sinceMs).slice(11, 16)}.`

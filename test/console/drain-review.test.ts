@@ -143,7 +143,7 @@ describe("a broker's replicas", () => {
       'orders/4 follower offline',
     ])
     const topics = [{ name: 'orders', partitions: rows.slice(0, 2) }]
-    const total = (...partitions: (number | null)[]): number | null =>
+    const total = (...partitions: number[]): number | null =>
       totalBytes(
         replicaRows(
           1,
@@ -151,7 +151,6 @@ describe("a broker's replicas", () => {
           partitions.map((partition) => ({ topic: 'orders', partition, bytes: 5 })),
         ),
       )
-    // A broker of an earlier release responds with one row per topic.
-    expect([total(0, 1), total(0), total(null)]).toEqual([10, null, null])
+    expect([total(0, 1), total(0)]).toEqual([10, null])
   })
 })

@@ -14,7 +14,7 @@ const NO_FIGURES = {
   succeeded: 0,
   failed: 0,
 }
-const NONE: GroupSurvey = { history: null, absence: 'release' }
+const NONE: GroupSurvey = { history: null, absence: 'error' }
 
 /** A history that began at `sinceS`, with a lag of 1 and one failure a second. */
 function history(
@@ -51,7 +51,7 @@ describe('the timeline of a group', () => {
     ['samples older than a minute', [at(10), at(40), at(70), at(101)], '30:1:1 60:1:1 70:2:1 101:2:1'],
     ['a tab that was hidden', [at(10), at(100)], '30:1:1 60:1:1 90:1:1 100:2:'],
     [
-      'an older coordinator',
+      'a coordinator that sends no history',
       [
         [10, NONE],
         [15, NONE],
@@ -66,7 +66,7 @@ describe('the timeline of a group', () => {
       ],
       '10:2: gap 100:2:',
     ],
-    ['an older leader', [at(10), at(15, { uncountedWrites: 1 })], '10:2: 15:2:?'],
+    ['a write with unknown attempts', [at(10), at(15, { uncountedWrites: 1 })], '10:2: 15:2:?'],
     [
       'a reset',
       [at(35), at(40, { resetS: 38 }), at(45, { resetS: 38 }), at(50, { resetS: 38 })],

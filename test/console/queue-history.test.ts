@@ -52,7 +52,7 @@ describe('the charts of a queue', () => {
   })
   it.each([
     ['no history', [], '– not known'],
-    ['an older leader', [step(5, 5), step(null, null)], '– not known'],
+    ['unknown attempts in the last step', [step(5, 5), step(null, null)], '– not known'],
     ['a pause after unknown attempts', [step(null, null), step(0, 0)], '– not known'],
     ['an idle queue', [step(0, 0), step(0, 0, 4_200)], '– no attempts in the last 35 s'],
     ['failures long ago', [step(0, 99), ...Array(10).fill(step(90, 10))], '10 % of 1,000 in the last 5 min'],

@@ -1,9 +1,7 @@
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { nextTimeline, type Timeline } from '../../console/traffic/timeline.ts'
 import { BrokerCounters } from '../../src/broker/common/broker-counters.ts'
 import type { ClusterImage } from '../../src/core/metadata/cluster-image.ts'
-import { surveyTraffic } from '../../src/formats/protocol/surveys/traffic.ts'
-import { Connection } from '../../src/io/net/connection.ts'
 import type { TopicId } from '../../src/model/ids.ts'
 import { TrafficSampler } from '../../src/server/metrics/traffic-sampler.ts'
 import { type StartClusterOptions, startCluster } from '../../src/testing/cluster/start-cluster.ts'
@@ -197,15 +195,5 @@ describe('surveys.traffic and surveys.groupHistory', () => {
       'TOPIC_AUTHORIZATION_FAILED',
       'CLUSTER_AUTHORIZATION_FAILED',
     ])
-  })
-
-  it('a broker of an earlier release -> its counters without steps', async () => {
-    const { write, survey } = await start()
-    await write('orders')
-    const supports = vi
-      .spyOn(Connection.prototype, 'supports')
-      .mockImplementation((api) => api !== surveyTraffic)
-    onTestFinished(() => supports.mockRestore())
-    expect((await survey(null)).answer).toMatchObject({ recordsIn: 1, steps: [] })
   })
 })
