@@ -5,8 +5,6 @@ import type { Admin } from '../client/admin/admin.ts'
 import type { AlterConfigsOptions, ConfigDescription } from '../client/admin/config-calls.ts'
 import { configFromInput, configText, isTypedNoLimit } from '../client/common/config-text.ts'
 import { withPlainNumbers } from '../client/common/config-units.ts'
-import { isTopicDefault } from '../core/metadata/settings/topic-default-settings.ts'
-import { VltavaError } from '../model/errors.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
 import { formatColumns } from './terminal/output.ts'
@@ -195,7 +193,7 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
     const stored = await withStoredNoLimits(admin, resource, typed)
     if (resource.kind === 'topic') await admin.alterConfigs({ topic: resource.topic, ...stored })
     else if (resource.kind === 'group') await admin.groups.alterConfigs({ group: resource.group, ...stored })
-    else await admin.brokers.alterConfigs({ broker: resource.broker, ...stored }).catch(throwWithUpgradeHint)
+    else await admin.brokers.alterConfigs({ broker: resource.broker, ...stored })
     return stored
   })
   if (options.json === true) printJson(terminal, { ...resource, ...change })
@@ -206,18 +204,6 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
     )
   if (resource.kind === 'topic') noteIneffectiveConfigs(terminal, change)
   return EXIT.done
-}
-
-/** A controller of an older release rejects the name of a cluster-wide topic default as unknown. This advises an upgrade instead. */
-function throwWithUpgradeHint(error: unknown): never {
-  const name =
-    error instanceof VltavaError ? /^Unknown setting of a node "([^"]+)"/.exec(error.message)?.[1] : undefined
-  if (name === undefined || !isTopicDefault(name)) throw error
-  throw new VltavaError(
-    'INVALID_CONFIG',
-    `${name} needs a newer release on every node. Finish the upgrade, or set the config on each topic.`,
-    { cause: error },
-  )
 }
 
 function resourceName(resource: ConfigResource): string {

@@ -363,15 +363,13 @@ export function createRenderer(
   { isTty = false }: { readonly isTty?: boolean } = {},
 ): ParsedOptions['render'] {
   const namesJson = options.format !== undefined && isJsonFormat(options.format)
-  // For compatibility with 0.1.0, --json overrides --key-separator instead of conflicting with it.
-  if (
-    options.format !== undefined &&
-    !namesJson &&
-    (options.json === true || options.keySeparator !== undefined)
-  ) {
-    const other = options.json === true ? '--json' : '--key-separator'
-    throw new UsageError(`--format and ${other} both say how a record is written; use one of them`)
-  }
+  const choices = [
+    options.format !== undefined && !(namesJson && options.json === true) && '--format',
+    options.json === true && '--json',
+    options.keySeparator !== undefined && '--key-separator',
+  ].filter((flag) => flag !== false)
+  if (choices.length > 1)
+    throw new UsageError(`${choices[0]} and ${choices[1]} both say how a record is written; use one of them`)
   if (options.json === true || namesJson) {
     return (records) => {
       const lines = records.map((record) => `${JSON.stringify(recordToJson(record))}\n`).join('')

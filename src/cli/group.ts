@@ -182,7 +182,7 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
   return EXIT.done
 }
 
-/** A table of the group's configs that are set. It only adds to the description, so a missing permission or an older broker is no error. */
+/** A table of the group's configs that are set. It only adds to the description, so a missing permission is no error. */
 async function configsTable(groups: GroupAdmin, name: string): Promise<string> {
   const configs = await groups.describeConfigs(name, { timeoutMs: CONFIGS_TIMEOUT_MS }).catch(() => [])
   const rows = configs

@@ -68,11 +68,9 @@ export function formatQuorum(description: QuorumDescription, standbyIds: readonl
   )
 }
 
-/** @param heldBackBy the nodes of an earlier release; null if the responding broker or the controller is too old to name them */
 function outdatedNodesText(heldBackBy: QuorumDescription['heldBackBy']): string {
-  if (heldBackBy?.length === 0) return ''
-  const nodes = heldBackBy === null ? 'some nodes (an upgraded one names them)' : heldBackBy.join(', ')
-  return `\nOf an earlier release: ${nodes}. New kinds of metadata wait until all nodes are upgraded.`
+  if (heldBackBy.length === 0) return ''
+  return `\nNot upgraded yet: ${heldBackBy.join(', ')}. New kinds of metadata wait until all nodes are upgraded.`
 }
 
 function roleOf({ nodeId, isVoter, isCaughtUp }: QuorumMember, leaderId: number): string {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { createRenderer } from '../../src/cli/consume.ts'
+import { UsageError } from '../../src/cli/terminal/terminal.ts'
 import type { ConsumerRecord } from '../../src/client/common/records.ts'
 
 const RECORD: ConsumerRecord = {
@@ -8,9 +9,14 @@ const RECORD: ConsumerRecord = {
 }
 
 describe('how consume writes a record', () => {
-  it('--json beside --key-separator -> JSON, as in 0.1.0', () => {
-    const render = createRenderer({ delimiter: '\\n', json: true, keySeparator: ':' })
-    expect(JSON.parse(Buffer.from(render([RECORD])).toString())).toMatchObject({ key: 'k', value: 'v' })
+  it.each([
+    [{ json: true, keySeparator: ':' }, '--json and --key-separator'],
+    [{ format: 'json', keySeparator: ':' }, '--format and --key-separator'],
+    [{ format: '%s', json: true }, '--format and --json'],
+  ])('%j -> a usage error that names both', (options, flags) => {
+    const create = () => createRenderer({ delimiter: '\\n', ...options })
+    expect(create).toThrow(UsageError)
+    expect(create).toThrow(`${flags} both say`)
   })
 
   const odd = 'a\n\r\u001b[2J\u009b\u202e\tž'

@@ -37,7 +37,7 @@ describe('vltava quorum describe', () => {
       '2     leader              BBBBBBBBBBBBBBBBBBBBBB  1,200  0      0 ms ago   -',
       '3     voter               CCCCCCCCCCCCCCCCCCCCCC  0      1,200  never      -',
       '3     learner, caught up  DDDDDDDDDDDDDDDDDDDDDD  1,200  0      80 ms ago  ws://10.0.0.3:7101',
-      'Of an earlier release: 3, 4. New kinds of metadata wait until all nodes are upgraded.',
+      'Not upgraded yet: 3, 4. New kinds of metadata wait until all nodes are upgraded.',
     ])
   })
 

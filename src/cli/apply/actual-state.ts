@@ -29,10 +29,9 @@ export interface ActualTopic {
   readonly isReplicationChosen?: boolean
 }
 
-/** A section that the caller may not read, or that the broker's release lacks. */
+/** A section that the caller may not read. */
 export interface Unreadable {
   readonly reason: string
-  readonly isUnsupported?: true
 }
 
 export interface ActualState {

@@ -108,16 +108,7 @@ async function readIfAllowed<Content>(
     return {
       reason: `${permissions.principal} lacks the permission "${operation}" on the cluster. Ask an administrator for it, or skip the section with --only.`,
     }
-  try {
-    return await read()
-  } catch (error) {
-    if (!(error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION')) throw error
-    return {
-      isUnsupported: true,
-      reason:
-        'A node runs a release that lacks this feature. Finish the upgrade, or skip the section with --only.',
-    }
-  }
+  return await read()
 }
 
 /** What each topic default would be without its dynamic setting: the value in the brokers' own configuration, or else the built-in one. */

@@ -21,11 +21,6 @@ const SIZE_UNITS: readonly Unit[] = [
 ]
 
 export function configText(name: string, value: string): string {
-  // A tiny ratio is stored with an exponent, which older releases do not read.
-  if (name.endsWith('.ratio') && /^[\d.]+e-\d+$/.test(value)) {
-    const plain = Number(value).toFixed(15).replace(/0+$/, '')
-    return Number(plain) === Number(value) ? plain : value
-  }
   const unit = configUnit(name)
   if (!/^\d+$/.test(value)) return value
   return withUnit(Number(value), unit === 'ms' ? DURATION_UNITS : unit === 'bytes' ? SIZE_UNITS : [])

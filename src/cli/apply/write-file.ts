@@ -51,9 +51,7 @@ export function writeApplyFile(
     write: (content: Content) => unknown,
   ): unknown => {
     if (!isUnreadable(content)) return write(content)
-    // A release that cannot list group configs causes only a warning, because scripts export such clusters and must not fail there.
-    const notes = section === 'groups' && content.isUnsupported ? warnings : omissions
-    notes.push(`The section ${section} is missing: ${content.reason}`)
+    omissions.push(`The section ${section} is missing: ${content.reason}`)
     return undefined
   }
   const writers: Readonly<Record<Section, () => unknown>> = {

@@ -1,9 +1,9 @@
 // vltava cluster down: stops the local cluster, and deletes it on request.
 import { relative, resolve } from 'node:path'
 import type { Command } from 'commander'
-import { canStopGracefully } from '../local/broker-processes.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
 import { deleteClusterFiles } from '../local/own-files.ts'
+import { fetchVersionRefusals } from '../local/version-refusals.ts'
 import { examples } from '../terminal/help-text.ts'
 import { plural } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
@@ -34,17 +34,16 @@ async function down(
       `--delete-data deletes the cluster in ${resolve(options.dataDir)} with all records; add --yes if you mean it`,
     )
   }
+  // Such a broker is stopped like any other, which needs no connection and is the first step of its upgrade.
+  for (const refusal of (await fetchVersionRefusals(cluster)).values())
+    printToStderr(terminal, `Warning: ${refusal}`)
   const running = cluster.runningNodes().length
   const hadGateway = cluster.gateway !== null && cluster.isRunning(cluster.gateway)
   const killed = await cluster.stop(STOP_TIMEOUT_MS)
   if (hadGateway) printToStderr(terminal, 'The gateway stopped.')
   if (running === 0) printToStderr(terminal, 'No broker was running.')
   else if (killed.length === 0) printToStderr(terminal, `${plural(running, 'broker')} stopped.`)
-  else {
-    const isTimeout = killed.some((id) => canStopGracefully(cluster.node(id)))
-    const reason = isTimeout ? 'did not stop in time' : 'of an older release cannot shut down on Windows'
-    printToStderr(terminal, `Brokers ${killed.join(', ')} ${reason} and were killed.`)
-  }
+  else printToStderr(terminal, `Brokers ${killed.join(', ')} did not stop in time and were killed.`)
   if (options.deleteData === true) deleteCluster(cluster, terminal)
   return EXIT.done
 }

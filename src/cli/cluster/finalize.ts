@@ -22,7 +22,7 @@ async function finalize(options: CommonOptions, terminal: Terminal): Promise<num
   if (result.metadataVersion < METADATA_VERSION)
     printToStderr(
       terminal,
-      `Warning: The active controller runs an earlier release than this command, and has finalized only that release. To upgrade to ${VERSION}, start every node with it, and finalize again.`,
+      `Warning: The active controller is not upgraded to the release of this command, and has finalized only its own. To upgrade to ${VERSION}, start every node with it, and finalize again.`,
     )
   return EXIT.done
 }

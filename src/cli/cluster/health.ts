@@ -228,7 +228,7 @@ function formatProblem(
   commandSuffix: string,
   terminal: Terminal,
 ): string {
-  // Released scripts may match "degraded: " in piped text.
+  // Scripts may match "degraded: " in piped text.
   const label = isOutputTty(terminal) ? `${severity} [${code}]` : severity
   const lines = [
     `${label}: ${withFlagNames(message)}`,

@@ -10,6 +10,7 @@ import { LocalCluster } from '../local/local-cluster.ts'
 import { requiresAuth, secretFilePath } from '../local/local-lock.ts'
 import { localClientTls } from '../local/local-tls.ts'
 import { fetchReadyz } from '../local/port-probe.ts'
+import { fetchVersionRefusals } from '../local/version-refusals.ts'
 import {
   type CommonOptions,
   namesCluster,
@@ -106,11 +107,15 @@ async function remoteStatus(options: CommonOptions, terminal: Terminal): Promise
   }
 }
 
-/** The status of the local cluster. A running broker that does not respond is reported as fenced. */
+/**
+ * The status of the local cluster. A running broker that does not respond is reported as fenced. So is one of an incompatible version,
+ * with a warning.
+ */
 export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatus> {
   const running = cluster.runningNodes()
-  const urls = running.map((node) => node.url)
-  const described = running.length === 0 ? null : await tryDescribeCluster(cluster, urls)
+  const refusals = await fetchVersionRefusals(cluster)
+  const urls = running.filter(({ id }) => !refusals.has(id)).map((node) => node.url)
+  const described = urls.length === 0 ? null : await tryDescribeCluster(cluster, urls)
   const brokers = cluster.nodes.map((node): BrokerStatus => {
     const isRunning = running.includes(node)
     const state = !isRunning ? 'down' : isUp(described, node.id) ? 'up' : 'fenced'
@@ -124,9 +129,9 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
   })
   const controller = described?.controllerId ?? null
   const isAlive = brokers.some(({ id, state }) => id === controller && state !== 'down')
-  const warnings = await fetchWarnings(cluster)
+  const warnings = [...refusals.values(), ...(await fetchWarnings(cluster))]
   return {
-    ...(running.length > 0 && !isAlive && { isStale: true }),
+    ...(urls.length > 0 && !isAlive && { isStale: true }),
     clusterId: described?.clusterId ?? null,
     controller: isAlive ? controller : null,
     brokers,
@@ -160,7 +165,7 @@ export async function fetchWarnings(
   )
 }
 
-/** Describes the cluster; null on failure. Authenticates only if required, because nodes of release 0.1.0 lack authentication. */
+/** Describes the cluster; null on failure. It reads the cluster secret only if the cluster requires authentication. */
 async function tryDescribeCluster(
   cluster: LocalCluster,
   urls: readonly string[],

@@ -2,6 +2,7 @@
 // cluster if the directory has none, and otherwise starts the brokers that are down.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
+import { VltavaError } from '../../model/errors.ts'
 import type { NodeConfig } from '../../server/config.ts'
 import { explainDataDirectoryError, toStorageError } from '../../server/data-directory-error.ts'
 import { nameOf } from '../local/cluster-file.ts'
@@ -18,6 +19,7 @@ import { howToTrustCaMessage } from '../local/local-tls.ts'
 import { rejectUnrelatedTlsDirectory } from '../local/own-files.ts'
 import { expectFreePorts } from '../local/port-probe.ts'
 import { expectDistinctAddresses, parseUpSettings } from '../local/up-settings.ts'
+import { fetchVersionRefusals } from '../local/version-refusals.ts'
 import { examples, gatewayGreeting } from '../terminal/help-text.ts'
 import { plural } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
@@ -134,6 +136,7 @@ async function createOrLoadCluster(
     return LocalCluster.create({ dataDir: options.dataDir, brokers: brokers ?? 3, ports })
   }
   const cluster = await LocalCluster.open(options.dataDir)
+  await expectCompatibleBrokers(cluster)
   if (brokers !== null && brokers !== cluster.nodes.length) {
     throw new UsageError(
       `--brokers: the cluster in ${cluster.dataDir} has ${cluster.nodes.length} brokers; use another --data-dir for a new one`,
@@ -155,6 +158,16 @@ async function createOrLoadCluster(
     cluster.nodes.map((node) => ({ port: node.port, isRunning: cluster.isRunning(node) })),
   )
   return cluster
+}
+
+/** A new broker could not connect to a running one of an incompatible version, and so would never become ready. */
+async function expectCompatibleBrokers(cluster: LocalCluster): Promise<void> {
+  const [refusal] = (await fetchVersionRefusals(cluster)).values()
+  if (refusal === undefined) return
+  throw new VltavaError(
+    'UNSUPPORTED_VERSION',
+    `${refusal} Nothing was started. Run "vltava cluster down", and then this command again.`,
+  )
 }
 
 function prepareAuth(cluster: LocalCluster): void {

@@ -1,6 +1,6 @@
 // Shell completion. The scripts of shell-scripts.ts call the hidden command `vltava __complete` at each Tab, and this file answers with the
-// candidates for the word at the cursor. Users save those scripts in files, so the arguments and the response must stay compatible with the
-// scripts of earlier releases.
+// candidates for the word at the cursor. Users save those scripts in files, so the arguments and the response must stay compatible with a
+// script that was saved before an upgrade.
 //
 // Arguments: the shell, the command up to the cursor, and the rest of the command. Bash adds the text that it will replace, and COMP_TYPE.
 // Response: a line with a `Directive`, then a line for each candidate.

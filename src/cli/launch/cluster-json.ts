@@ -12,8 +12,8 @@ export interface RecordedNode {
   readonly port: number
   /** Release 0.1.0 did not write this field. */
   readonly kafkaPort?: number | null
-  /** Written for release 0.1.0; later releases derive it from the location of the file. */
-  readonly dataDir: string
+  /** Read only from a file of release 0.1.0, where it stands in for `directory`. */
+  readonly dataDir?: string
   readonly process: BrokerProcess | null
 }
 
@@ -58,7 +58,7 @@ export function directoryIdentity(path: string): string {
   return `${dev}:${ino}`
 }
 
-function isValidNode({ id, port, process: broker }: Omit<RecordedNode, 'dataDir'>): boolean {
+function isValidNode({ id, port, process: broker }: RecordedNode): boolean {
   const isUpTo = (value: number, max: number): boolean => Number.isInteger(value) && value > 0 && value <= max
   if (!isUpTo(id, ID_MAX) || !isUpTo(port, PORT_MAX)) return false
   if (broker === null) return true
@@ -71,7 +71,7 @@ function isValidNode({ id, port, process: broker }: Omit<RecordedNode, 'dataDir'
 function isCopyOf({ directory, nodes }: ClusterJson, dataDir: string): boolean {
   const here = directoryIdentity(dataDir)
   if (directory !== undefined) return directory !== here
-  const written = dirname(nodes[0]!.dataDir)
+  const written = dirname(nodes[0]!.dataDir!)
   // A rename stays on its volume. Do not look at another one: Windows logs in to the host of a UNC path.
   if (parse(written).root.toLowerCase() !== parse(dataDir).root.toLowerCase()) return true
   return existsSync(written) && directoryIdentity(written) !== here

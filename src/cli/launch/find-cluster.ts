@@ -1,7 +1,7 @@
 // A command that names no cluster uses the local cluster that `vltava cluster up` has started, if there is one. This file finds it.
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { clusterFilePath, nodeDataDir, readClusterJson } from './cluster-json.ts'
+import { clusterFilePath, readClusterJson } from './cluster-json.ts'
 import { processState } from './process-state.ts'
 import { requestReadyz } from './readyz-request.ts'
 
@@ -23,8 +23,7 @@ export function findLocalCluster(directory: string): FoundCluster | null {
     if (uid !== (process.geteuid?.() ?? uid)) return null
     const { nodes, isCopy } = readClusterJson(dataDir)
     const running = nodes.filter(
-      ({ id, process: broker }) =>
-        !isCopy && broker !== null && processState(broker, nodeDataDir(dataDir, id)) === 'running',
+      ({ process: broker }) => !isCopy && broker !== null && processState(broker) === 'running',
     )
     return { firstPort: nodes[0]!.port, runningPorts: running.map(({ port }) => port) }
   } catch {

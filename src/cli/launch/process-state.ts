@@ -13,23 +13,22 @@ const EXIT_POLLS_MAX = 100
 const EXIT_POLL_MS = 20
 
 export interface BrokerProcess extends ProcessIdentity {
-  /** Random, and passed to the broker as --launch-id. Releases before 0.4.0 did not write this field. */
+  /** Random, and passed to the broker as --launch-id. Releases before 0.4.0 did not write this field to cluster.json. */
   readonly launchId?: string
 }
 
 /** `unverified` means that the pid is in use, perhaps by another program. Only a `running` process may get a signal. */
 export type ProcessState = 'running' | 'stopped' | 'unverified'
 
-/** @param dataDir the absolute path of the broker's data directory */
-export function processState(broker: BrokerProcess, dataDir: string): ProcessState {
+export function processState(broker: BrokerProcess): ProcessState {
   const { pid, launchId } = broker
   if (!isPidInUse(pid)) return 'stopped'
   if (hasStartTime(broker)) {
     const { bootId, startTime } = readProcessIdentity(pid)
     return bootId === broker.bootId && startTime === broker.startTime ? 'running' : 'stopped'
   }
-  if (process.platform !== 'win32') return stateFromCommandLine(broker, dataDir)
   if (launchId === undefined) return 'unverified'
+  if (process.platform !== 'win32') return stateFromCommandLine(pid, launchId)
   const hasPipe = hasLaunchPipe({ pid, launchId })
   if (hasPipe === null) return 'unverified'
   return hasPipe ? 'running' : 'stopped'
@@ -49,15 +48,12 @@ export function hasStartTime({ bootId, startTime }: ProcessIdentity): boolean {
   return bootId !== '' && startTime !== ''
 }
 
-function stateFromCommandLine({ pid, launchId }: BrokerProcess, dataDir: string): ProcessState {
+function stateFromCommandLine(pid: number, launchId: string): ProcessState {
   // Without -ww, ps may cut the line at the width of the terminal.
   const ps = spawnSync(existsSync('/bin/ps') ? '/bin/ps' : 'ps', ['-ww', '-o', 'args=', '-p', String(pid)], {
     encoding: 'utf8',
     timeout: PS_TIMEOUT_MS,
   })
   if (ps.status !== 0) return isPidInUse(pid) ? 'unverified' : 'stopped'
-  if (launchId !== undefined) return ps.stdout.includes(` --launch-id ${launchId}`) ? 'running' : 'stopped'
-  if (!ps.stdout.includes(' serve --node-id ')) return 'stopped'
-  // With another path it is either another cluster's broker, or ours after a rename.
-  return ps.stdout.includes(` --data-dir ${dataDir} --port `) ? 'running' : 'unverified'
+  return ps.stdout.includes(` --launch-id ${launchId}`) ? 'running' : 'stopped'
 }

@@ -46,10 +46,10 @@ export class BrokerProcesses {
     return broker
   }
 
-  state({ process: broker, dataDir }: LocalNode): ProcessState {
+  state({ process: broker }: LocalNode): ProcessState {
     if (broker === null) return 'stopped'
     const child = this.#children.get(broker)
-    if (child === undefined || hasStartTime(broker)) return processState(broker, dataDir)
+    if (child === undefined || hasStartTime(broker)) return processState(broker)
     // No system reuses the pid of a child before its parent has seen the exit.
     return child.exitCode === null && child.signalCode === null ? 'running' : 'stopped'
   }
@@ -64,7 +64,7 @@ export class BrokerProcesses {
     const response = await fetchReadyz(node.port)
     if (response === 'http') return 'stopped'
     if (response === 'silence') return (await isInUse(node.port)) ? 'unverified' : 'stopped'
-    // Release 0.1.0 reports no run id.
+    // The gateway has no lock, and so no run id to compare.
     if (response.runId === undefined) return 'unverified'
     const owner = readLockOwner(node)
     if (owner?.id !== response.runId) return 'stopped'
@@ -90,11 +90,6 @@ export class BrokerProcesses {
       )
     }
   }
-}
-
-/** False for a broker that a release before 0.4.0 started on Windows, which reads no stop request. */
-export function canStopGracefully(node: LocalNode): boolean {
-  return !IS_WINDOWS || node.process?.launchId !== undefined
 }
 
 /** The owner of the lock on a node's data directory; null if the lock file is missing or being rewritten. */

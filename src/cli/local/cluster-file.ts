@@ -22,7 +22,7 @@ export interface LocalNode {
   readonly id: number
   readonly url: string
   readonly port: number
-  /** The Kafka listener's port, or null. Release 0.1.0 did not write this field. */
+  /** The Kafka listener's port, or null. */
   kafkaPort: number | null
   readonly dataDir: string
   readonly logFile: string
@@ -84,7 +84,7 @@ export function writeClusterFile(
   const content: ClusterJson = {
     formatVersion: 1,
     directory: directoryIdentity(dataDir),
-    nodes,
+    nodes: nodes.map(({ id, port, kafkaPort, process }) => ({ id, port, kafkaPort, process })),
     ...(gateway !== null && { gateway: { port: gateway.port, process: gateway.process } }),
   }
   writeFileSync(`${file}.tmp`, `${JSON.stringify(content, null, 2)}\n`)

@@ -12,7 +12,7 @@ import { cannotBeRead } from '../../server/security/unreadable-file.ts'
 import { clusterFilePath } from '../launch/cluster-json.ts'
 import { whenExitCompletes } from '../launch/process-state.ts'
 import { wallMs } from '../terminal/terminal.ts'
-import { BrokerProcesses, canStopGracefully, readLockOwner } from './broker-processes.ts'
+import { BrokerProcesses, readLockOwner } from './broker-processes.ts'
 import {
   GATEWAY_ID,
   type LocalNode,
@@ -250,10 +250,8 @@ export class LocalCluster {
   }
 
   async #stopNode(node: LocalNode, timeoutMs: number): Promise<'stopped' | 'killed'> {
-    if (canStopGracefully(node)) {
-      if (!(await this.#verifyAndSignal(node, 'SIGTERM'))) return 'stopped'
-      if (await this.whenStopped(node.id, timeoutMs)) return 'stopped'
-    }
+    if (!(await this.#verifyAndSignal(node, 'SIGTERM'))) return 'stopped'
+    if (await this.whenStopped(node.id, timeoutMs)) return 'stopped'
     if (!(await this.#verifyAndSignal(node, 'SIGKILL'))) return 'stopped'
     if (await this.whenStopped(node.id, KILL_TIMEOUT_MS)) return 'killed'
     throw new VltavaError(
@@ -280,9 +278,8 @@ export class LocalCluster {
     const response = await fetchReadyz(node.port)
     if (typeof response === 'string' || !response.ready) return false
     if (node.id === GATEWAY_ID) return response.isGateway === true
-    // `runId` identifies the responding process, but nodes of release 0.1.0 do not report it.
-    if (response.runId === undefined) return node.process?.launchId === undefined
-    return response.runId === readLockOwner(node)?.id
+    // `runId` identifies the responding process.
+    return response.runId !== undefined && response.runId === readLockOwner(node)?.id
   }
 
   /** Removes lock files copied from a running cluster. Rejects a hard-linked copy, which would write to the same files. */

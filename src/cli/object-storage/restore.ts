@@ -7,8 +7,7 @@
 import { type Command, Option } from 'commander'
 import { printableLine } from '../../base/printable.ts'
 import { incompleteRestoreError, type RestoreAdmin } from '../../client/admin/object-storage/restore-admin.ts'
-import type { InPlaceHistory, RestoreDescription } from '../../client/admin/object-storage/restore-types.ts'
-import { toVltavaError } from '../../model/errors.ts'
+import type { RestoreDescription } from '../../client/admin/object-storage/restore-types.ts'
 import {
   type CommonOptions,
   requireYes,
@@ -177,7 +176,7 @@ async function follow(
   const restore = await restores
     .wait(restoreId, { until: wait ? 'complete' : 'usable', onProgress })
     .finally(() => line.end())
-  for (const history of await listInPlace(restores))
+  for (const history of await restores.listInPlace())
     if (history.topic === (restore.as ?? history.topic)) printToStderr(terminal, inPlaceText(history))
   if (restore.status === 'complete')
     printStateToStderr(terminal, 'The restore is ', 'complete', ', and no longer needs the backup.')
@@ -197,7 +196,7 @@ async function list(options: RestoreOptions, terminal: Terminal): Promise<number
       for (const { restoreId, status } of options.wait === true ? await restores.list() : [])
         if (status !== 'complete' && status !== 'incomplete')
           await follow(restores, restoreId, options, terminal)
-      return { all: await restores.list(), inPlace: await listInPlace(restores) }
+      return { all: await restores.list(), inPlace: await restores.listInPlace() }
     },
   )
   const rows = all.map((restore) => [
@@ -227,16 +226,6 @@ function requireLatestComplete(all: readonly RestoreDescription[], terminal: Ter
     const error = incompleteRestoreError(restore)
     if (restore === all.at(-1)) throw error
     printToStderr(terminal, `Warning: ${error.message}`)
-  }
-}
-
-/** Lists the topics whose records are still read in place. Brokers of 0.3.0 have no such list, so it is empty for them. */
-async function listInPlace(restores: RestoreAdmin): Promise<readonly InPlaceHistory[]> {
-  try {
-    return await restores.listInPlace()
-  } catch (error) {
-    if (toVltavaError(error).code === 'UNSUPPORTED_VERSION') return []
-    throw error
   }
 }
 

@@ -47,7 +47,7 @@ async function result(queue: string, name: string, flags: ResultFlags, terminal:
   const { job, value } = await withClient(flags, terminal, async (client) => {
     const target = await resolveJob(client, queue, name, flags)
     const results = client.topic(flags.results, { value: bytes(), tombstones: true })
-    // A job without an id uses `topic.result`, which unlike a job handle also works on older clusters.
+    // A job without an id uses `topic.result`, which unlike a job handle does not begin by asking for the job's status.
     const pending =
       'id' in target
         ? jobHandle(client, queue, target).result({ results, timeout })

@@ -31,7 +31,7 @@ export async function surveyWithGaps<Response>(
 
 function failureText(code: string): string {
   if (code === 'BROKER_FENCED') return 'is down'
-  return code === 'UNSUPPORTED_VERSION' ? 'runs an older release' : `failed with ${code}`
+  return code === 'UNSUPPORTED_VERSION' ? 'runs an incompatible version' : `failed with ${code}`
 }
 
 /** The note below a table in which some values are unknown. */

@@ -10,7 +10,7 @@ import type {
   UncleanElectionPlan,
   UncleanLeaderElected,
 } from '../../client/admin/unclean-elections.ts'
-import { VltavaError } from '../../model/errors.ts'
+import type { VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { promotionAdvice } from '../../model/offline-cause.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
@@ -27,13 +27,11 @@ interface UncleanElectionOptions {
   readonly json: boolean
 }
 
-const UNKNOWN_STATES = {
-  down: 'down',
-  starting: 'starting',
+/** The other states of a replica without a report are shown by their names. */
+const STATE_TEXTS: Partial<Record<ReplicaInElection['state'], string>> = {
   silent: 'no response',
   unreadable: 'its log does not open',
-  'too-old': 'older release',
-} as const
+}
 
 export async function electUncleanly(
   admin: Admin,
@@ -41,11 +39,7 @@ export async function electUncleanly(
   terminal: Terminal,
 ): Promise<number> {
   const { topic, partitions, replica, yes, json } = options
-  const plans = await admin.planUncleanElections({ topic, partitions, replica }).catch((error: unknown) => {
-    if (error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION') return null
-    throw error
-  })
-  if (plans === null) return await electOnOlderCluster(admin, options, terminal)
+  const plans = await admin.planUncleanElections({ topic, partitions, replica })
   await write(json ? terminal.stderr : terminal.stdout, formatElectionPlans(plans))
   const electable = plans.filter(({ leader }) => leader !== null).length
   // Scripts rely on this: with a topic and without --yes, the command never asks for confirmation, and always exits with 2.
@@ -87,7 +81,7 @@ function describeOutcome({ leader, standbys }: UncleanElectionPlan, replica: Rep
   const { brokerId, state, isObserver, isEligible, logEndOffset, damagedRecords, lostRecords } = replica
   const notes = [
     standbys?.includes(replica) === true && 'a standby',
-    state !== 'reported' && UNKNOWN_STATES[state],
+    state !== 'reported' && (STATE_TEXTS[state] ?? state),
     isEligible && 'has every acknowledged record',
     isObserver && (brokerId === leader ? 'an observer, which becomes a voter' : 'an observer'),
     damagedRecords !== null && damagedRecords > 0 && `${plural(damagedRecords, 'record')} corrupt`,
@@ -160,30 +154,6 @@ function summarize(plans: readonly UncleanElectionPlan[]): readonly string[] {
     ...ofStandbys,
     'No live replica is known to be complete, so an unknown number of acknowledged records may be missing from all of them.',
   ].filter((line) => line !== false)
-}
-
-/**
- * A controller of an older release cannot compare logs, and would elect the first live replica, even an empty one. So the operator must
- * name the replica.
- */
-async function electOnOlderCluster(
-  admin: Admin,
-  options: UncleanElectionOptions,
-  terminal: Terminal,
-): Promise<number> {
-  const { topic, partitions, replica, yes } = options
-  const cause = 'A node runs a release that cannot compare the replicas, so the loss is unknown'
-  if (topic === null || replica === null || !yes)
-    throw new UsageError(
-      `${cause}. Upgrade it, or name the topic and add --to <broker> --yes. Nothing was changed.`,
-    )
-  printToStderr(terminal, `${cause}.`)
-  const results = await admin.electLeaders({ topic, partitions, election: { kind: 'unclean', replica } })
-  return printResults(
-    { plans: [], results: results.map((result) => ({ topic, ...result })) },
-    options,
-    terminal,
-  )
 }
 
 function printResults(

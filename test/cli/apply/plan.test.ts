@@ -152,9 +152,9 @@ describe('the planner', () => {
     ],
     [
       'quotas: []',
-      { quotas: { reason: 'Too old.' } },
+      { quotas: { reason: 'Not allowed.' } },
       {},
-      /^null: The section quotas cannot be compared.*Too old/,
+      /^null: The section quotas cannot be compared.*Not allowed/,
     ],
     [
       'quotas:\n- { user: "CN=a,O=b", request_percentage: 1 }\n- { user: "cn=a, o=b", request_percentage: 1 }',

@@ -58,11 +58,9 @@ describe.skipIf(process.platform === 'win32')('the process of a broker', () => {
   it.each([
     [`serve --node-id 1 --launch-id ${LAUNCH_ID}`, LAUNCH_ID, 'running'],
     [`serve --node-id 1 --data-dir /a/node-1 --port 1 --launch-id ${OTHER_ID}`, LAUNCH_ID, 'stopped'],
-    ['serve --node-id 1 --data-dir /a/node-1 --port 1', undefined, 'running'],
     ['serve --node-id 1 --data-dir /b/node-1 --port 1', undefined, 'unverified'],
-    ['editor', undefined, 'stopped'],
   ])('command line "%s", launch id %s -> %s', (commandLine, launchId, state) => {
-    expect(processState(recordOf(startProcess(commandLine), launchId), '/a/node-1')).toBe(state)
+    expect(processState(recordOf(startProcess(commandLine), launchId))).toBe(state)
   })
 
   it.each([{ startTime: '1' }, { bootId: 'earlier' }, { bootId: '' }, { bootId: '', startTime: '' }])(

@@ -1,5 +1,5 @@
 // cluster.json in directories that were renamed, copied, or written by 0.1.0.
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -23,8 +23,8 @@ afterEach(() => rmSync(scratch, { recursive: true, force: true }))
 /** As 0.1.0 wrote it: the paths, and nothing that tells the directory from a copy. */
 function makeOld(dataDir: string): void {
   const file = join(dataDir, 'cluster.json')
-  const { directory: _, ...content } = JSON.parse(readFileSync(file, 'utf8')) as Record<string, unknown>
-  writeFileSync(file, JSON.stringify(content))
+  const nodes = [{ id: 1, port: 7101, dataDir: join(dataDir, 'node-1'), process: PROCESS }]
+  writeFileSync(file, JSON.stringify({ formatVersion: 1, nodes }))
 }
 
 describe.each([

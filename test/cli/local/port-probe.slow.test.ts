@@ -41,7 +41,7 @@ describe('ports of a local cluster', () => {
       'Vltava node 2 of cluster other, which was not started from here, answers there',
     ],
     [
-      'a node of 0.1.0',
+      'a node that does not give its id',
       () => answering('{"ready":true,"broker":{}}'),
       'a Vltava node that was not started from here',
     ],

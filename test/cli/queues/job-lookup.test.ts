@@ -23,7 +23,7 @@ describe('finding a job', () => {
     expect((await lookUpJob(clientWith(state, outcome), 'q', ADDRESS)).state).toBe(shown)
   })
 
-  it.each(['UNSUPPORTED_VERSION', 'TOPIC_AUTHORIZATION_FAILED'] as const)(
+  it.each(['REQUEST_TIMED_OUT', 'TOPIC_AUTHORIZATION_FAILED'] as const)(
     '%s -> an offset gets its state and a warning, and an id the error',
     async (code) => {
       const client = clientWith('finished', new VltavaError(code, 'The cause.'))

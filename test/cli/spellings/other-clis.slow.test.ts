@@ -117,7 +117,7 @@ describe('warnings', () => {
     ['produce out -', '', '', 'standard input'],
     ['produce out -H token:YQ== x', '', '', `name is "token:YQ"`],
     ['produce out', '{"topic":"t","partition":0,"offset":0,"value":"x"}\n', '', 'use --input json'],
-  ])('%s -> the output and exit code of 0.5.0, after a warning', async (line, input, out, words) => {
+  ])('%s -> its literal output and exit code 0, after a warning', async (line, input, out, words) => {
     const result = await vltava(line, { input })
     expect(result).toEqual({ code: 0, out, said: expect.stringMatching(/^Warning: /) })
     expect(result.said).toContain(words)

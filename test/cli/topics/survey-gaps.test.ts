@@ -40,7 +40,7 @@ describe('lists without a response of every broker', () => {
           'b     2           2-3       at least 1.0 KiB',
           'c     1           1         -\n',
         ].join('\n'),
-        note: 'The sizes could not be measured in full: broker 3 is down; broker 4 runs an older release.',
+        note: 'The sizes could not be measured in full: broker 3 is down; broker 4 runs an incompatible version.',
       },
     )
     expect(topicTable([topic('a', [1], [2])], sizes).note).toBeNull()
