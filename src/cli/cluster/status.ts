@@ -2,15 +2,12 @@
 // local cluster is the set of processes that `vltava cluster up` has started on this machine. It may include a gateway, which serves HTTP.
 import type { Command } from 'commander'
 import type { ClusterDescription } from '../../client/admin/admin.ts'
-import { createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type LocalNode, nameOf } from '../local/cluster-file.ts'
 import { kafkaAddressOf } from '../local/kafka-ports.ts'
+import { askLocalBrokers, fetchVersionRefusals } from '../local/local-client.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
-import { requiresAuth, secretFilePath } from '../local/local-lock.ts'
-import { localClientTls } from '../local/local-tls.ts'
 import { fetchReadyz } from '../local/port-probe.ts'
-import { fetchVersionRefusals } from '../local/version-refusals.ts'
 import {
   type CommonOptions,
   namesCluster,
@@ -19,13 +16,11 @@ import {
 } from '../terminal/client-options.ts'
 import { painter } from '../terminal/colors.ts'
 import { examples } from '../terminal/help-text.ts'
-import { clusterSecretAuth } from '../terminal/login-options.ts'
 import { formatColumns } from '../terminal/output.ts'
 import { warnOfStaleMetadata } from '../terminal/stale-warning.ts'
 import { EXIT, printJson, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { DATA_DIR_OPTION } from './data-dir-option.ts'
 
-const STATUS_TIMEOUT_MS = 2_000
 const REMOTE_HINT =
   'For another cluster, give --bootstrap or --profile; variables and the current profile do not count here.'
 
@@ -165,33 +160,13 @@ export async function fetchWarnings(
   )
 }
 
-/** Describes the cluster; null on failure. It reads the cluster secret only if the cluster requires authentication. */
+/** Describes the cluster; null on failure. */
 async function tryDescribeCluster(
   cluster: LocalCluster,
   urls: readonly string[],
-  authenticates = requiresAuth(cluster.dataDir),
 ): Promise<ClusterDescription | null> {
-  const tls = await localClientTls(cluster.dataDir)
-  const auth = authenticates
-    ? await clusterSecretAuth(secretFilePath(cluster.dataDir), 'the cluster secret')
-    : null
-  const client = createClient({
-    bootstrap: [...urls],
-    tls,
-    auth,
-    connectTimeoutMs: STATUS_TIMEOUT_MS,
-    log: null,
-  })
-  try {
-    return await client.admin.describeCluster()
-  } catch (error) {
-    if (!(error instanceof VltavaError)) throw error
-    const isDenied =
-      error.code === 'SASL_AUTHENTICATION_FAILED' || error.code === 'CLUSTER_AUTHORIZATION_FAILED'
-    return isDenied && !authenticates ? await tryDescribeCluster(cluster, urls, true) : null
-  } finally {
-    await client.close()
-  }
+  const described = await askLocalBrokers(cluster, urls, (admin) => admin.describeCluster())
+  return described instanceof VltavaError ? null : described
 }
 
 async function status(options: StatusOptions, terminal: Terminal): Promise<number> {

@@ -12,6 +12,7 @@ import {
   expectSameKafkaPorts,
   kafkaAddressOf,
 } from '../local/kafka-ports.ts'
+import { fetchVersionRefusals } from '../local/local-client.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
 import { type GatewayChoice, portForGateway, STREAMS_TOPIC, startGateway } from '../local/local-gateway.ts'
 import { enableAuth, loginInstructions, requiresAuth } from '../local/local-lock.ts'
@@ -19,7 +20,6 @@ import { howToTrustCaMessage } from '../local/local-tls.ts'
 import { rejectUnrelatedTlsDirectory } from '../local/own-files.ts'
 import { expectFreePorts } from '../local/port-probe.ts'
 import { expectDistinctAddresses, parseUpSettings } from '../local/up-settings.ts'
-import { fetchVersionRefusals } from '../local/version-refusals.ts'
 import { examples, gatewayGreeting } from '../terminal/help-text.ts'
 import { plural } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'

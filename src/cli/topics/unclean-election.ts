@@ -28,7 +28,7 @@ interface UncleanElectionOptions {
 }
 
 /** The other states of a replica without a report are shown by their names. */
-const STATE_TEXTS: Partial<Record<ReplicaInElection['state'], string>> = {
+const STATE_TEXTS: Readonly<Partial<Record<ReplicaInElection['state'], string>>> = {
   silent: 'no response',
   unreadable: 'its log does not open',
 }
