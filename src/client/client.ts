@@ -176,7 +176,7 @@ export class Client {
    * @returns what the callback returns, once the transaction has committed
    * @throws VltavaError TRANSACTION_OUTCOME_UNKNOWN if the commit was not confirmed. After any other error, nothing was committed:
    * what the callback threw; TRANSACTION_ABORTED or CONCURRENT_TRANSACTIONS, after which another try may succeed; PRODUCER_FENCED,
-   * INVALID_TRANSACTION_TIMEOUT, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, ABORTED, CLOSED, or a send's error.
+   * INVALID_TRANSACTION_TIMEOUT, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, ABORTED, CLOSED, or a send's error.
    */
   transaction<T>(callback: TransactionCallback<T>, options: TransactionOptions = {}): Promise<T> {
     return this.#transactions.run(callback, options)

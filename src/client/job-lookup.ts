@@ -1,5 +1,5 @@
 // Looks up one job of a queue for the CLI and the console, by combining two sources. The job's handle (`topic.job()`) knows its outcome and
-// its last error. `admin.queues.status()` knows its worker and its record, and is the only one that works on older clusters.
+// its last error. `admin.queues.status()` knows its worker and its record.
 import type { JobState } from '../model/queues/job-states.ts'
 import { unlessCallEnded } from './admin/admin-call.ts'
 import { JOB_STATE_TEXTS, jobName } from './admin/queues/job-text.ts'
@@ -18,7 +18,7 @@ export interface JobReport {
   /** The state from `status` or from `job`, whichever is more exact. */
   readonly state: JobState | JobStatus['state']
   readonly explanation: string
-  /** null if it is unavailable, as on an older cluster; `warning` then says why. */
+  /** null if it is unavailable; `warning` then says why. */
   readonly status: JobStatus | null
   /** null for a job without an offset: a delayed one, or an unknown id. */
   readonly job: QueueJob | null

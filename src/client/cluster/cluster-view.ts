@@ -37,7 +37,7 @@ export interface BrokerView {
   readonly isController: boolean
   /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
-  /** The broker's `broker.host`, which is by default the name of its machine. Absent if it is unknown, as for a broker before 0.6.0. */
+  /** The broker's `broker.host`, which is by default the name of its machine. Absent if it is unknown. */
   readonly host?: string | undefined
   /** A cordoned broker is assigned no new replicas. Also true for a standby, which is assigned none. */
   readonly cordoned: boolean
@@ -81,7 +81,7 @@ export interface TopicView {
   /** With the cluster-wide defaults of PRODUCER_CONFIGS. */
   readonly allConfigs: ReadonlyMap<string, string>
   readonly replication?: MetadataResponse['topics'][number]['replication']
-  /** Whether retention deletes records of the topic; undefined if the broker is too old to say. */
+  /** Whether retention deletes records of the topic. */
   readonly expiresRecords?: boolean | undefined
   /** The state of the check of its keys that an existing topic must pass before it gets a key index. */
   readonly keyCheck?: KeyCheck | undefined

@@ -29,10 +29,7 @@ export class TimerTopicCreator {
   #create(): void {
     this.#isRunning = true
     new Call(this.#context)
-      .exchange(ANY_BROKER, ({ connection, send }) => {
-        if (connection.supports(prepareTimers)) return send(prepareTimers, {})
-        throw new VltavaError('UNSUPPORTED_VERSION', 'A broker is too old for it. Upgrade all nodes.')
-      })
+      .exchange(ANY_BROKER, ({ send }) => send(prepareTimers, {}))
       .then(
         () => this.#end(null),
         (thrown: unknown) => this.#end(toVltavaError(thrown)),

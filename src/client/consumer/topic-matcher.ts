@@ -179,8 +179,6 @@ async function findUnreadable(
   timeoutMs: number,
 ): Promise<ReadonlySet<string>> {
   const unreadable = new Set<string>()
-  // Brokers without this API have no ACLs.
-  if (!connection.supports(describePermissions)) return unreadable
   for (let start = 0; start < names.length; start += PERMISSION_QUERY_RESOURCES_MAX) {
     const topics = names.slice(start, start + PERMISSION_QUERY_RESOURCES_MAX)
     const { body } = await connection.request(describePermissions, { topics, groups: [] }, { timeoutMs })

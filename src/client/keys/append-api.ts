@@ -21,10 +21,9 @@ import { requirePartitionExists } from '../cluster/start-position.ts'
 import type { Receipt } from '../common/records.ts'
 import { requireSameCluster } from '../common/token.ts'
 import { BatchReceipt } from '../producer/receipt.ts'
-import { type AppendItem, needsSendId } from './append-item.ts'
-import { requireErasureSupport } from './erasure-status.ts'
+import type { AppendItem } from './append-item.ts'
 import { byPartition, type KeyApi, type MetadataCheck, type SentCall, type Target } from './key-call.ts'
-import { jobIdsUnsupportedError, mismatchedResponseError, requireSupport } from './key-errors.ts'
+import { mismatchedResponseError } from './key-errors.ts'
 import { fetchFreshTopic, Versions, versionError } from './versions.ts'
 
 /** The receipt of the last record of an append. Its timestamp is the leader's time, and its `replicas` are empty. */
@@ -96,11 +95,7 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
 
   /** Sends the items in one request. Resolves to a function that reports each item's outcome. */
   async send(connection: Connection, calls: readonly Sent[], remainingMs: number): Promise<() => void> {
-    requireSupport(connection, append)
-    // An older broker cannot store a delayed job with an id, or an id that becomes free when its job ends. Only those items fail.
-    const unsupported = jobIdsUnsupportedError(connection)
-    const refused = new Set(unsupported && calls.filter(({ call }) => needsSendId(call)))
-    const groups = byPartition(refused.size === 0 ? calls : calls.filter((sent) => !refused.has(sent)))
+    const groups = byPartition(calls)
     const timeoutMs = Math.min(remainingMs, this.#context.settings.requestTimeoutMs)
     const request = calls[0]!.call.isErasure ? requestErasure : requestAppend
     const { body } = await request(connection, groups, timeoutMs)
@@ -111,7 +106,6 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     )
       throw mismatchedResponseError(append.name)
     return () => {
-      for (const sent of refused) sent.fail(unsupported!, 'none')
       for (const [i, { error, items }] of results.entries()) {
         const refusal = error === null ? null : fromWireError(error)
         for (const [j, sent] of groups[i]!.entries())
@@ -233,7 +227,6 @@ function requestErasure(
   groups: readonly Sent[][],
   timeoutMs: number,
 ): Promise<Response> {
-  requireErasureSupport(connection)
   const partitions = groups.map((group) =>
     toWirePartition(group, ({ call }) => ({ key: call.key!, id: call.id })),
   )

@@ -124,7 +124,7 @@ export function toAppendItem(
  * A delayed job, or one whose id is unique only until it is finished, also gets a random *send id*. Several sends can use the id of such a
  * job in turn, and the send id lets the leader tell a retry of this send from another send.
  */
-export function needsSendId({ job }: ItemOptions): boolean {
+function needsSendId({ job }: ItemOptions): boolean {
   return job !== undefined && (job.isUntilFinished || job.delay !== null)
 }
 

@@ -31,7 +31,7 @@ const REQUESTS_IN_FLIGHT_MAX = 8
 
 /**
  * After these errors, a copy counts as not erased. A topic that is gone or has no key index has no markers. And a caller without a
- * permission on the source must still be able to read its dead letters, as in earlier releases.
+ * permission on the source must still be able to read its dead letters.
  */
 const NOTHING_TO_FIND: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'UNKNOWN_TOPIC_OR_PARTITION',
@@ -111,9 +111,7 @@ export function cachingTopicLookup(known: TopicView): TopicLookup {
   }
 }
 
-/**
- * Resolves to null if there is nothing to find: after one of the errors in `NOTHING_TO_FIND`, or if the broker's release has no erasure.
- */
+/** Resolves to null if there is nothing to find, which the errors in `NOTHING_TO_FIND` mean. */
 async function queryLeader(
   call: Call,
   topic: TopicView,
@@ -121,8 +119,8 @@ async function queryLeader(
   query: ErasureQuery,
 ): Promise<ResponseOf<typeof findErasures> | null> {
   try {
-    return await call.exchange(toKnownLeader(topic, partition), async ({ connection, target, send }) =>
-      connection.supports(findErasures) ? await send(findErasures, { ...target, partition, ...query }) : null,
+    return await call.exchange(toKnownLeader(topic, partition), ({ target, send }) =>
+      send(findErasures, { ...target, partition, ...query }),
     )
   } catch (thrown) {
     const cause = toVltavaError(thrown)

@@ -2,8 +2,6 @@
 // once. The brokers remove the bytes from their files later, and the erasure is complete when all have done so.
 import { describeErasure } from '../../formats/protocol/keys/erasure-apis.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
-import type { Connection } from '../../io/net/connection.ts'
-import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { Call } from '../cluster/call.ts'
 import { fetchTopic, toLeader } from '../cluster/routes.ts'
@@ -50,19 +48,10 @@ export async function fetchErasureStatus(
   const partition = partitionForKey(query.key, (await fetchTopic(call, topic)).topic.partitions.length)
   const { offset, erasedAtMs, maxLagMs, pending } = await call.exchange(
     toLeader(topic, partition),
-    ({ connection, target, send }) => {
-      requireErasureSupport(connection)
-      return send(describeErasure, { ...target, partition, ...query })
-    },
+    ({ target, send }) => send(describeErasure, { ...target, partition, ...query }),
   )
   if (offset === null) return null
   const times =
     erasedAtMs < 0 ? { erasedAtMs: null, dueAtMs: null } : { erasedAtMs, dueAtMs: erasedAtMs + maxLagMs }
   return { complete: pending.length === 0, partition, offset, ...times, pending }
-}
-
-export function requireErasureSupport(connection: Connection): void {
-  if (connection.supports(describeErasure)) return
-  const detail = `${connection.remoteAddress} runs an older release, which cannot erase keys. Upgrade all nodes first.`
-  throw new VltavaError('UNSUPPORTED_VERSION', detail)
 }

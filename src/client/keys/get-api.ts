@@ -32,7 +32,7 @@ import {
   type SentCall,
   type Target,
 } from './key-call.ts'
-import { mismatchedResponseError, requireSupport } from './key-errors.ts'
+import { mismatchedResponseError } from './key-errors.ts'
 import { fetchFreshTopic, Versions } from './versions.ts'
 
 /** How long a follower may take beyond the request's wait, if the leader can take its place. */
@@ -137,7 +137,6 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
   }
 
   async send(connection: Connection, calls: readonly Sent[], remainingMs: number): Promise<() => void> {
-    requireSupport(connection, getKeys)
     // A caller's token gets an entry of its own, so that a bad one fails no other call.
     const groups = [
       ...byPartition(calls.filter(({ call }) => call.after === null)),
@@ -157,7 +156,6 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
       { maxWaitMs, partitions, linearizable },
       { timeoutMs },
     )
-    const unsupported = linearizable && body.linearizable !== true ? notLinearizableError(connection) : null
     const results = body.partitions
     if (
       results.length !== groups.length ||
@@ -167,10 +165,7 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     return () => {
       let position = 0
       for (const [i, result] of results.entries()) {
-        // An older broker's own error comes first, because it may only be a former leader.
-        if (unsupported !== null && result.error === null)
-          for (const sent of groups[i]!.calls) sent.fail(unsupported, 'none')
-        else this.#reportGroup(groups[i]!, result, payload.subarray(position))
+        this.#reportGroup(groups[i]!, result, payload.subarray(position))
         position += payloadBytesOf(result)
       }
     }
@@ -277,11 +272,6 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     const version = this.#versions.format(target, { offset: record.offset + 1, leaderEpoch })
     return { record, version, committed }
   }
-}
-
-function notLinearizableError({ remoteAddress }: Connection): VltavaError {
-  const detail = `${remoteAddress} runs an older release, which has no linearizable get. Upgrade all nodes first.`
-  return new VltavaError('UNSUPPORTED_VERSION', detail)
 }
 
 function isLeader({ topic, partition, broker }: Target): boolean {

@@ -1,7 +1,4 @@
 // Builds the errors of appends and gets. An error is `definite` if the call is known to have had no effect.
-import type { AnyApi } from '../../formats/protocol/api.ts'
-import { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
-import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 /** A copy with another message or `definite`, which keeps what a failed condition has found. */
@@ -24,17 +21,4 @@ export function withDefinite(error: VltavaError, definite: boolean): VltavaError
 export function mismatchedResponseError(api: string): VltavaError {
   const detail = `The response to ${api} does not match its request.`
   return new VltavaError('PROTOCOL_VIOLATION', detail, { definite: false })
-}
-
-export function requireSupport(connection: Connection, api: AnyApi): void {
-  if (connection.supports(api)) return
-  const detail = `${connection.remoteAddress} runs an older release, which has no conditions, ids or reads by key. Upgrade all nodes first.`
-  throw new VltavaError('UNSUPPORTED_VERSION', detail)
-}
-
-/** Returns null if the broker supports job ids. An older broker would silently ignore `unique` and the delay of an item. */
-export function jobIdsUnsupportedError(connection: Connection): VltavaError | null {
-  if (connection.supports(findJobs)) return null
-  const detail = `${connection.remoteAddress} runs an older release, which cannot find, cancel, delay or reuse a job by its id. Upgrade all nodes, and run "vltava cluster finalize".`
-  return new VltavaError('UNSUPPORTED_VERSION', detail)
 }

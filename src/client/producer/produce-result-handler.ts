@@ -46,8 +46,6 @@ const SPLITTABLE_TIMER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   ...SPLITTABLE_ERRORS,
   'TOPIC_AUTHORIZATION_FAILED',
   'POLICY_VIOLATION',
-  // Of the records in the timer topic, only recurring schedules need every node to be upgraded.
-  'UNSUPPORTED_VERSION',
 ])
 
 /** Errors which mean that a batch's producer id, epoch or sequence number is not what the leader expects. */

@@ -22,13 +22,10 @@ export class ProducerIds {
   readonly #onRequestDone: OnInitProducerIdDone
   /** Connections with an init-producer-id request in flight. Each leader is asked, so a hung broker blocks no other. */
   readonly #connectionsAwaitingId = new Set<Connection>()
-  /** Connections to brokers that cannot allocate producer ids until all nodes are upgraded. */
-  readonly #connectionsWithoutIdSupport = new WeakSet<Connection>()
   /** The producer id with its next unused epoch; null until an id is obtained. */
   #nextIdAndEpoch: ProducerIdAndEpoch | null = null
   #idReceivedAtMs = 0
   #hasRequestedId = false
-  #hasWarnedNoIdempotence = false
 
   constructor(
     environment: ClientEnvironment,
@@ -38,21 +35,6 @@ export class ProducerIds {
     this.#environment = environment
     this.#options = options
     this.#onRequestDone = onRequestDone
-  }
-
-  /** Whether batches on this connection are idempotent. Warns once if the broker is too old for idempotence. */
-  isIdempotentOn(connection: Connection): boolean {
-    if (!this.#options.idempotence) return false
-    if (connection.supports(initProducerId) && !this.#connectionsWithoutIdSupport.has(connection)) return true
-    if (!this.#hasWarnedNoIdempotence) {
-      this.#environment.log.warn('idempotence-unavailable', {
-        broker: connection.remoteAddress,
-        detail:
-          'The cluster has nodes of release 0.1.0. Until they are upgraded, a retry can store records twice.',
-      })
-    }
-    this.#hasWarnedNoIdempotence = true
-    return false
   }
 
   /** Allocates an unused producer epoch. Without a valid producer id, it requests one from the broker and returns null. */
@@ -74,7 +56,7 @@ export class ProducerIds {
 
   /** Requests the id before it is needed. If that fails or hangs, `nextEpoch` asks the leader. */
   requestFirstId(broker: BrokerView, connection: Connection): void {
-    if (this.needsFirstId && connection.supports(initProducerId)) this.#requestProducerId(broker, connection)
+    if (this.needsFirstId) this.#requestProducerId(broker, connection)
   }
 
   /** Forgets the producer id, so that the next call of `nextEpoch` requests a new one. */
@@ -111,10 +93,7 @@ export class ProducerIds {
       },
       (thrown: unknown) => {
         this.#connectionsAwaitingId.delete(connection)
-        const error = toVltavaError(thrown)
-        const isTooOld = error.code === 'UNSUPPORTED_VERSION'
-        if (isTooOld) this.#connectionsWithoutIdSupport.add(connection)
-        this.#onRequestDone(broker, isTooOld ? null : error)
+        this.#onRequestDone(broker, toVltavaError(thrown))
       },
     )
   }

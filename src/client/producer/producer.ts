@@ -186,7 +186,7 @@ export class Producer {
    * record later. Such records are published by due time, and not in the order of the calls.
    * @returns the receipt, or for a delayed record the id of its timer, once it is acknowledged according to `acks`
    * @throws VltavaError ABORTED, and the errors of `send` without options. For a delayed record also INVALID_RECORD if the topic does
-   * not exist or would refuse the record; POLICY_VIOLATION if the broker has too many timers; UNSUPPORTED_VERSION
+   * not exist or would refuse the record; POLICY_VIOLATION if the broker has too many timers
    */
   send<TimerId extends string = string, Given = Delayed, Fields = AnyFields>(
     record: ProducerRecord,

@@ -304,7 +304,7 @@ export class Sender {
       const idAndEpoch = transactional.currentEpoch(this.#wake)
       if (idAndEpoch === null) return false
       if (!sequence.usesEpoch(idAndEpoch)) sequence.restart(idAndEpoch, batches)
-    } else if (!this.#producerIds.isIdempotentOn(connection)) {
+    } else if (!this.#options.options.idempotence) {
       return attempts.length === 0
     } else if (attempts.length === 0) {
       const expired = sequence.expiryError(batches[0]!, nowMs)

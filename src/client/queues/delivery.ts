@@ -31,10 +31,6 @@ export interface RecordLock {
   readonly durationMs: number
   readonly deliveryCountLimit: number
   readonly hasDeadLetterTopic: boolean
-  /** Whether the leader honors the `delayMs` of a release. */
-  readonly supportsDelays: boolean
-  /** Whether the leader also honors the `BackoffOverrides`, with which a release departs from the backoff of its queue. */
-  readonly supportsBackoffOverrides: boolean
   /** Queues the delivery's acknowledgement at the broker that holds the lock. */
   readonly acknowledge: (delivery: Delivery) => void
   /** Ascending by offset. */

@@ -303,15 +303,8 @@ export class HandlerPool {
       return
     }
     // A release with `delayMs` postpones the job without counting an attempt.
-    if (delivery.lock.supportsDelays) {
-      delivery.decide({ type: 'release', error: null, cause: null, delayMs })
-      log.debug('retry-later', { group: options.group, topic, partition, offset, delayMs })
-    } else {
-      // A leader without delays would count a release as a failure. It delivers a returned record again at once, so the worker stops.
-      delivery.decide(RETURN)
-      const detail = `A handler threw RetryLater, but the leader of partition ${partition} of "${topic}" runs a release without it. The job stays in the queue. Upgrade all nodes first.`
-      fail(new VltavaError('UNSUPPORTED_VERSION', detail))
-    }
+    delivery.decide({ type: 'release', error: null, cause: null, delayMs })
+    log.debug('retry-later', { group: options.group, topic, partition, offset, delayMs })
     this.#freeSlot(delivery)
   }
 
@@ -356,14 +349,11 @@ export class HandlerPool {
       backoffMaxMs,
       retryAfterMs,
     })
-    const warn = (detail: string): void => client.warnings.warn('job-retry-limited', record.topic, detail)
     if (attempts !== undefined && attempts > lock.deliveryCountLimit)
-      warn(
+      client.warnings.warn(
+        'job-retry-limited',
+        record.topic,
         `A job has ${attempts} attempts, but queue ${options.group} allows ${lock.deliveryCountLimit}. Raise retry.attempts of its workers. If the queue's policy is pinned, workers cannot change it, so run: vltava queue pin --attempts ${attempts} ${operand(shellQuote(options.group))}`,
-      )
-    if (!lock.supportsBackoffOverrides && (backoffMs ?? backoffMaxMs ?? retryAfterMs) !== undefined)
-      warn(
-        "The leader runs an older release, which uses the queue's backoff for every job. Upgrade all nodes.",
       )
     this.#wakeAfterIo()
     const finalAction = lock.hasDeadLetterTopic ? 'dead-letter' : 'discard'

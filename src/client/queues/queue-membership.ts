@@ -7,12 +7,12 @@ import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled
 import { leaveQueue, queueHeartbeat } from '../../formats/protocol/queues/queue-membership.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import type { CoordinatorPosition } from '../../model/coordinator-position.ts'
-import { VltavaError } from '../../model/errors.ts'
+import type { VltavaError } from '../../model/errors.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
 import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
 import { nextRetryState, type RetryState } from '../groups/group-context.ts'
-import { PolicyChecks } from './policy-checks.ts'
-import type { QueueContext, QueueMember, QueueSubscription } from './queue-context.ts'
+import { PolicyConflicts } from './policy-conflicts.ts'
+import type { QueueContext, QueueMember } from './queue-context.ts'
 
 /** How long the coordinator may take to learn of a dead-letter topic that the worker has just created. */
 const DEAD_LETTER_TOPIC_WAIT_MS = 5_000
@@ -21,14 +21,7 @@ export class QueueMembership {
   readonly member: QueueMember
   readonly #context: QueueContext
   readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof queueHeartbeat>>
-  /** Warns if the queue uses other options than this worker has requested, and throws if the coordinator is too old for an option. */
-  readonly #policyChecks: PolicyChecks
-  /**
-   * The topics for the next heartbeat. A topic can have a dead-letter topic of its own, in place of the one in the queue's options. An
-   * older coordinator would ignore that, and store the wrong one. So the first heartbeat leaves such topics out. Its response shows whether
-   * the coordinator is that old, and the second heartbeat has all topics.
-   */
-  #topics: readonly QueueSubscription[]
+  readonly #policyConflicts: PolicyConflicts
   #isStarted = false
   #hasJoined = false
   /**
@@ -43,8 +36,7 @@ export class QueueMembership {
   constructor(context: QueueContext, onJobsCancelled: (jobs: CancelledJobs) => void) {
     const { client, options } = context
     this.#context = context
-    this.#topics = options.topics.filter(({ deadLetterTopic }) => deadLetterTopic === undefined)
-    this.#policyChecks = new PolicyChecks(context)
+    this.#policyConflicts = new PolicyConflicts(context)
     this.#heartbeats = new HeartbeatLoop(client, options.group, {
       timeoutMs: () => COORDINATOR_TIMEOUT_MS,
       hasJoined: () => this.#hasJoined,
@@ -58,7 +50,7 @@ export class QueueMembership {
   }
 
   /**
-   * Whether the coordinator has confirmed a heartbeat with all topics. It stays true while later heartbeats fail, because the partition
+   * Whether the coordinator has confirmed a heartbeat. It stays true while later heartbeats fail, because the partition
    * leaders hand out and lock jobs without checking membership.
    */
   get hasJoined(): boolean {
@@ -88,12 +80,12 @@ export class QueueMembership {
 
   async #heartbeat(connection: Connection, timeoutMs: number): Promise<ResponseOf<typeof queueHeartbeat>> {
     const { client, options } = this.#context
-    if (!connection.supports(queueHeartbeat)) {
-      const detail = `The broker at ${connection.remoteAddress} runs a release without queues. Upgrade all nodes first.`
-      throw new VltavaError('UNSUPPORTED_VERSION', detail)
-    }
     const { groupOptions } = options
-    const topics = this.#topics.map(({ topic, from, deadLetterTopic }) => ({ topic, from, deadLetterTopic }))
+    const topics = options.topics.map(({ topic, from, deadLetterTopic }) => ({
+      topic,
+      from,
+      deadLetterTopic,
+    }))
     const request = {
       ...this.member,
       clientId: client.settings.clientId,
@@ -104,21 +96,14 @@ export class QueueMembership {
     return (await connection.request(queueHeartbeat, request, { timeoutMs })).body
   }
 
-  #handleResponse({
-    conflicts,
-    supportsBurst,
-    coordinatorPosition,
-  }: ResponseOf<typeof queueHeartbeat>): void {
-    this.#policyChecks.check(conflicts, supportsBurst)
+  #handleResponse({ conflicts = [], coordinatorPosition }: ResponseOf<typeof queueHeartbeat>): void {
+    for (const conflict of conflicts) this.#policyConflicts.warnOnce(conflict)
     // Update `#joinedAt` if this heartbeat may have created the subscription: at the join, after a forced recovery, or after failed
     // heartbeats, during which the queue may have been deleted.
     const mayHaveSubscribed = !this.#hasJoined || this.#retryState !== null
     if (mayHaveSubscribed || this.#joinedAt?.recoveryCount !== coordinatorPosition?.recoveryCount)
       this.#joinedAt = coordinatorPosition
-    const { topics } = this.#context.options
-    this.#hasJoined = this.#topics.length === topics.length
-    this.#topics = topics
-    if (!this.#hasJoined) this.heartbeatNow()
+    this.#hasJoined = true
     this.#retryState = null
     this.#topicMissingSinceMs = null
     this.#context.wake()

@@ -579,7 +579,6 @@ export class ShareFetcher {
     const { session } = leader
     const { target, maxWaitMs, sentAtMs } = fetch
     const failed = new Set<QueuePartition>()
-    const { supportsDelays = false } = body
     let position = 0
     let recordCount = 0
     for (const result of body.partitions) {
@@ -597,7 +596,6 @@ export class ShareFetcher {
           batches,
           sentAtMs,
           nowMs,
-          supportsDelays,
           isOvertaken,
         })
         recordCount += deliveries.length

@@ -4,7 +4,6 @@
 
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
-import { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
 import { closeShareSession, shareAcknowledge } from '../../formats/protocol/queues/share-fetch.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -28,7 +27,7 @@ export interface ShareSessionParts {
   readonly earlyCancellations: EarlyCancellations
 }
 
-interface Fetched extends Pick<RecordLock, 'supportsDelays'> {
+interface Fetched {
   readonly batches: Uint8Array
   readonly sentAtMs: number
   readonly nowMs: number
@@ -67,7 +66,7 @@ export class ShareSession {
   hold(
     partition: QueuePartition,
     response: PartitionResponse,
-    { batches, sentAtMs, nowMs, supportsDelays, isOvertaken }: Fetched,
+    { batches, sentAtMs, nowMs, isOvertaken }: Fetched,
   ): readonly Delivery[] {
     const { lockId, lockDurationMs: durationMs, deliveryCountLimit, hasDeadLetterTopic, acquired } = response
     // The lock began at some time between the fetch and now. After a long poll or a blocked event loop, it may have expired already.
@@ -78,9 +77,6 @@ export class ShareSession {
       durationMs,
       deliveryCountLimit,
       hasDeadLetterTopic,
-      supportsDelays,
-      // Whether the leader honors a job's own backoff. The API `findJobs` is used here only to recognize a broker that is new enough.
-      supportsBackoffOverrides: this.connection.supports(findJobs),
       acknowledge: this.#acknowledge,
       deliveries: [],
       heldCount: 0,

@@ -75,11 +75,6 @@ export class ReaderConnection implements RequestChannel {
       if (!this.isOpen)
         throw new VltavaError('CONNECTION_FAILED', `The connection to ${remoteAddress} is closed.`)
       const version = Math.min(api.version, this.remoteVersions.get(api.key) ?? api.version)
-      if (version < (api.minVersion?.(body) ?? 0))
-        throw new VltavaError(
-          'UNSUPPORTED_VERSION',
-          `${remoteAddress} runs an older release. Upgrade all nodes first.`,
-        )
       const correlationId = this.#send(api.key, version, api.request.encode(body))
       const timer = this.#clock.setTimer(timeoutMs, () => {
         const detail = `${remoteAddress} did not respond to ${api.name} within ${timeoutMs} ms.`

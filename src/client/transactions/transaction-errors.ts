@@ -20,11 +20,8 @@ export function notCommittedError(cause: VltavaError): VltavaError {
   if (cause.code === 'TRANSACTION_ABORTED' || cause.code === 'ABORTED') return cause
   const retriable = cause.retriable || CURED_BY_NEW_EPOCH.has(cause.code)
   const code = retriable && cause.code !== 'BOOTSTRAP_UNREACHABLE' ? 'TRANSACTION_ABORTED' : cause.code
-  const summary =
-    cause.code === 'UNSUPPORTED_VERSION'
-      ? 'The cluster does not support transactions yet. Upgrade all of its nodes.'
-      : 'The transaction was aborted, so none of its writes count.'
-  return new VltavaError(code, `${summary} Cause: ${cause.message}`, { cause, retriable, definite: true })
+  const detail = `The transaction was aborted, so none of its writes count. Cause: ${cause.message}`
+  return new VltavaError(code, detail, { cause, retriable, definite: true })
 }
 
 export function outcomeUnknownError(transactionalId: string, reason: string, cause: unknown): VltavaError {

@@ -70,8 +70,7 @@ export class TransactionPool {
       producer.producerWith(options.producer)
       await producer.begin(options.timeoutMs)
     } catch (thrown) {
-      const error = toVltavaError(thrown)
-      throw error.code === 'UNSUPPORTED_VERSION' ? notCommittedError(error) : error
+      throw toVltavaError(thrown)
     } finally {
       this.#giveBack(producer, options)
     }

@@ -69,21 +69,10 @@ export function toScheduleError(thrown: unknown, id: string): VltavaError {
   const cause = toVltavaError(thrown)
   const problem = /Record \d+ of the batch (.*)/s.exec(cause.message)?.[1]
   if (problem === undefined) return cause
-  const details = { cause, definite: cause.definite }
-  if (problem.startsWith(`has the unknown header "${TIMER_HEADERS.unique}"`))
-    return new VltavaError(
-      'UNSUPPORTED_VERSION',
-      'skipIfUnfinished needs a release newer than 0.4.0. Upgrade all nodes.',
-      details,
-    )
-  // An older leader does not know the headers of a schedule, and finds no other due time.
-  return problem.startsWith('has no due time')
-    ? new VltavaError(
-        'UNSUPPORTED_VERSION',
-        'Schedules need a release newer than 0.3.0. Upgrade all nodes.',
-        details,
-      )
-    : new VltavaError(cause.code, `The schedule ${showValue(id)} ${problem}`, details)
+  return new VltavaError(cause.code, `The schedule ${showValue(id)} ${problem}`, {
+    cause,
+    definite: cause.definite,
+  })
 }
 
 function toDueHeaders(options: ScheduleOptions<unknown>): ProducerHeader[] {

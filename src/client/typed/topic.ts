@@ -356,7 +356,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * and those of one key keep their order. It needs the key index, except with `ifEndOffset` and no `id`.
    * @returns the receipt, once all in-sync replicas have the records
    * @throws VltavaError CONDITION_FAILED, with `currentVersion` or `endOffset`; KEY_INDEX_REQUIRED; INVALID_TOKEN or TOKEN_TRUNCATED
-   * for a version that is not from this log; INVALID_VALUE, INVALID_ARGUMENT, BUFFER_FULL, UNSUPPORTED_VERSION, ABORTED, CLOSED, or
+   * for a version that is not from this log; INVALID_VALUE, INVALID_ARGUMENT, BUFFER_FULL, ABORTED, CLOSED, or
    * the last error after `timeout`. The records may be stored unless the error is `definite`.
    */
   append(
@@ -371,7 +371,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * Permanently erases all records that a key has so far. Reads by key stop returning them at once, and their bytes leave the
    * brokers within `log.cleaner.erase.max.lag.ms`, a day by default. It needs a key index, and the `delete` permission.
    * @returns the receipt of the marker that stays in the log, which is a tombstone with the key
-   * @throws VltavaError KEY_INDEX_REQUIRED, TOPIC_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION until an upgrade is finalized,
+   * @throws VltavaError KEY_INDEX_REQUIRED, TOPIC_AUTHORIZATION_FAILED,
    * INVALID_ARGUMENT, BUFFER_FULL, ABORTED, CLOSED, or the last error after `timeout`
    */
   erase(key: KeyInput, options: EraseOptions = {}): Promise<AppendReceipt> {
@@ -381,7 +381,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   /**
    * Checks with every broker whether the bytes of the key's latest erasure are gone. It needs the `delete` permission.
    * @returns null if the log has no erasure of the key
-   * @throws VltavaError KEY_INDEX_REQUIRED, TOPIC_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, INVALID_ARGUMENT, ABORTED, CLOSED, or
+   * @throws VltavaError KEY_INDEX_REQUIRED, TOPIC_AUTHORIZATION_FAILED, INVALID_ARGUMENT, ABORTED, CLOSED, or
    * the last error after `timeout`
    */
   erasureStatus(key: KeyInput, options: ErasureStatusOptions = {}): Promise<ErasureStatus | null> {
@@ -393,7 +393,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * For another client's write, pass its token as `after`, or set `linearizable`.
    * @returns null if the key has no record, or its latest is a tombstone
    * @throws VltavaError KEY_INDEX_REQUIRED, DECODE_FAILED, REPLICA_BEHIND, INVALID_TOKEN, TOKEN_TRUNCATED, INVALID_ARGUMENT,
-   * BUFFER_FULL, UNSUPPORTED_VERSION, ABORTED, CLOSED, or the last error after `timeout`
+   * BUFFER_FULL, ABORTED, CLOSED, or the last error after `timeout`
    */
   get(key: KeyInput, options: GetOptions = {}): Promise<VersionedRecord<NonNullable<Value>, Key> | null> {
     return this.#keys.get(key, options) as Promise<VersionedRecord<NonNullable<Value>, Key> | null>
@@ -426,8 +426,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   /**
    * Makes the cluster publish the value again and again, by a cron pattern or at an interval, until `cancelTimer(id)`. It replaces
    * the topic's timer with this id without losing or repeating a run, so a service can call it at each start.
-   * @throws VltavaError INVALID_RECORD for an invalid or impossible pattern, or an unknown time zone; UNSUPPORTED_VERSION if a node
-   * is too old; otherwise as a delayed `send` does
+   * @throws VltavaError INVALID_RECORD for an invalid or impossible pattern, or an unknown time zone; otherwise as
+   * a delayed `send` does
    */
   schedule(
     id: string,

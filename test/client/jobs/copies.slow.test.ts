@@ -1,8 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { LeaderRole } from '../../../src/broker/partition/leader-role.ts'
-import { findJobCopies } from '../../../src/formats/protocol/queues/queue-jobs.ts'
 import { PermanentError } from '../../../src/index.ts'
-import { Connection } from '../../../src/io/net/connection.ts'
 import { expectError, queue, run } from './stage.ts'
 
 const source = { topic: 'jobs', group: queue }
@@ -29,18 +27,9 @@ function countReads(): () => number {
   }
 }
 
-function hideSearchApi(): void {
-  const supports = Reflect.get(Connection.prototype, 'supports')
-  const spy = vi.spyOn(Connection.prototype, 'supports').mockImplementation(function (this: Connection, api) {
-    return api.key !== findJobCopies.key && supports.call(this, api)
-  })
-  onTestFinished(() => spy.mockRestore())
-}
-
 describe('the dead letter and the replays of one job', () => {
-  it.each(['current', 'older'])('among those of many others, at %s leaders -> they are found', (leaders) =>
+  it('among those of many others -> they are found', () =>
     run(async ({ client, jobs, results, job, until, reaches }) => {
-      if (leaders === 'older') hideSearchApi()
       const readBytes = countReads()
       let runs = 0
       const worker = jobs.work(
@@ -78,10 +67,9 @@ describe('the dead letter and the replays of one job', () => {
         await call()
         readBytes()
         await call()
-        if (leaders === 'current') expect(readBytes()).toBeLessThan((OTHER_JOBS * PADDING.length) / 2)
+        expect(readBytes()).toBeLessThan((OTHER_JOBS * PADDING.length) / 2)
       }
-    }),
-  )
+    }))
 
   it('a replay is aborted, and one of another queue succeeds -> the job stays failed', () =>
     run(async ({ client, jobs, job, handler, reaches }) => {

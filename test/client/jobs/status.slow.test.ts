@@ -126,24 +126,6 @@ describe('the status of a job', () => {
         await expectError(jobs.send('a', options as never), 'INVALID_ARGUMENT')
     }))
 
-  it('an upgrade is not finalized -> everything new is refused, and plain ids work', () =>
-    run(
-      async ({ client, jobs, job, handler }) => {
-        await jobs.work(queue, handler).ready()
-        await Promise.all([
-          jobs.send('a', { id: 'plain' }),
-          ...[
-            jobs.send('a', { id: 'a', unique }),
-            jobs.send('a', { id: 'b', delay: '1m' }),
-            job('plain').cancel(),
-            jobs.schedule('s', 'a', { every: '1s', skipIfUnfinished: true }),
-          ].map((call) => expectError(call, 'UNSUPPORTED_VERSION', 'cluster finalize')),
-        ])
-        await expectError(client.admin.queues.purge(queue), 'UNSUPPORTED_VERSION', 'cluster finalize')
-      },
-      { settings: { 'auto.finalize': 'never' } },
-    ))
-
   it("a page with a key's token -> follows earlier and later jobs of its user, and nothing else", () =>
     run(
       async ({ sim, client, jobs, results, job, handler, until }) => {

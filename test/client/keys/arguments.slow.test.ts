@@ -77,40 +77,6 @@ describe('an id or a condition is never ignored', () => {
       expect(await call).toMatchObject({ code: 'KEY_INDEX_REQUIRED', definite: true })
   })
 
-  it('KEY-16: an older broker -> a definite error with the remedy, and no plain send instead', async () => {
-    const spy = vi
-      .spyOn(Connection.prototype, 'supports')
-      .mockImplementation(({ name }) => name !== 'append' && name !== 'get-keys')
-    onTestFinished(() => spy.mockRestore())
-    for (const call of [
-      t.append('a', [1], { ifEndOffset: 0 }),
-      t.send(1, { id: 'i' }),
-      t.get('a'),
-      t.update('a', increment),
-    ].map(errorOf))
-      expect(await call).toMatchObject({
-        code: 'UNSUPPORTED_VERSION',
-        definite: true,
-        message: expect.stringContaining('Upgrade'),
-      })
-    expect(await storedValues(t)).toEqual([])
-  })
-
-  it('a broker of 0.4.0 -> it gets no job whose options it would ignore', async () => {
-    const spy = vi
-      .spyOn(Connection.prototype, 'supports')
-      .mockImplementation(({ name }) => name !== 'find-jobs')
-    onTestFinished(() => spy.mockRestore())
-    const calls = [
-      t.send(1, { id: 'i', unique: 'until-finished' }),
-      t.send(1, { id: 'j', delay: 0 }),
-      t.job({ queue: 'q', id: 'i' }).cancel(),
-    ]
-    for (const call of calls.map(errorOf))
-      expect(await call).toMatchObject({ code: 'UNSUPPORTED_VERSION', definite: true })
-    expect(await storedValues(t)).toEqual([])
-  })
-
   it('an empty version, or a partition that does not exist -> refused', async () => {
     expect(await failureOf(t.append('a', [1], { ifVersion: '' }))).toMatch(/^INVALID_TOKEN/)
     expect(await failureOf(t.append(null, [1], { partition: 2 }))).toMatch(/^UNKNOWN_TOPIC_OR_PARTITION/)

@@ -97,13 +97,6 @@ describe('a leader that was not replaced', () => {
         return sleep(10_000)
       },
     ],
-    [
-      'the followers run an older release',
-      () =>
-        tap(confirmLeader).next.push(
-          ...range(20).map(() => () => Promise.reject(new VltavaError('UNSUPPORTED_VERSION'))),
-        ),
-    ],
   ])('%s -> confirmed', (_, fault) =>
     playKeys({}, async (stage) => {
       const topic = await clientOfLeader(stage)
@@ -142,17 +135,6 @@ describe('a leader that was not replaced', () => {
       expect(requests.flatMap(({ partitions }) => partitions)).toHaveLength(12 * 2)
       // Each of four brokers has three peers.
       expect(requests.length).toBeLessThanOrEqual(4 * 3)
-    }))
-
-  it('KEY-16: it runs an older release -> no linearizable get, and update refuses as before', () =>
-    playKeys({}, async ({ numbers }) => {
-      const { next } = tap(getKeys)
-      for (const _ of range(9))
-        next.push((send) =>
-          send().then((response) => ({ ...response, body: { partitions: response.body.partitions } })),
-        )
-      expect(await errorOf(numbers.get('a', LINEARIZABLE))).toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-      await expect(numbers.update('a', pay)).rejects.toBe(INSUFFICIENT)
     }))
 
   it('KEY-08: a transaction writes the key again and commits during the lookup -> never its first value', () =>

@@ -133,19 +133,6 @@ describe('producer: idempotence', () => {
     expect(stored()).toEqual(['a', 'b', 'other', 'c'])
   })
 
-  it('a broker that is too old for ids -> one batch in flight, without numbers, and one warning', async () => {
-    const { cluster, broker, clock, send, stamps, warnings, appendSilently } = await setUp()
-    for (const one of cluster.brokers.values())
-      one.onInitProducerId = () => Promise.reject(new VltavaError('UNSUPPORTED_VERSION'))
-    send('a')
-    await clock.run(100)
-    broker.onProduce = appendSilently
-    for (const value of ['b', 'c']) send(value)
-    await clock.run(100)
-    expect(stamps()).toEqual(['none', 'none'])
-    expect(warnings().match(/idempotence-unavailable/g)).toHaveLength(1)
-  })
-
   it('two leaders give an id, one of them late -> the producer keeps the first', async () => {
     const { cluster, producer, clock, send, stamps, refuseOnce } = await setUp()
     cluster.addTopic('refunds', [2])

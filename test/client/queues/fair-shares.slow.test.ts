@@ -121,23 +121,6 @@ describe('rateLimit.burst', () => {
       expect(conflicts?.[0]).toMatchObject({ option: 'rateLimit', requested: '1000/86400000ms burst 20' })
     }),
   )
-
-  it('an upgrade that is not finalized -> what 0.4.0 would ignore is refused until it is', async () => {
-    const settings = { 'auto.finalize': 'never', 'offsets.topic.num.partitions': 1 }
-    await simulate({ seed: 1, brokers: 1, faults: [], settings, topics: [{ name: 'a' }] }, async (sim) => {
-      const client = sim.client()
-      const start = () => client.topic('a', { value: text() }).work('g', () => {}, DAILY)
-      const set = (rate: string) =>
-        client.admin.groups.alterConfigs({ group: 'g', set: { 'share.rate.limit': rate } })
-      const refusal = { code: 'UNSUPPORTED_VERSION', message: expect.stringContaining('cluster finalize') }
-      expect(await errorOf(start().done)).toMatchObject(refusal)
-      for (const rate of ['10/1s burst 5', '1,000/s']) expect(await errorOf(set(rate))).toMatchObject(refusal)
-      await set('10/1h 30m')
-      await client.admin.cluster.finalize()
-      await start().ready()
-      await set('10/1s burst 5')
-    })
-  })
 })
 
 describe('setConcurrency', () => {

@@ -141,31 +141,25 @@ describe('client.work()', () => {
     )
   })
 
-  async function scripted(isOlder: boolean) {
+  async function scripted() {
     const queue = await scriptedQueue()
     const { client, cluster } = queue.harness
     cluster.addTopic('bulk', [2])
-    queue.isOlder = isOlder
-    const done = watch(client.work(topicsOf(client, ['jobs', 'bulk']), 'senders', () => {}).done)
+    watch(client.work(topicsOf(client, ['jobs', 'bulk']), 'senders', () => {}).done)
     await queue.run(6_000)
     const heartbeats = queue.heartbeats.map(({ topics }) =>
       topics.map((one) => one.deadLetterTopic ?? '-').join(' '),
     )
-    return { queue, done, heartbeats }
+    return { queue, heartbeats }
   }
 
-  it('an older coordinator -> stops before it can store the wrong dead-letter topic', async () => {
-    const { done, heartbeats } = await scripted(true)
-    expect([done.error.code, heartbeats]).toEqual(['UNSUPPORTED_VERSION', ['- -']])
-  })
-
-  it('later heartbeats -> name every dead-letter topic, because each may be a rejoin', async () => {
-    const { heartbeats } = await scripted(false)
-    expect(heartbeats.slice(1)).toEqual(Array(2).fill('- - dlq.bulk.senders dlq.bulk.senders'))
+  it('all heartbeats -> name every dead-letter topic, because each may be a rejoin', async () => {
+    const { heartbeats } = await scripted()
+    expect(heartbeats).toEqual(Array(2).fill('- - dlq.bulk.senders dlq.bulk.senders'))
   })
 
   it('JOB-23: the leader of the urgent topic does not respond -> the other topic gets the slot', async () => {
-    const { queue } = await scripted(false)
+    const { queue } = await scripted()
     expect(queue.pending).toContain('broker 2: 1')
   })
 

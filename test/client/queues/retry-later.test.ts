@@ -45,17 +45,6 @@ describe('RetryLater', () => {
     expect(queue.failures).toMatchObject([{ action: 'lock-lost' }])
   })
 
-  it('an older leader -> the job is returned uncounted, the others finish, and the worker stops', async () => {
-    const queue = await scriptedQueue()
-    queue.isOlder = true
-    await queue.startWith(2)
-    queue.jobs.get(0)!.fail(new RetryLater('5s'))
-    await queue.run()
-    await queue.finish(1)
-    expect(queue.acknowledgements.map(({ type }) => type)).toEqual(['return', 'accept'])
-    expect(queue.done.error.code).toBe('UNSUPPORTED_VERSION')
-  })
-
   it(
     'on the only attempt -> the job comes back after each delay, as the same attempt',
     staged({}, async (stage, sim) => {

@@ -58,8 +58,6 @@ export class ScriptedQueue {
   readonly outcomes: string[] = []
   onAcknowledge: (one: Acknowledgement) => ErrorName | null | Promise<ErrorName | null> = () => null
   heartbeatError: ErrorName | null = null
-  /** Whether the brokers run a release without job controls. */
-  isOlder = false
   conflicts: readonly QueuePolicyConflict[] = []
   worker!: QueueWorker
   done!: Watched<void>
@@ -133,7 +131,7 @@ export class ScriptedQueue {
     router.handle(queueHeartbeat, ({ body }) => {
       this.heartbeats.push(body)
       if (this.heartbeatError !== null) throw new VltavaError(this.heartbeatError)
-      return { body: { heartbeatIntervalMs: 5_000, conflicts: this.isOlder ? undefined : this.conflicts } }
+      return { body: { heartbeatIntervalMs: 5_000, conflicts: this.conflicts } }
     })
     for (const api of [leaveQueue, closeShareSession])
       router.handle(api, () => {
@@ -177,9 +175,8 @@ export class ScriptedQueue {
       acquired: count === 0 ? [] : [{ firstOffset, lastOffset: firstOffset + count - 1, deliveryCount }],
       batchesBytes: batches[0]?.length ?? 0,
     }
-    const supportsDelays = this.isOlder ? undefined : true
     return {
-      body: { partitions: count > 0 || error ? [partition] : [], hasMore, supportsDelays },
+      body: { partitions: count > 0 || error ? [partition] : [], hasMore },
       payload: batches,
     }
   }

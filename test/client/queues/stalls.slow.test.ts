@@ -106,7 +106,7 @@ it.each<[string, Fault, RegExp, RegExp, string]>([
     })(),
 )
 
-it('an older broker has records, and sends none -> stalled until one arrives', async () => {
+it('a broker has records, and sends none -> stalled until one arrives', async () => {
   const queue = await scriptedQueue()
   await queue.start({ onStalled: () => Promise.reject(new Error('no')) })
   for (let i = 0; i < 5; i++) {

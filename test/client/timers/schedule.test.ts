@@ -88,31 +88,6 @@ describe('topic.schedule', () => {
       ])
     }))
 
-  it('an older node -> refused, but the delayed records of its batch are stored', () => {
-    const refusal = new VltavaError('UNSUPPORTED_VERSION', 'Upgrade node 3.')
-    const gate = vi.spyOn(VersionGate.prototype, 'open').mockRejectedValue(refusal)
-    onTestFinished(() => gate.mockRestore())
-    return staged({ settings }, async ({ client }) => {
-      const topic = client.topic('refunds', { value: text() })
-      const results = await Promise.allSettled([
-        topic.send('v', { delay: '1h', timerId: 's' }),
-        topic.schedule('s', 'v', { every: '1h' }),
-      ])
-      expect(results).toMatchObject([
-        { value: 's' },
-        { reason: error('UNSUPPORTED_VERSION', 'Upgrade node 3.') },
-      ])
-      expect((await topic.listTimers({ schedulesOnly: true, timerId: 's' })).timers).toEqual([])
-    })
-  })
-
-  it('the refusal by a leader of 0.3.0 -> UNSUPPORTED_VERSION', () => {
-    const message = 'Record 0 of the batch has no due time. Add the header vltava-deliver-at or vltava-delay.'
-    expect(toScheduleError(new VltavaError('INVALID_RECORD', message), 's')).toMatchObject(
-      error('UNSUPPORTED_VERSION', 'Upgrade all nodes'),
-    )
-  })
-
   it('JOB-14: its creator loses the ACL -> it runs on and names that principal, who can no longer change it', async () => {
     await using cluster = await startCluster({
       brokers: 1,

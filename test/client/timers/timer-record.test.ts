@@ -97,18 +97,4 @@ describe('delayed sends that the client refuses', () => {
     expect(harness.cluster.broker(1).calls).toEqual([])
     await expectCleanClose(harness)
   })
-
-  it('a cluster without timers -> UNSUPPORTED_VERSION for a send, and no timers to list', async () => {
-    const harness = await makeHarness({ brokers: 1 })
-    const topic = topicOf(harness.client)
-    const [sent, listed] = [watch(topic.send('v', { delay })), watch(topic.listTimers())]
-    await harness.clock.run(1_000)
-    expect(sent.error).toMatchObject({
-      code: 'UNSUPPORTED_VERSION',
-      definite: true,
-      message: expect.stringContaining('Delayed delivery is not available'),
-    })
-    expect(listed.value).toEqual({ timers: [], hasMore: false })
-    await expectCleanClose(harness)
-  })
 })

@@ -199,12 +199,12 @@ describe('failed commits', () => {
       )
       await stage.fill(1)
       new Requests().once('find-transaction-coordinator', () =>
-        Promise.reject(new VltavaError('UNSUPPORTED_VERSION')),
+        Promise.reject(new VltavaError('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')),
       )
       let handled = 0
       const worker = start(stage.client, () => handled++)
       expect(await Promise.all([worker.ready(), worker.done].map(errorOf))).toMatchObject(
-        Array(2).fill({ code: 'UNSUPPORTED_VERSION' }),
+        Array(2).fill({ code: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED' }),
       )
       expect(handled).toBe(0)
     }),

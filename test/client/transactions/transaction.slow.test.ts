@@ -429,13 +429,6 @@ it(
     ]
     for (const [call, code, message] of cases)
       expect(await errorOf(call(client))).toMatchObject({ code, message: expect.stringMatching(message) })
-    new Requests().once('find-transaction-coordinator', () =>
-      Promise.reject(new VltavaError('UNSUPPORTED_VERSION')),
-    )
-    expect(await errorOf(sim.client().transaction(sending('x')))).toMatchObject({
-      code: 'UNSUPPORTED_VERSION',
-      message: expect.stringContaining('Upgrade all'),
-    })
     expect(await valuesOf(client, 'refunds', 'read_uncommitted')).toEqual([])
   }),
 )

@@ -1,13 +1,9 @@
 // Finds the copies of one failed job: its dead letter, and its "replays", which are the records that a replay of that dead letter has put
 // into the queue's retry topic. The leaders of those topics do the search, so that the client's cost does not grow with the failures of
-// other jobs. The client reads a log itself only if its leader runs an older release.
+// other jobs.
 import { findJobCopies } from '../../../formats/protocol/queues/queue-jobs.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
-import {
-  type DeadLetterInfo,
-  parseDeadLetter,
-  retryTopicName,
-} from '../../../model/queues/dead-letter-format.ts'
+import { type DeadLetterInfo, retryTopicName } from '../../../model/queues/dead-letter-format.ts'
 import { jobName } from '../../admin/queues/job-text.ts'
 import type { JobAddress } from '../../admin/queues/job-types.ts'
 import { Call } from '../../cluster/call.ts'
@@ -21,7 +17,7 @@ import {
   TRANSACTION_WAIT_MS,
 } from '../../dead-letters/letter-scan.ts'
 import { incompleteReadError } from '../../reads/transaction-wait.ts'
-import { type JobSearch, scanTopic } from './job-scan.ts'
+import type { JobSearch } from './job-scan.ts'
 
 type TimedAddress = JobAddress & { readonly timestampMs: number }
 
@@ -44,10 +40,9 @@ export async function findLetter(
     const { partition, committedOffset, logStartOffset, endOffset } = scanned
     const whole = { topic, partition, from: Math.max(committedOffset, logStartOffset), to: endOffset }
     const copies = await fetchCopies(call, search.queue, job, whole)
-    // Read only the offsets that the leader has found, or the whole range if it is too old to search. The scan tells whether a letter is
-    // still pending.
-    for (const range of copies?.map(({ offset }) => ({ from: offset, to: offset + 1 })) ?? [whole])
-      for await (const { letters } of scan.pages(scanned, range)) {
+    // Read only the offsets that the leader has found. The scan tells whether a letter is still pending.
+    for (const { offset } of copies)
+      for await (const { letters } of scan.pages(scanned, { from: offset, to: offset + 1 })) {
         const letter = letters.find(
           ({ source, isPending }) => isPending && isCopyOf(source, search.queue, job),
         )
@@ -68,44 +63,30 @@ export async function findReplays(search: JobSearch, job: TimedAddress): Promise
       fetchCopies(call, search.queue, job, { topic, partition, from, to }),
     ),
   )
-  const replays = found.every((copies) => copies !== null)
-    ? found.flat()
-    : await readReplays(search, job, topic)
-  return replays.toSorted((a, b) => a.timestampMs - b.timestampMs)
+  return found.flat().toSorted((a, b) => a.timestampMs - b.timestampMs)
 }
 
-async function readReplays(search: JobSearch, job: TimedAddress, topic: string): Promise<TimedAddress[]> {
-  const replays: TimedAddress[] = []
-  for await (const { raw, partition, offset, timestampMs } of scanTopic(search, topic, 'beginning'))
-    if (isCopyOf(parseDeadLetter(raw), search.queue, job))
-      replays.push({ topic, partition, offset, timestampMs })
-  return replays
-}
-
-/** Returns null if the leader is too old to search. */
 async function fetchCopies(
   { context, abort }: DeadLetterCall,
   groupId: string,
   job: TimedAddress,
   { topic, partition, from, to }: SearchedRange,
-): Promise<TimedAddress[] | null> {
+): Promise<TimedAddress[]> {
   const copies: TimedAddress[] = []
   for (let fromOffset = from; fromOffset < to; ) {
     const request = { groupId, partition, job, fromOffset, endOffset: to }
     const page = await new Call(context, undefined, abort).exchange(
       toLeader(topic, partition),
-      async ({ connection, send, target: { topicId } }) =>
-        connection.supports(findJobCopies) ? await send(findJobCopies, { ...request, topicId }) : null,
+      ({ send, target: { topicId } }) => send(findJobCopies, { ...request, topicId }),
     )
-    if (page === null) return null
     copies.push(...page.copies.map((copy) => ({ topic, partition, ...copy })))
     fromOffset = page.nextOffset
   }
   return copies
 }
 
-function isCopyOf(source: DeadLetterInfo | null, queue: string, job: TimedAddress): boolean {
-  return source?.group === queue && source.timestampMs === job.timestampMs && jobName(source) === jobName(job)
+function isCopyOf(source: DeadLetterInfo, queue: string, job: TimedAddress): boolean {
+  return source.group === queue && source.timestampMs === job.timestampMs && jobName(source) === jobName(job)
 }
 
 function toDeadLetterCall({ client: { context, admin, read }, signal }: JobSearch): DeadLetterCall {

@@ -57,7 +57,7 @@ interface JobRequest {
 /** A result that was read. It is wrapped in an object, because the result itself can be null. */
 interface Found {
   readonly value: unknown
-  /** How the job was sent with its id: `plain` or `until-finished`. Undefined without an id, or from a worker of an older release. */
+  /** How the job was sent with its id: `plain` or `until-finished`. Undefined without an id, or if the result has no such mark. */
   readonly idKind: string | undefined
 }
 
@@ -99,7 +99,7 @@ export async function waitForResult(request: JobRequest): Promise<unknown> {
     const read = createResultReader(wait, jobKey(wait.queue, job), options)
     const found = await Promise.race([followKey(wait, read), resultAtEnd(wait, job, read)])
     if (found.idKind === 'until-finished') warnIfHidden(wait, await untilIdIsFree(wait, job))
-    // A worker of an older release does not mark its results. The caller's receipt then shows whether the job has an id, because only the
+    // Release 0.5.0 stored no such mark in a result. The caller's receipt then shows whether the job has an id, because only the
     // receipt of an append or of a send with an id has the field `duplicate`.
     else if (found.idKind !== undefined || 'duplicate' in named)
       await attemptWithin(

@@ -11,11 +11,7 @@ export interface JobSearch {
   readonly signal: AbortSignal
 }
 
-export function scanTopic(
-  { client, signal }: JobSearch,
-  topic: string,
-  from: Date | 'beginning',
-): RecordStream<unknown> {
+export function scanTopic({ client, signal }: JobSearch, topic: string, from: Date): RecordStream<unknown> {
   const codec = bytes() as Codec<unknown>
   return new RecordStream(
     { topic, key: codec, value: codec, tombstones: true },

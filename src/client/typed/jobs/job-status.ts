@@ -2,7 +2,6 @@
 // A job that has failed for good becomes a dead letter. Replaying that letter copies it into the queue's retry topic, where the copy, a
 // "replay", runs as a job of its own. So for a failed job, this file also looks for its replays and its dead letter, and reports what
 // became of those.
-import { equalBytes } from '../../../base/bytes.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
 import { findJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
@@ -180,10 +179,10 @@ export async function fetchStatus(call: Call, queue: string, job: JobId | JobAdd
     const { jobs, hasQueue } = await send(findJobs, { ...id, ...request })
     const { record, sendId, id: storedId } = jobs[0]!
     // Offsets are used again after a topic was recreated, or has lost records.
-    const isOtherJob = isAddress
-      ? (topicIdOf(job) ?? id.topicId) !== id.topicId ||
-        (job.timestampMs ?? record?.timestampMs) !== record?.timestampMs
-      : isOtherTimer(job, jobs[0]!)
+    const isOtherJob =
+      isAddress &&
+      ((topicIdOf(job) ?? id.topicId) !== id.topicId ||
+        (job.timestampMs ?? record?.timestampMs) !== record?.timestampMs)
     const status = isOtherJob ? UNKNOWN : toStatus(call, target, { ...jobs[0]!, id: request.id ?? storedId })
     const location = {
       topic: target.topic,
@@ -192,15 +191,6 @@ export async function fetchStatus(call: Call, queue: string, job: JobId | JobAdd
     }
     return { status, location, sendId: isOtherJob ? null : sendId, hasQueue }
   })
-}
-
-/** A leader of 0.5.0 ignores `send`, and reports the latest job with the id. */
-function isOtherTimer(
-  { send }: JobId,
-  { sendId, dueMs }: ResponseOf<typeof findJobs>['jobs'][number],
-): boolean {
-  if (send === undefined || sendId === null) return false
-  return send.sendId === null ? send.dueMs !== dueMs : !equalBytes(send.sendId, sendId)
 }
 
 /** The metadata is fetched anew, because the topic may have been recreated with other partitions. */

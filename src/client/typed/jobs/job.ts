@@ -98,8 +98,8 @@ export class Job {
 
   /**
    * Returns what the queue knows about the job. For a dead letter that was replayed, that is the state of the replay.
-   * @throws VltavaError KEY_INDEX_REQUIRED for an id; GROUP_ID_NOT_FOUND if the topic has only other queues; UNSUPPORTED_VERSION until
-   * an upgrade is finalized; GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, INVALID_ARGUMENT, ABORTED, CLOSED, or the last
+   * @throws VltavaError KEY_INDEX_REQUIRED for an id; GROUP_ID_NOT_FOUND if the topic has only other queues;
+   * GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, INVALID_ARGUMENT, ABORTED, CLOSED, or the last
    * error after `timeout`
    */
   async status(options: JobCallOptions = {}): Promise<JobStatus> {

@@ -135,7 +135,10 @@ export class KeyUpdate {
       if (item === null || 'thrown' in item) {
         const thrown = item?.thrown
         const isInterrupted = thrown instanceof VltavaError && INTERRUPTIONS.has(thrown.code)
-        const latest = isConfirmed || isInterrupted ? current : await this.#readLatest(key)
+        const latest =
+          isConfirmed || isInterrupted
+            ? current
+            : await this.#topic.lookUp(key, { linearizable: true }, this.#item.limits)
         if (latest?.version === current?.version)
           return await (item === null ? this.#unchanged(key, latest) : this.#originalOr(thrown, key))
         if (round === attempts) return await this.#originalOr(staleValueError(latest, thrown), key)
@@ -156,17 +159,6 @@ export class KeyUpdate {
       if (pauseMs > 0) await this.#wait(context.backoffSleeper.sleep(pauseMs), 'its next attempt')
       current = await this.#topic.lookUp(key, {}, this.#item.limits)
       isConfirmed = false
-    }
-  }
-
-  /** Gets the key's record linearizably. A leader of an older release cannot do that, so its plain get has to do. */
-  async #readLatest(key: Uint8Array): Promise<FoundRecord | null> {
-    try {
-      return await this.#topic.lookUp(key, { linearizable: true }, this.#item.limits)
-    } catch (error) {
-      if (error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION')
-        return await this.#topic.lookUp(key, {}, this.#item.limits)
-      throw error
     }
   }
 

@@ -68,9 +68,9 @@ export async function createFailureTopics(
   const create = async (name: string): Promise<void> => {
     try {
       // The retention of a queue's retry topic waits for the queue, so that it deletes no replayed job that is unfinished.
-      await (isQueue && name === failureTopics.retry
-        ? createQueueRetryTopic(creation, name)
-        : createIfMissing(creation, name, CONFIGS))
+      const waitsForQueue = isQueue && name === failureTopics.retry
+      const configs = waitsForQueue ? { ...CONFIGS, [WAIT_FOR_QUEUES]: 'true' } : CONFIGS
+      await requestTopicCreation(creation, resolveCreateTopic({ name, configs, ifNotExists: true }))
       // The permission to create a topic does not include the permission to use it.
       await fetchTopic(creation, name)
     } catch (thrown) {
@@ -87,22 +87,4 @@ export async function createFailureTopics(
     for (const result of await Promise.allSettled(missing.map(create)))
       if (result.status === 'rejected') throw result.reason
   })
-}
-
-/** A worker must also start in a cluster with an older node, where the retry topic gets the ordinary retention. */
-async function createQueueRetryTopic(call: Call, name: string): Promise<void> {
-  try {
-    await createIfMissing(call, name, { ...CONFIGS, [WAIT_FOR_QUEUES]: 'true' })
-  } catch (thrown) {
-    if (toVltavaError(thrown).code !== 'UNSUPPORTED_VERSION') throw thrown
-    await createIfMissing(call, name, CONFIGS)
-  }
-}
-
-async function createIfMissing(
-  call: Call,
-  name: string,
-  configs: Readonly<Record<string, string>>,
-): Promise<void> {
-  await requestTopicCreation(call, resolveCreateTopic({ name, configs, ifNotExists: true }))
 }

@@ -26,29 +26,6 @@ it.each<[QueueWorkerOptions, object]>([
   expect({ ordersByKey, concurrencyLimit, rateLimit, backoffJitterPercent }).toEqual(expected)
 })
 
-it.each<[string, QueueWorkerOptions]>([
-  ['orderByKey', { orderByKey: true }],
-  ['globalConcurrency', { globalConcurrency: 1 }],
-  ['rateLimit', { rateLimit: { max: 1, per: '1s' } }],
-  ['retry.jitter', { retry: { jitter: 1 } }],
-])('an older coordinator and %s -> the worker leaves before it fetches', async (name, options) => {
-  const queue = await scriptedQueue()
-  queue.isOlder = true
-  await queue.start(options)
-  expect(queue.done.error).toMatchObject({
-    code: 'UNSUPPORTED_VERSION',
-    message: expect.stringContaining(name),
-  })
-  expect([queue.pending, queue.requests]).toEqual([[], ['leave-queue']])
-})
-
-it('an older coordinator and options that are off -> the worker runs', async () => {
-  const queue = await scriptedQueue()
-  queue.isOlder = true
-  await queue.startWith(1, OFF)
-  expect(queue.jobs.size).toBe(1)
-})
-
 it('conflicts in every heartbeat -> one warning for each, with the remedy', async () => {
   const queue = await scriptedQueue()
   const conflict = {
@@ -70,13 +47,4 @@ it('conflicts in every heartbeat -> one warning for each, with the remedy', asyn
     expect.stringMatching(/"mailer" has requested 50 for retry.attempts.* uses 5\..*keepOptions.*queue pin/),
     expect.stringMatching(/uses 3\./),
   ])
-})
-
-it('a coordinator that ignores the burst -> the worker stops', async () => {
-  const queue = await scriptedQueue()
-  await queue.start({ rateLimit: { max: 1, per: '1s', burst: 5 } })
-  expect(queue.done.error).toMatchObject({
-    code: 'UNSUPPORTED_VERSION',
-    message: expect.stringContaining('rateLimit.burst'),
-  })
 })
