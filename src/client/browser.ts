@@ -276,10 +276,8 @@ export type { ProducerSendArgument, ProducerSendResult } from './producer/send-t
 export type {
   Delayed,
   DelayOptions,
-  MaybeDelayed,
   NotDelayed,
   TimerAddress,
-  WithOptionalDelay,
 } from './producer/timer-record.ts'
 export type { JobRetryOptions } from './queues/job-retry.ts'
 export type { QueueWorkerHealth } from './queues/queue-health.ts'

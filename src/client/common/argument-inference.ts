@@ -3,7 +3,7 @@
 //
 // Overloads could express that. But if a call fits none of several overloads with its number of arguments, the compiler reports "No
 // overload matches this call", and often blames the wrong option. So a public method has one signature for each number of arguments, and
-// computes its result from their types. test/client/typed/released-calls.ts has the calls that must keep compiling.
+// computes its result from their types.
 
 /**
  * Lets a method check its options against a fixed type, and still learn their exact type. A parameter of the type `Given` would do the
@@ -97,8 +97,7 @@ export type OnlyWith<Fields, Names extends string, Options> = [Names & keyof Fie
  * `string`, which only the running call can check. This works because the compiler checks a literal against the properties of both members
  * of the union.
  *
- * `ifVersion` only stands for a property that `Common` lacks, as in the released `WithOptionalDelay`. It does not keep `ifVersion` out of a
- * variable.
+ * `ifVersion` only stands for a property that `Common` lacks. It does not keep `ifVersion` out of a variable.
  */
 export type CheckedInLiterals<All extends Common, Common> =
   | All

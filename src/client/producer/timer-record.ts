@@ -50,33 +50,11 @@ export interface NotDelayed {
   readonly at?: undefined
 }
 
-// No method uses `MaybeDelayed` or `WithOptionalDelay`. They stay because they are released exports.
-/** Options that may have a delay. `at` and `timerId` pass only in a variable, so that a wrong literal still does not compile. */
-export type MaybeDelayed = Pick<DelayOptions, 'delay'>
-
-/**
- * The options, with or without a delay. The compiler checks the delay of an object literal. In a variable, `'10m'` has the type
- * `string`, so the call checks it.
- */
-export type WithOptionalDelay<Options> =
-  // This member makes the compiler check the delay of a literal, so `{ delay: '10x' }` does not compile.
-  | (Options & MaybeDelayed)
-  // This member says nothing about `delay`, so it accepts a variable such as `const options = { delay: '10m', signal }`. `ifVersion` only
-  // stands for a property that `Options` lacks. Without one, TypeScript would prefer an overload with this type to an earlier one that
-  // returns a receipt.
-  | (Options & { readonly ifVersion?: undefined })
-
 /**
  * Allows `timerId` in an object literal only beside a `delay` or an `at`: `{ delay, timerId }` compiles, and `{ timerId }` does not.
  * `Fields` has the properties of the call's options.
  */
 export type TimerIdIfDelayed<Fields> = OnlyWith<Fields, 'delay' | 'at', DelayOptions>
-
-/**
- * Options that certainly have a `delay` or an `at`. This also matches the `Delayed` of release 0.5.0, in which both properties look
- * optional when each is examined alone. The declarations of a user's library may spell that type out.
- */
-type WithDelayOrAt = { readonly delay: Duration } | { readonly at: Date | number }
 
 /**
  * Chooses the result type of a send from the type of its options, `Given`. It is `Then` for `{ delay: Duration }` or `{ at: Date }`,
@@ -94,7 +72,7 @@ export type IfDelayed<Given, Then, Otherwise> = Given extends unknown
         Then,
         IfSet<OptionType<Given, 'at'>, Date | number, Then, Otherwise>
       >
-    }[[Given, Given] extends [Delayed, WithDelayOrAt] ? 'certain' : 'open']
+    }[[Given] extends [Delayed] ? 'certain' : 'open']
   : never
 
 /** Names a timer. An id is unique only within its topic. */

@@ -34,21 +34,15 @@ type NamedRecord<Name, Value, Key, Result> = ([Result] extends [never]
   ? QueueRecord<Value, Key>
   : ResultRecord<Value, Key, Result>) & { readonly topic: Name }
 
-/**
- * The union of the records of all topics. Its last member, with an empty name, never occurs at run time. Without it, the record would have
- * the type `never` in the `default` branch of a `switch` over all names, and programs written for 0.4.0 that use the record there would no
- * longer compile.
- */
-type RecordOfTopics<Topics extends readonly unknown[], Result> =
-  | {
-      [I in keyof Topics]: NamedRecord<
-        NarrowingName<Topics[I], Topics>,
-        TopicValue<Topics[I]>,
-        TopicKey<Topics[I]>,
-        Result
-      >
-    }[number]
-  | NamedRecord<'', never, never, Result>
+/** The union of the records of all topics. */
+type RecordOfTopics<Topics extends readonly unknown[], Result> = {
+  [I in keyof Topics]: NamedRecord<
+    NarrowingName<Topics[I], Topics>,
+    TopicValue<Topics[I]>,
+    TopicKey<Topics[I]>,
+    Result
+  >
+}[number]
 
 /** The handler of `client.work()`. Comparing the record's `topic` with a name narrows its `value` and `key`. */
 export type TopicsHandler<Topics extends readonly unknown[], Result = never> = [Result] extends [never]

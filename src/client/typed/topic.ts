@@ -188,26 +188,20 @@ type WorkHandler<Value, Key, Result> = [Result] extends [never]
  * Chooses `Then` if the function of an `update` can return `UNCHANGED`, and `Mark` is therefore `true`. Only then does the call's result
  * type include `UnchangedResult`, so a caller whose function always returns a value can read the receipt's `offset` without a check. In
  * that case, `Mark` is `never`, and so is this type.
- * In `ReturnType`, and inside a wrapper or a fake of `update`, `Mark` is its constraint, `NonNullable<unknown>`. That chooses `Otherwise`,
- * the ordinary update, which programs written for 0.4.0 expect there.
  */
-type IfUnchanged<Mark, Then, Otherwise> = Mark extends unknown
-  ? NonNullable<unknown> extends Mark
-    ? Otherwise
-    : Then
-  : never
+type IfUnchanged<Mark, Then> = Mark extends unknown ? Then : never
 
 /** Always `Unchanged`. The second branch is never taken, but the compiler infers `Mark` from its property. */
 type InferringUnchanged<Mark> = [Mark] extends [unknown] ? Unchanged : { readonly '~unchanged': Mark }
 
-type Changed<Input, Mark> = Input | IfUnchanged<Mark, InferringUnchanged<Mark>, Input>
+type Changed<Input, Mark> = Input | IfUnchanged<Mark, InferringUnchanged<Mark>>
 
 type UpdateFunction<Value, Input, Mark> = (
   value: Value | null,
 ) => Changed<Input, Mark> | PromiseLike<Changed<Input, Mark>>
 
 type UpdateOutcome<Value, Mark> = [Mark] extends [unknown]
-  ? UpdateReceipt<Value> | IfUnchanged<Mark, UnchangedResult<Value>, UpdateReceipt<Value>>
+  ? UpdateReceipt<Value> | IfUnchanged<Mark, UnchangedResult<Value>>
   : never
 
 /** An array is iterable anyway. It is listed because only for an array does a compiler error point at the wrong property of an element. */
