@@ -88,13 +88,13 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
    * brokers, then the bootstrap servers, and last those in reconnect backoff. A standby is beyond a link that may stall, so
    * it is tried only if no other broker responds.
    * @throws VltavaError the last broker's error. If none was reached: BOOTSTRAP_UNREACHABLE, or CONNECTION_FAILED once the
-   * cluster is known, listing each address and its error.
+   * cluster is known, listing each address and its error. UNSUPPORTED_VERSION from a handshake takes the place of the first, and of the
+   * second if every address gave it.
    */
   async send<T>(args: AnyBrokerRequest<T, C>): Promise<T> {
     const { clock, connections, view } = this.#options
     const step = <R>(start: () => Promise<R>): Promise<R> => args.abort?.step(start) ?? start()
-    const failures = new Map<string, string>()
-    const tlsFailures: VltavaError[] = []
+    const failures = new Map<string, VltavaError>()
     let brokerError: VltavaError | null = null
     let hasOrdinaryResponse = false
     const tryLast = args.tryLast ?? new Set()
@@ -121,9 +121,7 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
         const isFromBroker = isConnected || error.code === 'CLOSED' || isAuthenticationError(error)
         if (isFromBroker && retryAction(error) === 'fail') throw error
         if (isFromBroker) brokerError = error
-        failures.set(address.url, error.message)
-        const tlsFailure = tlsFailureCause(error)
-        if (tlsFailure !== null) tlsFailures.push(tlsFailure)
+        failures.set(address.url, error)
         if (isStandby) continue
         // Once an ordinary broker has responded, even with an error, the standbys are skipped. BROKER_FENCED does not count: with it, a
         // broker that is cut off or starting sends its clients to any other. An attempt without a response marks the address as silent if
@@ -134,18 +132,7 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
           this.#silent.set(address.url, { address, connection: connections.connectedTo(address) })
       }
     }
-    if (brokerError !== null) throw brokerError
-    const isBootstrap = view.clusterId === null
-    if (isBootstrap && tlsFailures.length > 0 && tlsFailures.length === failures.size) {
-      const reasons = [...failures.values()].join(' ')
-      throw new VltavaError('BOOTSTRAP_UNREACHABLE', `No connection to ${reasons}`, { cause: tlsFailures[0] })
-    }
-    const failureList = [...failures].map(([url, why]) => `${url} (${stripPeriod(why)})`).join('; ')
-    const tried = failureList === '' ? 'the time was up before any could be tried' : failureList
-    const message = isBootstrap
-      ? `None of the bootstrap servers answered: ${tried}. Check the addresses, and that the brokers run.`
-      : `None of the brokers answered: ${tried}.`
-    throw new VltavaError(isBootstrap ? 'BOOTSTRAP_UNREACHABLE' : 'CONNECTION_FAILED', message)
+    throw brokerError ?? noBrokerError(failures, view.clusterId === null)
   }
 
   /** Removes and returns the next address. A new client prefers one that `#dial` has connected meanwhile. */
@@ -231,6 +218,26 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
     }
     return shuffled
   }
+}
+
+/** @param failures the error of each address that was tried */
+function noBrokerError(failures: ReadonlyMap<string, VltavaError>, isBootstrap: boolean): VltavaError {
+  const errors = [...failures.values()]
+  const tooOld = errors.filter(({ code }) => code === 'UNSUPPORTED_VERSION')
+  // A client that has worked with the cluster outlasts an outage of its brokers, even if one address leads to a broker that is too old.
+  if (tooOld.length > 0 && (isBootstrap || tooOld.length === errors.length)) return tooOld[0]!
+  if (isBootstrap && errors.length > 0 && errors.every(tlsFailureCause)) {
+    const reasons = errors.map(({ message }) => message).join(' ')
+    return new VltavaError('BOOTSTRAP_UNREACHABLE', `No connection to ${reasons}`, {
+      cause: errors[0]!.cause,
+    })
+  }
+  const failureList = [...failures].map(([url, { message }]) => `${url} (${stripPeriod(message)})`).join('; ')
+  const tried = failureList === '' ? 'the time was up before any could be tried' : failureList
+  const message = isBootstrap
+    ? `None of the bootstrap servers answered: ${tried}. Check the addresses, and that the brokers run.`
+    : `None of the brokers answered: ${tried}.`
+  return new VltavaError(isBootstrap ? 'BOOTSTRAP_UNREACHABLE' : 'CONNECTION_FAILED', message)
 }
 
 /**

@@ -121,14 +121,14 @@ export class Connections {
       try {
         await entry.dialInProgress
       } catch (error) {
-        throw entry.nodeId === brokerId ? error : withAddressHint(error, address)
+        throw entry.nodeId === brokerId ? error : withAddressHint(error, address, this.#wasReached(brokerId))
       }
     }
     const { connection, nodeId } = entry
     if (connection !== null && (brokerId === null || nodeId === brokerId)) return connection
     const reason = connection === null ? 'it closed the connection at once' : `node ${nodeId} answered`
     const error = new VltavaError('CONNECTION_FAILED', `${url} should be broker ${brokerId}, but ${reason}.`)
-    throw nodeId === brokerId ? error : withAddressHint(error, address)
+    throw nodeId === brokerId ? error : withAddressHint(error, address, this.#wasReached(brokerId))
   }
 
   /** Resolves once all connections are closed; requests in flight fail. */
@@ -145,6 +145,10 @@ export class Connections {
       closing.push(connection.closed)
     }
     await Promise.allSettled(closing)
+  }
+
+  #wasReached(brokerId: NodeId | null): boolean {
+    return [...this.#entries.values()].some(({ nodeId }) => nodeId === brokerId)
   }
 
   #entryFor(url: string): PoolEntry {

@@ -11,7 +11,7 @@ import { TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { type AnyBrokerSender, metadataRequest } from './any-broker.ts'
 import type { ClusterView, MetadataChange, TopicView } from './cluster-view.ts'
-import { isAuthenticationError, retryDelayMs } from './retry.ts'
+import { isConnectionRefusal, retryDelayMs } from './retry.ts'
 
 /** Timeout per broker before the next one is tried. A healthy broker responds from memory within a millisecond. */
 const ATTEMPT_TIMEOUT_MS = 5_000
@@ -43,8 +43,8 @@ export class MetadataCache {
   /** Counts consecutive metadata responses that changed nothing; the refresh backoff grows with it. */
   #unchangedResponseCount = 0
   #lastFailure: VltavaError | null = null
-  /** The last failure, if it was an authentication error. `retain` clears it, so that a new caller tries again. */
-  #authError: VltavaError | null = null
+  /** The last failure, if it was a refusal such as a wrong password. `retain` clears it, so that a new caller tries again. */
+  #refusal: VltavaError | null = null
   readonly #freezeDetector: ProcessFreezeDetector
   /** When the first refresh began, less `frozenMs` at that time. Adding the current `frozenMs` skips the pauses of the process since. */
   #bootstrapStartExcludingPausesMs: number | null = null
@@ -71,9 +71,9 @@ export class MetadataCache {
     return this.#lastFailure
   }
 
-  /** The last error once bootstrapping has failed for `bootstrapTimeoutMs`, or any authentication error; else null. */
+  /** The last error once bootstrapping has failed for `bootstrapTimeoutMs`, or any refusal of a connection; else null. */
   get bootstrapFailure(): VltavaError | null {
-    if (this.#authError !== null) return this.#authError
+    if (this.#refusal !== null) return this.#refusal
     if (this.view.clusterId !== null || this.#effectiveBootstrapStartMs === null) return null
     // TLS failed with every bootstrap server, which retrying cannot fix.
     if (tlsFailureCause(this.#lastFailure) !== null) return this.#lastFailure
@@ -95,7 +95,7 @@ export class MetadataCache {
 
   /** Tracks the topic's metadata until a matching `release`. */
   retain(topic: string): void {
-    this.#authError = null
+    this.#refusal = null
     this.#clearStaleFailures()
     this.#topicRefCounts.set(topic, (this.#topicRefCounts.get(topic) ?? 0) + 1)
     if (this.view.topic(topic) !== null) return
@@ -248,7 +248,7 @@ export class MetadataCache {
     if (this.#isClosed) return
     this.#consecutiveFailures = failure === null ? 0 : this.#consecutiveFailures + 1
     this.#lastFailure = failure
-    this.#authError = isAuthenticationError(failure) ? failure : null
+    this.#refusal = isConnectionRefusal(failure) ? failure : null
     if (failure !== null)
       log.warn('metadata-refresh-failed', { code: failure.code, detail: messageWithCauses(failure) })
     // Back off even after a success, since all clients may be polling for a change that the brokers do not have yet. A missing

@@ -33,6 +33,11 @@ export function isAuthenticationError(error: VltavaError | null): boolean {
   return error?.code === 'SASL_AUTHENTICATION_FAILED'
 }
 
+/** Whether a connection failed for a reason that only an operator can remove, so that the caller should hear of it at once. */
+export function isConnectionRefusal(error: VltavaError | null): boolean {
+  return isAuthenticationError(error) || error?.code === 'UNSUPPORTED_VERSION' || error?.code === 'TLS_FAILED'
+}
+
 export type BackoffSettings = Pick<ResolvedClientSettings, 'retryBackoffMs' | 'retryBackoffMaxMs'>
 
 /** @param failures consecutive failed attempts, from 1 */

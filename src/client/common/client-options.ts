@@ -102,7 +102,7 @@ const CREATE_CLIENT_OPTIONS = /* @__PURE__ */ (() =>
     ...WRITER_OPTIONS,
     /**
      * `true` or `{ ca, cert, key }` forces TLS on every connection, even to a `ws://` address. With `false`, the scheme of each
-     * address decides. Default: `true` if `auth` is set and all bootstrap addresses use `wss://`.
+     * address decides, as behind a TLS proxy whose brokers advertise `ws://`. Default: `true` if a bootstrap address uses `wss://`.
      */
     tls: TLS_OPTION,
     /**

@@ -19,7 +19,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ConnectionPool } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, noLeaderError, type PartitionView } from '../cluster/cluster-view.ts'
-import { isAuthenticationError } from '../cluster/retry.ts'
+import { isConnectionRefusal } from '../cluster/retry.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { DeliveryDeadlines } from './delivery-deadlines.ts'
@@ -427,7 +427,7 @@ export class Sender {
    */
   #onBrokerError(broker: BrokerView, error: VltavaError): void {
     const name = `broker ${broker.brokerId} (${broker.url})`
-    const isDenied = isAuthenticationError(error) || error.code === 'TOPIC_AUTHORIZATION_FAILED'
+    const isDenied = isConnectionRefusal(error) || error.code === 'TOPIC_AUTHORIZATION_FAILED'
     // Iterate over a copy: the application's callback for a failed record may send new records.
     for (const queue of [...this.#options.accumulator.sendableQueues]) {
       const { view, attempts } = queue

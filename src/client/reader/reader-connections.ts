@@ -78,7 +78,10 @@ export class ReaderConnections {
       const detail = `${url} should be broker ${brokerId}, but node ${entry.nodeId} answered.`
       throw new VltavaError('CONNECTION_FAILED', detail)
     } catch (error) {
-      throw entry.lastNodeId === brokerId ? error : withAddressHint(error, address)
+      const wasReached = [...this.#entries.values()].some(
+        (one) => (one.nodeId ?? one.lastNodeId) === brokerId,
+      )
+      throw entry.lastNodeId === brokerId ? error : withAddressHint(error, address, wasReached)
     }
   }
 

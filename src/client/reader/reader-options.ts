@@ -28,7 +28,7 @@ const CREATE_READER_OPTIONS = {
   ...CLIENT_OPTIONS,
   /**
    * `true` forces TLS on every connection, even to a `ws://` address. With `false`, the scheme of each address decides. Default:
-   * `true` if `auth` is set and all bootstrap addresses use `wss://`.
+   * `true` if a bootstrap address uses `wss://`.
    */
   tls: TLS_OPTION,
   /** `console`, or another logger with its four methods. `null` disables logging. Default: warnings go to `console.warn`. */
