@@ -389,7 +389,8 @@ export class FakeCluster {
       if (error !== null) return { ...bounds, error: wireError(error), offset: null }
       const { spec } = asked
       if (spec.type === 'earliest') return { ...bounds, error: null, offset: logStartOffset }
-      if (spec.type === 'latest') return { ...bounds, error: null, offset: highWatermark }
+      if (spec.type === 'latest')
+        return { ...bounds, error: null, offset: Math.max(logStartOffset, highWatermark - (spec.minus ?? 0)) }
       const found = partition.batches.find((batch) => maxTimestampOf(batch, 0) >= spec.timestampMs)
       return { ...bounds, error: null, offset: found === undefined ? null : baseOffsetOf(found, 0) }
     })

@@ -174,11 +174,9 @@ export function resolveStartOffset(position: StartPosition, bounds: LogBounds): 
   if (typeof position === 'number') return position
   if (typeof position === 'object' && 'offset' in position) return position.offset
   if (position === 'beginning') return bounds.offset ?? bounds.logStartOffset
-  if (position === 'end') return bounds.offset ?? bounds.highWatermark
   const offset = bounds.offset ?? bounds.highWatermark
-  if (!('last' in position)) return offset
-  // A broker from before transactions ignores `minus` and returns the high watermark.
-  return Math.max(bounds.logStartOffset, Math.min(offset, bounds.highWatermark - position.last))
+  // Retention may have moved the start of the log while the leader counted the last records.
+  return position !== 'end' && 'last' in position ? Math.max(bounds.logStartOffset, offset) : offset
 }
 
 export function parseSeekTarget(to: unknown): EpochPosition {

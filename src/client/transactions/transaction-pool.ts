@@ -14,7 +14,6 @@ import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import { OpenTransaction, type TransactionListener } from './open-transaction.ts'
 import { ProducerLender } from './producer-lender.ts'
 import { TimeoutStretcher } from './timeout-stretcher.ts'
-import { notCommittedError } from './transaction-errors.ts'
 import {
   type ResolvedTransactionOptions,
   resolveTransactionOptions,

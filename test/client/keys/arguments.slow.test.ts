@@ -1,6 +1,5 @@
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { bytes, type Client } from '../../../src/index.ts'
-import { Connection } from '../../../src/io/net/connection.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { failureOf } from '../../scenarios/reads/stage.ts'
 import { errorOf } from '../groups/stage.ts'

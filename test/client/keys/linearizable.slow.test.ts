@@ -2,8 +2,6 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { KeyLookup } from '../../../src/broker/keys/key-lookup.ts'
 import { confirmLeader } from '../../../src/formats/protocol/keys/confirm-leader.ts'
-import { getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
-import { VltavaError } from '../../../src/model/errors.ts'
 import { errorOf } from '../groups/stage.ts'
 import {
   CONTROLLER,

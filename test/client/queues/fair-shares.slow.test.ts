@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type QueueWorkerOptions, text } from '../../../src/index.ts'
-import { simulate } from '../../../src/testing/index.ts'
-import { errorOf, type Stage, staged } from '../groups/stage.ts'
+import { type Stage, staged } from '../groups/stage.ts'
 
 const DAILY = { rateLimit: { max: 1_000, per: '24h', burst: 20 } } as const
 

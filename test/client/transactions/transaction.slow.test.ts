@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type Client, type Codec, type Transaction, VltavaError } from '../../../src/index.ts'
+import type { Client, Codec, Transaction } from '../../../src/index.ts'
 import { errorOf, never, ORDERS_0, textOf } from '../groups/stage.ts'
 import {
   loseRequest,
@@ -401,8 +401,8 @@ it(
 )
 
 it(
-  'bad input, or a cluster without transactions -> an error with the remedy, and nothing is written',
-  withTransactions({}, async ({ client, producer }, sim) => {
+  'bad input -> an error with the remedy, and nothing is written',
+  withTransactions({}, async ({ client, producer }) => {
     const cases: readonly [(client: Client) => Promise<unknown>, string, RegExp][] = [
       [(c) => c.transaction(undefined as never), 'INVALID_ARGUMENT', /must be a function/],
       [(c) => c.transaction(sending('x'), { transactionalId: '' }), 'INVALID_ARGUMENT', /1 to 512/],

@@ -231,7 +231,7 @@ it('client.work: programs that ignore the names of topics', () => {
     client.work([orders, notes], 'g', (job) => {
       if (job.topic === 'orders') return (job.value as Order).cents
       if (job.topic === 'notes') return (job.value as string).length
-      throw new Error(`no handler for ${job.topic}`)
+      return job satisfies never
     })
     client.work([orders, notes], 'g', ({ topic, value }) => topic === orders.name && (value as Order).cents)
     const list = [orders, notes, memos]

@@ -85,8 +85,8 @@ async function fetchCopies(
   return copies
 }
 
-function isCopyOf(source: DeadLetterInfo, queue: string, job: TimedAddress): boolean {
-  return source.group === queue && source.timestampMs === job.timestampMs && jobName(source) === jobName(job)
+function isCopyOf(source: DeadLetterInfo | null, queue: string, job: TimedAddress): boolean {
+  return source?.group === queue && source.timestampMs === job.timestampMs && jobName(source) === jobName(job)
 }
 
 function toDeadLetterCall({ client: { context, admin, read }, signal }: JobSearch): DeadLetterCall {
