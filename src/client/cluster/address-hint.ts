@@ -23,7 +23,7 @@ export interface BrokerAddress {
 export function withAddressHint(
   thrown: unknown,
   { url, brokerId, fenced, listener }: BrokerAddress,
-  wasReached: boolean,
+  wasReached: boolean = false,
 ): unknown {
   const error = toVltavaError(thrown)
   const { code, message, cause } = error
