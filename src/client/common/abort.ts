@@ -1,6 +1,6 @@
 // Cancellation of calls by an AbortSignal.
 import { VltavaError } from '../../model/errors.ts'
-import { customOption, type Option, resolveOptions } from './options.ts'
+import { checkOptionName, customOption, type Option, type OptionNames, resolveOptions } from './options.ts'
 import { SharedAbortListeners } from './shared-abort-listeners.ts'
 
 export const SIGNAL_OPTION: Option<AbortSignal | null> = customOption<AbortSignal | null>({
@@ -15,12 +15,28 @@ export interface AbortOptions {
   readonly signal?: AbortSignal | null | undefined
 }
 
+const SIGNAL_ONLY: OptionNames = { known: ['signal'] }
+
 /**
- * Reads `signal` and ignores everything else, because programs pass methods such as `send` to `map` or to event emitters, which
- * add arguments of their own.
+ * Checks the names of the options of a call that has no option table, and returns its signal. Two kinds of arguments have no names to
+ * check. One is what `map` or an event emitter adds to the arguments of a method. The other is an object that is passed for the sake of
+ * its signal: the record or context of a handler, or an object such as a `Request` or an `AbortController`.
  * @throws VltavaError INVALID_ARGUMENT
  */
-export function resolveSignal(options: AbortOptions | undefined, call: string): AbortSignal | null {
+export function resolveSignal(
+  options: AbortOptions | undefined,
+  call: string,
+  names: OptionNames = SIGNAL_ONLY,
+): AbortSignal | null {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) return null
+  const signal = signalOf(options, call)
+  if (signal === null || (Object.hasOwn(options, 'signal') && !('attempt' in options)))
+    for (const name in options) checkOptionName(options, name, names, call)
+  return signal
+}
+
+/** Like `resolveSignal`, for options whose names are checked elsewhere. */
+export function signalOf(options: AbortOptions | undefined, call: string): AbortSignal | null {
   if (typeof options !== 'object' || options === null) return null
   if (options instanceof AbortSignal)
     throw new VltavaError('INVALID_ARGUMENT', `${call}: pass the AbortSignal in an object, as { signal }.`)

@@ -68,7 +68,10 @@ export function nestedOptions<T extends object>(excluded: readonly string[]): Op
   return customOption<Partial<T>>({
     fallback: {},
     allowed: `an object without ${excluded.join(', ')}`,
-    check: (value) => typeof value === 'object' && value !== null && !excluded.some((name) => name in value),
+    check: (value) =>
+      typeof value === 'object' &&
+      value !== null &&
+      excluded.every((name) => Reflect.get(value, name) === undefined),
   })
 }
 
@@ -103,17 +106,52 @@ export function requireNonNegativeInteger(value: number, what: string): number {
   throw new VltavaError('INVALID_ARGUMENT', `${what} must be a whole number from 0, got ${showValue(value)}.`)
 }
 
+/** The names that an argument may have. */
+export interface OptionNames {
+  readonly known: readonly string[]
+  /** What messages call a name. Default: `option`. */
+  readonly noun?: string
+  /** A sentence that says what to do instead of passing an unknown name, such as the call that takes it. */
+  readonly remedyFor?: (name: string, known: readonly string[]) => string | undefined
+}
+
+/**
+ * Throws INVALID_ARGUMENT unless the name is known, or its value is undefined. A condition is refused even then, because
+ * `ifVersion: current?.version` shows that the caller relies on a check.
+ */
+export function checkOptionName(given: object, name: string, names: OptionNames, call: string): void {
+  const { known, noun = 'option', remedyFor } = names
+  if (known.includes(name)) return
+  if (Reflect.get(given, name) === undefined && name !== 'ifVersion' && name !== 'ifEndOffset') return
+  const remedy = remedyFor?.(name, known)
+  const rest = remedy === undefined ? `; there are ${known.join(', ')}.` : `. ${remedy}`
+  throw new VltavaError('INVALID_ARGUMENT', `${call}: there is no ${noun} ${showValue(name)}${rest}`)
+}
+
+/** Whether an object is a literal, also one from another realm, and not an array or an instance of a class. */
+export function isPlainObject(value: unknown): value is object {
+  if (typeof value !== 'object' || value === null) return false
+  return Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null
+}
+
+/**
+ * Refuses options in an argument that the call does not have. Anything but a literal passes, because `map` and event emitters add
+ * arguments of their own.
+ */
+export function refuseOptions(extra: unknown, call: string, remedy: string = 'The call takes none.'): void {
+  if (isPlainObject(extra))
+    for (const name in extra) checkOptionName(extra, name, { known: [], remedyFor: () => remedy }, call)
+}
+
 export function resolveOptions<T extends OptionTable>(
   table: T,
   input: OptionsInput<T>,
   name: MethodSignature,
 ): ResolvedOptions<T> {
   const { call, required } = normalizeSignature(name)
-  for (const option of Object.keys(requireObject(input, name))) {
-    if (Object.hasOwn(table, option)) continue
-    const known = [...new Set([...required, ...Object.keys(table)])].join(', ')
-    throw new VltavaError('INVALID_ARGUMENT', `${call}: there is no option "${option}"; there are ${known}.`)
-  }
+  for (const option of Object.keys(requireObject(input, name)))
+    if (!Object.hasOwn(table, option))
+      checkOptionName(input, option, { known: [...new Set([...required, ...Object.keys(table)])] }, call)
   const resolved: Record<string, unknown> = {}
   for (const [key, option] of Object.entries(table)) {
     const value: unknown = input[key]

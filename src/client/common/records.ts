@@ -12,7 +12,7 @@ export interface ProducerHeader {
   readonly value: string | Uint8Array | null
 }
 
-/** A record for `send` and `enqueue`. Unknown fields are ignored, with one warning for each. */
+/** A record for `send` and `enqueue`. Other fields are refused, except `offset` and `leaderEpoch` of a consumed record. */
 export interface ProducerRecord {
   /** The topic to write to. */
   readonly topic: string

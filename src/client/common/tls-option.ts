@@ -35,9 +35,9 @@ export function resolveTls(option: boolean | ClientTls | undefined): ResolvedTls
   if (option === undefined || typeof option === 'boolean') return { isRequired: option, credentials: {} }
   const credentials: Record<string, string> = {}
   for (const [name, value] of Object.entries(option)) {
+    if (value === undefined) continue
     if (!['ca', 'cert', 'key', 'servername'].includes(name))
       throw invalidTlsOptionError(`there is no option "tls.${name}"; there are ca, cert, key, servername`)
-    if (value === undefined) continue
     credentials[name] = name === 'servername' ? checkedServername(value) : pemText(name, value)
   }
   return { isRequired: true, credentials }

@@ -11,8 +11,14 @@ import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { fetchOffsets } from '../cluster/partition-offsets.ts'
 import { parseSeekTarget } from '../cluster/start-position.ts'
-import { type AbortOptions, CallAbort, CHANGE_WAS_SENT, resolveSignal } from '../common/abort.ts'
-import { isNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
+import { type AbortOptions, CallAbort, CHANGE_WAS_SENT, resolveSignal, signalOf } from '../common/abort.ts'
+import {
+  isNonNegativeInteger,
+  isPlainObject,
+  refuseOptions,
+  requireObject,
+  showValue,
+} from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
@@ -234,8 +240,9 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       )
     if (this.group === null)
       throw invalidArgumentError('commit: only a group stores positions. Give the option "group".')
-    this.#callAbort(options, 'commit').throwIfAborted()
-    await this.#callAbort(options, 'commit', CHANGE_WAS_SENT).step(() =>
+    const signal = signalOf(options, 'commit')
+    this.#callAbort({ signal }, 'commit').throwIfAborted()
+    await this.#callAbort({ signal }, 'commit', CHANGE_WAS_SENT).step(() =>
       options?.tx === undefined
         ? this.#coordinator.commit(this.#loop?.current ?? null)
         : this.#commitInTransaction(options.tx),
@@ -319,7 +326,9 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    * loop body may; its current record then counts as unprocessed. (Aborting the `signal` option waits for the loop body too.)
    * Never rejects: a failed final commit is logged, and its records are delivered again.
    */
-  close(): Promise<void> {
+  close(): Promise<void>
+  close(extra?: unknown): Promise<void> {
+    refuseOptions(extra, 'close', 'Give revokeTimeoutMs to client.consumer().')
     const delivery = this.#loop?.current ?? null
     if (delivery !== null) this.#assignment.endDelivery(delivery, false)
     return this.#coordinator.close()
@@ -396,10 +405,10 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
 
 /** Whether the argument is nothing or `{ signal, tx }`. The prototype is checked because a Map of offsets has no keys of its own. */
 function isCommitOptions(given: unknown): boolean {
-  // `resolveSignal` has a better message for a bare signal.
+  // `signalOf` has a better message for a bare signal.
   if (given === undefined || given instanceof AbortSignal) return true
-  if (typeof given !== 'object' || given === null) return false
-  const prototype: unknown = Object.getPrototypeOf(given)
-  const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null
-  return isPlain && Object.keys(given).every((key) => key === 'signal' || key === 'tx')
+  return (
+    isPlainObject(given) &&
+    Object.entries(given).every(([key, value]) => key === 'signal' || key === 'tx' || value === undefined)
+  )
 }

@@ -6,7 +6,6 @@ import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { ConsumerRecord, ProducerRecord } from '../common/records.ts'
 import { codecsToFit } from '../producer/fitting-codec.ts'
-import { UnknownFieldWarner } from '../producer/unknown-field-warner.ts'
 import { AttemptOutput, type AttemptOutputOptions } from '../transactions/attempt-output.ts'
 import { OutputChecker } from '../transactions/output-checker.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
@@ -47,12 +46,11 @@ export class OutputQueue {
   #outputs: QueuedOutput[] = []
   #bytes = 0
 
-  constructor({ client, options, log }: GroupContext) {
+  constructor({ client, options }: GroupContext) {
     this.#limitBytes = options.maxBufferedBytes
     this.#attemptOptions = {
       context: client,
       checker: new OutputChecker(client),
-      unknownFieldWarner: new UnknownFieldWarner(log),
       codecs: [options.exactlyOnce?.producer?.compression ?? 'none'],
       maxBytes: Math.max(options.maxBufferedBytes, ATTEMPT_LIMIT_MIN_BYTES),
     }

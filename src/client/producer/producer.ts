@@ -9,17 +9,25 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../common/abort.ts'
 import { AcceptedWrites } from '../common/accepted-writes.ts'
-import { refuseAppendOptions } from '../common/append-only-options.ts'
 import type { AnyFields } from '../common/argument-inference.ts'
-import { closedError, integerOption, resolveOptions, showValue } from '../common/options.ts'
+import {
+  closedError,
+  integerOption,
+  type OptionNames,
+  refuseOptions,
+  resolveOptions,
+  showValue,
+} from '../common/options.ts'
 import { requireOwnRequest } from '../common/own-request.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
+import { ONE_OPTIONS_OBJECT, resolveWriteSignal } from '../common/write-options.ts'
 import { sendAbortably } from './abortable-send.ts'
 import { Accumulator } from './accumulator.ts'
 import { BufferWaiters } from './buffer-waiters.ts'
 import type { TransactionalEpochs } from './partition-sequence.ts'
 import { invokeCallback } from './producer-batch.ts'
 import { type ProducerHealth, producerHealth } from './producer-health.ts'
+import { PRODUCER_CANCEL_NAMES, PRODUCER_SEND_NAMES } from './producer-names.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { type OnAwaitingMetadata, RecordAppender } from './record-appender.ts'
 import { copyRecord } from './record-input.ts'
@@ -27,7 +35,6 @@ import type { ProducerSendArgument, ProducerSendResult } from './send-types.ts'
 import { Sender } from './sender.ts'
 import {
   type Delayed,
-  type DelayOptions,
   hasDelayOptions,
   resolveSchedule,
   sendDelayed,
@@ -88,7 +95,7 @@ export class Producer {
     },
   ) {
     const { environment, connections, metadata } = context
-    const { clock, random, cpu, log } = environment
+    const { clock, random, cpu } = environment
     const { options, transactional = null, compressToFit = false } = producer
     if (options.compression !== 'none') requireCompressor(options.compression, cpu)
     this.#options = options
@@ -96,7 +103,7 @@ export class Producer {
     this.#onClosed = producer.onClosed
     const accumulator = new Accumulator({ ...options, cpu, random, compressToFit })
     this.#accumulator = accumulator
-    this.#appender = new RecordAppender({ clock, cpu, log, metadata, context, accumulator, options })
+    this.#appender = new RecordAppender({ clock, cpu, metadata, context, accumulator, options })
     this.#bufferWaiters = new BufferWaiters({ clock, ...options })
     this.#sender = new Sender({
       environment,
@@ -193,11 +200,18 @@ export class Producer {
     options: ProducerSendArgument<Given, Fields>,
   ): Promise<ProducerSendResult<Given, TimerId>>
   // TypeScript infers the parameters of a mock only if both overloads have the same type parameters.
-  send(record: ProducerRecord, options?: AbortOptions): Promise<Receipt | string> {
-    if (options === undefined) return this.#send(record)
-    return hasDelayOptions(options)
-      ? this.#sendDelayed(record, options)
-      : this.#sendWithOptions(record, options)
+  send(record: ProducerRecord, options?: AbortOptions, extra?: unknown): Promise<Receipt | string> {
+    if (options === undefined && extra === undefined) return this.#send(record)
+    // Not async: sends must settle in the same order with and without options.
+    try {
+      refuseOptions(extra, 'send', ONE_OPTIONS_OBJECT)
+      const signal = resolveSendSignal(options, 'send', PRODUCER_SEND_NAMES)
+      if (!hasDelayOptions(options)) return this.#sendWithSignal(record, signal)
+      const schedule = resolveSchedule(options, this.#context.environment, 'send')
+      return sendDelayed(record, schedule, (timer) => this.#sendWithSignal(timer, signal))
+    } catch (error) {
+      return Promise.reject(error)
+    }
   }
 
   /**
@@ -205,38 +219,22 @@ export class Producer {
    * @throws VltavaError as a delayed `send` does
    */
   async cancelTimer(timer: TimerAddress, options: AbortOptions = {}): Promise<void> {
-    await this.#sendWithOptions(toCancellationRecord(timer, this.#context.environment), options)
+    const signal = resolveSendSignal(options, 'cancelTimer', PRODUCER_CANCEL_NAMES)
+    await this.#sendWithSignal(toCancellationRecord(timer, this.#context.environment), signal)
   }
 
-  async #sendDelayed(record: ProducerRecord, options: DelayOptions & AbortOptions): Promise<string> {
-    const schedule = resolveSchedule(options, this.#context.environment, 'send')
-    return await sendDelayed(record, schedule, (timer) => this.#sendWithOptions(timer, options))
-  }
-
-  #sendWithOptions(record: ProducerRecord, options: AbortOptions): Promise<Receipt> {
-    // Not async: sends must settle in the same order with and without options.
-    try {
-      const signal = resolveSignal(options, 'send')
-      refuseAppendOptions(options, 'send', this.#context.environment.log)
-      // Ignoring it would write the record outside the transaction.
-      if ((options as { readonly tx?: unknown } | null)?.tx)
-        throw new VltavaError(
-          'INVALID_ARGUMENT',
-          'send: only typed topics take { tx }. Call tx.send(record) instead.',
-        )
-      if (signal?.aborted) throw abortedError(signal, { call: 'send' })
-      if (signal === null || this.#isClosed) return this.#send(record)
-      requireOwnRequest(this.#context)
-      return sendAbortably({
-        record,
-        signal,
-        abortListeners: this.#context.abortListeners,
-        bufferWaiters: this.#bufferWaiters,
-        append: (input, onSettled, onAwaitingMetadata) => this.#append(input, onSettled, onAwaitingMetadata),
-      })
-    } catch (error) {
-      return Promise.reject(error)
-    }
+  /** May throw synchronously. */
+  #sendWithSignal(record: ProducerRecord, signal: AbortSignal | null): Promise<Receipt> {
+    if (signal?.aborted) throw abortedError(signal, { call: 'send' })
+    if (signal === null || this.#isClosed) return this.#send(record)
+    requireOwnRequest(this.#context)
+    return sendAbortably({
+      record,
+      signal,
+      abortListeners: this.#context.abortListeners,
+      bufferWaiters: this.#bufferWaiters,
+      append: (input, onSettled, onAwaitingMetadata) => this.#append(input, onSettled, onAwaitingMetadata),
+    })
   }
 
   /** Why no record is accepted, if so: the producer is closed, or in Cloudflare Workers the client belongs to another request. */
@@ -265,7 +263,9 @@ export class Producer {
    * is not called: await `writable()` and try again.
    * @throws VltavaError INVALID_ARGUMENT if `onSettled` is not a function
    */
-  enqueue(record: ProducerRecord, onSettled: OnSettled): boolean {
+  enqueue(record: ProducerRecord, onSettled: OnSettled): boolean
+  enqueue(record: ProducerRecord, onSettled: OnSettled, extra?: unknown): boolean {
+    if (extra !== undefined) refuseOptions(extra, 'enqueue', 'Only send takes options.')
     if (typeof onSettled !== 'function') {
       const detail = `enqueue: needs a function that takes the outcome, got ${showValue(onSettled)}. Give one, or use send.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
@@ -452,6 +452,20 @@ export class Producer {
     }
     return true
   }
+}
+
+function resolveSendSignal(
+  options: AbortOptions | undefined,
+  call: string,
+  names: OptionNames,
+): AbortSignal | null {
+  // The record of an `exactlyOnce` handler may be passed for its signal. Ignoring its `tx` would write outside the transaction.
+  if ((options as { readonly tx?: unknown } | null | undefined)?.tx)
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      `${call}: only typed topics take { tx }. Call tx.${call}(${call === 'send' ? 'record' : 'timer'}) instead.`,
+    )
+  return resolveWriteSignal(options, call, names)
 }
 
 /** Fails a record asynchronously: its callback must not run before `enqueue` returns. */

@@ -11,17 +11,17 @@ import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { TimerTopicCreator } from '../cluster/timer-topic-creator.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
-import { requireObject, showValue } from '../common/options.ts'
+import { showValue } from '../common/options.ts'
 import type { OnSettled, ProducerRecord } from '../common/records.ts'
 import { parseToken, requireSameCluster } from '../common/token.ts'
 import type { Accumulator } from './accumulator.ts'
 import { invokeCallback } from './producer-batch.ts'
+import { checkRecordFields } from './producer-names.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { copyCallerBytes, toRecordInput, withDependsOnHeader } from './record-input.ts'
 import { type PendingRecord, TopicQueue } from './topic-queue.ts'
-import { UnknownFieldWarner } from './unknown-field-warner.ts'
 
-export interface RecordAppenderOptions extends Pick<ClientEnvironment, 'clock' | 'cpu' | 'log'> {
+export interface RecordAppenderOptions extends Pick<ClientEnvironment, 'clock' | 'cpu'> {
   readonly metadata: MetadataCache
   readonly context: ClientContext
   readonly accumulator: Accumulator
@@ -35,7 +35,6 @@ export class RecordAppender {
   readonly #options: RecordAppenderOptions
   readonly #topics = new Map<string, TopicQueue>()
   readonly #topicsAwaitingMetadata = new Set<TopicQueue>()
-  readonly #unknownFieldWarner: UnknownFieldWarner
   readonly #metadataWaitMaxMs: number
   /** The wall time at which the last record was appended; NaN makes the next record read the monotonic clock again. */
   #cachedWallMs = Number.NaN
@@ -46,7 +45,6 @@ export class RecordAppender {
 
   constructor(options: RecordAppenderOptions) {
     this.#options = options
-    this.#unknownFieldWarner = new UnknownFieldWarner(options.log)
     this.#metadataWaitMaxMs = Math.min(options.options.maxBlockMs, options.options.deliveryTimeoutMs)
   }
 
@@ -57,8 +55,8 @@ export class RecordAppender {
   append(input: ProducerRecord, onSettled: OnSettled, onAwaitingMetadata?: OnAwaitingMetadata): boolean {
     const { accumulator, cpu, metadata, options } = this.#options
     this.#readClocks()
-    const { dependsOn = null } = requireObject(input, 'a record')
-    this.#unknownFieldWarner.check(input)
+    checkRecordFields(input)
+    const { dependsOn = null } = input
     const positions = dependsOn === null ? undefined : parseToken(dependsOn)
     const encoded = toRecordInput(input, cpu, this.#cachedWallMs)
     const record = positions === undefined ? encoded : withDependsOnHeader(positions, encoded, cpu)

@@ -17,9 +17,16 @@ import {
 import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { IfSet, OnlyWith, OptionType } from '../common/argument-inference.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
-import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
+import {
+  isNonNegativeInteger,
+  refuseOptions,
+  requireObject,
+  requireTopicName,
+  showValue,
+} from '../common/options.ts'
 import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
 import { toMs } from '../common/unit-options.ts'
+import { checkRecordFields } from './producer-names.ts'
 import { invalidFieldError } from './record-input.ts'
 
 /** The options of a delayed send. Give either `delay` or `at`. */
@@ -60,19 +67,15 @@ export type TimerIdIfDelayed<Fields> = OnlyWith<Fields, 'delay' | 'at', DelayOpt
  * Chooses the result type of a send from the type of its options, `Given`. It is `Then` for `{ delay: Duration }` or `{ at: Date }`,
  * `Otherwise` for options with neither, and the union of both for `{ delay?: Duration }`.
  *
- * Each member of a union is examined by itself. The object is a conditional in disguise: its index is `certain` if the options are sure to
- * have a delay, and otherwise `open`, where `delay` and `at` are examined in turn.
+ * Each member of a union is examined by itself.
  */
 export type IfDelayed<Given, Then, Otherwise> = Given extends unknown
-  ? {
-      certain: Then
-      open: IfSet<
-        OptionType<Given, 'delay'>,
-        Duration,
-        Then,
-        IfSet<OptionType<Given, 'at'>, Date | number, Then, Otherwise>
-      >
-    }[[Given] extends [Delayed] ? 'certain' : 'open']
+  ? IfSet<
+      OptionType<Given, 'delay'>,
+      Duration,
+      Then,
+      IfSet<OptionType<Given, 'at'>, Date | number, Then, Otherwise>
+    >
   : never
 
 /** Names a timer. An id is unique only within its topic. */
@@ -195,7 +198,8 @@ function randomTimerId(random: Random): string {
 
 /** @throws VltavaError INVALID_ARGUMENT, INVALID_TOPIC */
 export function toTimerRecord(record: ProducerRecord, { timerId, dueHeaders }: Schedule): ProducerRecord {
-  const { topic, key = null, value, partition, timestampMs, dependsOn } = requireObject(record, 'a record')
+  checkRecordFields(record)
+  const { topic, key = null, value, partition, timestampMs, dependsOn } = record
   if (timestampMs !== undefined)
     throw invalidError('send', 'a delayed record gets its timestamp when it is published, so leave that out')
   const headers = [targetHeader(topic, 'send'), ...dueHeaders]
@@ -227,6 +231,10 @@ function addOwnHeaders(headers: ProducerHeader[], own: readonly ProducerHeader[]
 export function toCancellationRecord(timer: TimerAddress, environment: TimerEnvironment): ProducerRecord {
   const call = 'cancelTimer'
   const { topic, timerId } = requireObject(timer, { call, required: ['topic', 'timerId'] })
+  // Other fields pass, because the argument may be a timer from a listing.
+  const { signal, tx } = timer as { readonly signal?: unknown; readonly tx?: unknown }
+  refuseOptions({ signal }, call, 'Pass it in the second argument of producer.cancelTimer.')
+  refuseOptions({ tx }, call, 'Call tx.cancelTimer(timer) instead.')
   const headers = [targetHeader(topic, call)]
   return { topic: TIMERS_TOPIC, key: requireTimerId(timerId, environment, call), value: null, headers }
 }

@@ -3,7 +3,7 @@ import { isDate } from '../../base/type-checks.ts'
 import type { Duration } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { SHARE_BACKOFF_MAX_MS, SHARE_DELAY_MIN_MS } from '../../model/limits.ts'
-import { showValue } from '../common/options.ts'
+import { checkOptionName, isPlainObject, showValue } from '../common/options.ts'
 import { toMs } from '../common/unit-options.ts'
 
 /**
@@ -48,6 +48,9 @@ export class RetryLater extends Error {
       `A retry was requested with the delay ${showValue(delay)}.${options?.countsAttempt ? '' : ' Only work() honors it; elsewhere this is an ordinary error.'}`,
       options,
     )
+    if (isPlainObject(options))
+      for (const name in options)
+        checkOptionName(options, name, { known: ['cause', 'countsAttempt'] }, 'RetryLater')
     const parsed = isDate(delay) ? delay : toMs(delay)
     const isValid = isDate(parsed)
       ? !Number.isNaN(parsed.getTime())

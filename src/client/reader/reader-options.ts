@@ -48,8 +48,14 @@ export function resolveCreateReaderOptions(
   defaultLog: Log,
 ): Omit<ClientInit, 'environment'> & { readonly log: Log } {
   const { bootstrap, ...rest } = requireObject(options, CREATE_READER_SIGNATURE)
-  const { log, tls, ...settings } = resolveOptions(CREATE_READER_OPTIONS, rest, CREATE_READER_SIGNATURE)
-  return { bootstrap, requiresTls: tls, log: log === undefined ? defaultLog : toLog(log), settings }
+  const { rack: _, ...table } = CREATE_READER_OPTIONS
+  const { log, tls, ...settings } = resolveOptions(table, rest, CREATE_READER_SIGNATURE)
+  return {
+    bootstrap,
+    requiresTls: tls,
+    log: log === undefined ? defaultLog : toLog(log),
+    settings: { ...settings, rack: null },
+  }
 }
 
 const READER_CONSUMER_OPTIONS = {

@@ -6,9 +6,10 @@ import type { CompressionType } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { isNonNegativeInteger, requireObject } from '../common/options.ts'
+import { isNonNegativeInteger, refuseOptions } from '../common/options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import { parseToken, requireSameCluster } from '../common/token.ts'
+import { checkRecordFields } from '../producer/producer-names.ts'
 import {
   copyCallerBytes,
   invalidFieldError,
@@ -16,7 +17,6 @@ import {
   withDependsOnHeader,
 } from '../producer/record-input.ts'
 import { type Delayed, type TimerAddress, toCancellationRecord } from '../producer/timer-record.ts'
-import type { UnknownFieldWarner } from '../producer/unknown-field-warner.ts'
 import type { OutputChecker } from './output-checker.ts'
 import { PendingWrites, sendIn, type TransactionWriter } from './pending-writes.ts'
 import type { WorkerTransaction } from './transaction.ts'
@@ -27,7 +27,6 @@ const RECORD_OVERHEAD_BYTES = 256
 export interface AttemptOutputOptions {
   readonly context: ClientContext
   readonly checker: OutputChecker
-  readonly unknownFieldWarner: UnknownFieldWarner
   readonly codecs: readonly CompressionType[]
   readonly maxBytes: number
 }
@@ -62,17 +61,18 @@ export class AttemptOutput implements WorkerTransaction, TransactionWriter {
     return sendIn(this, this.#options.context.environment, record, options)
   }
 
-  cancelTimer(timer: TimerAddress): Promise<void> {
+  cancelTimer(timer: TimerAddress, extra?: unknown): Promise<void> {
     return this.writes.track(async () => {
+      refuseOptions(extra, 'tx.cancelTimer')
       await this.write(toCancellationRecord(timer, this.#options.context.environment))
     })
   }
 
   write(input: ProducerRecord): Promise<undefined> {
-    const { context, checker, unknownFieldWarner, codecs, maxBytes } = this.#options
+    const { context, checker, codecs, maxBytes } = this.#options
     const { cpu } = context.environment
-    const { topic, partition, timestampMs, dependsOn = null } = requireObject(input, 'a record')
-    unknownFieldWarner.check(input)
+    checkRecordFields(input)
+    const { topic, partition, timestampMs, dependsOn = null } = input
     // Without a timestamp, the record gets the time of its commit.
     let record = copyCallerBytes(toRecordInput(input, cpu, 0), input)
     if (!isNonNegativeInteger(record.timestampMs))

@@ -10,6 +10,7 @@ import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { Coordinator } from '../cluster/coordinator.ts'
+import { refuseOptions } from '../common/options.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import type { Producer } from '../producer/producer.ts'
 import { type Delayed, type TimerAddress, toCancellationRecord } from '../producer/timer-record.ts'
@@ -83,15 +84,17 @@ export class OpenTransaction implements Transaction, TransactionWriter {
     return sendIn(this, this.#context.environment, record, options)
   }
 
-  cancelTimer(timer: TimerAddress): Promise<void> {
+  cancelTimer(timer: TimerAddress, extra?: unknown): Promise<void> {
     return this.writes.track(async () => {
+      refuseOptions(extra, 'tx.cancelTimer')
       await this.write(toCancellationRecord(timer, this.#context.environment))
     })
   }
 
-  enqueue(record: ProducerRecord, onSettled: OnSettled): boolean {
+  enqueue(record: ProducerRecord, onSettled: OnSettled, extra?: unknown): boolean {
     this.writes.checkOpen()
     try {
+      if (extra !== undefined) refuseOptions(extra, 'tx.enqueue', 'Only send takes options.')
       const isAccepted = this.#beginSending(record).enqueue(record, this.#trackedCallback(onSettled))
       if (isAccepted) this.writes.begin()
       return isAccepted
@@ -101,8 +104,11 @@ export class OpenTransaction implements Transaction, TransactionWriter {
     }
   }
 
-  writable(): Promise<void> {
-    return this.writes.track(() => this.#producer?.writable() ?? Promise.resolve())
+  writable(extra?: unknown): Promise<void> {
+    return this.writes.track(() => {
+      refuseOptions(extra, 'tx.writable')
+      return this.#producer?.writable() ?? Promise.resolve()
+    })
   }
 
   commitOffsets(group: string, offsets: readonly OffsetToCommit[]): Promise<void> {

@@ -1,10 +1,12 @@
 // Tracks the calls made on one `tx`, the object through which an application writes in a transaction. The commit waits for all of them and
 // fails if any has failed, so that neither a missing `await` nor a caught error lets part of a transaction commit.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { refuseAppendOptions } from '../common/append-only-options.ts'
+import type { AbortOptions } from '../common/abort.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { showValue } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
+import { resolveWriteSignal } from '../common/write-options.ts'
+import { TRANSACTION_SEND_NAMES } from '../producer/producer-names.ts'
 import { type Delayed, hasDelayOptions, resolveSchedule, sendDelayed } from '../producer/timer-record.ts'
 
 export class PendingWrites {
@@ -116,7 +118,7 @@ export function sendIn(
   options: Delayed | undefined,
 ): Promise<unknown> {
   return writer.writes.track((): Promise<unknown> => {
-    refuseAppendOptions(options, 'send', environment.log)
+    resolveWriteSignal(options as AbortOptions | undefined, 'tx.send', TRANSACTION_SEND_NAMES)
     if (!hasDelayOptions(options)) return writer.write(record)
     return sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => writer.write(timer))
   })

@@ -1,6 +1,4 @@
 // The option `retry` of a `sendAll` call, which applies to the records that have none.
-import { toVltavaError } from '../../model/errors.ts'
-import type { TopicWarnings } from '../common/topic-warnings.ts'
 import { type JobRetryOptions, withRetryHeader } from '../queues/job-retry.ts'
 import type { OutgoingRecord } from './codecs/record-encoder.ts'
 
@@ -21,31 +19,11 @@ const FIELDS = [
   'unique',
 ] as const
 
-/**
- * Returns the call's `retry` if it is valid. An invalid one only causes a warning: programs written for earlier releases may pass any
- * object that has a `signal` as the options, and its `retry` may mean something else.
- */
-export function usableRetry(
-  options: unknown,
-  warnings: TopicWarnings,
-  topic: string,
-): JobRetryOptions | undefined {
-  const retry: JobRetryOptions | undefined = Object(options).retry
-  try {
-    if (retry !== undefined) withRetryHeader([], retry, 'sendAll')
-    return retry
-  } catch (thrown) {
-    warnings.warn(
-      'retry-ignored',
-      topic,
-      `${toVltavaError(thrown).message} The jobs get the retries of their queue.`,
-    )
-    return undefined
-  }
-}
-
+/** @throws VltavaError INVALID_ARGUMENT for an invalid `retry`, even if every record has its own */
 export function withDefaultRetry(records: Records, retry: JobRetryOptions | undefined): Records {
-  return retry === undefined ? records : addRetry(records, retry)
+  if (retry === undefined) return records
+  withRetryHeader([], retry, 'sendAll')
+  return addRetry(records, retry)
 }
 
 function* addRetry(records: Records, retry: JobRetryOptions): Records {

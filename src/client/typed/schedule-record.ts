@@ -7,9 +7,10 @@ import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
 import { SCHEDULE_DURATION_MIN_MS } from '../../model/timers/schedule.ts'
 import { TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
 import type { AbortOptions } from '../common/abort.ts'
-import { requireObject, showValue } from '../common/options.ts'
+import { checkOptionName, requireObject, showValue } from '../common/options.ts'
 import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
 import { toMs } from '../common/unit-options.ts'
+import { writeNames } from '../common/write-options.ts'
 import { toTimerRecord } from '../producer/timer-record.ts'
 import type { AnyTransaction } from '../transactions/transaction.ts'
 import { encodeRecord, type RecordOptions } from './codecs/record-encoder.ts'
@@ -33,19 +34,22 @@ export interface ScheduleOptions<Key = string>
   readonly tx?: AnyTransaction | undefined
 }
 
-const OPTION_NAMES: readonly string[] = [
-  'cron',
-  'timeZone',
-  'every',
-  'skipIfLate',
-  'skipIfUnfinished',
-  'retry',
-  'key',
-  'headers',
-  'partition',
-  'tx',
-  'signal',
-]
+const OPTION_NAMES = writeNames(
+  [
+    'cron',
+    'timeZone',
+    'every',
+    'skipIfLate',
+    'skipIfUnfinished',
+    'retry',
+    'key',
+    'headers',
+    'partition',
+    'tx',
+    'signal',
+  ],
+  [[['id', 'timerId'], 'The first argument is the id of the schedule.']],
+)
 
 /** @throws VltavaError INVALID_ARGUMENT, INVALID_VALUE */
 export function toScheduleRecord(
@@ -55,8 +59,7 @@ export function toScheduleRecord(
   options: ScheduleOptions<unknown>,
 ): MaybeAsync<ProducerRecord> {
   for (const name in requireObject(options, 'schedule'))
-    if (!OPTION_NAMES.includes(name))
-      throw invalidError(`there is no option ${showValue(name)}; there are ${OPTION_NAMES.join(', ')}`)
+    checkOptionName(options, name, OPTION_NAMES, 'schedule')
   const dueHeaders = toDueHeaders(options)
   const { key, headers, partition, retry } = options
   const encoding = encodeRecord(format, value, { key, headers, partition, retry }, null, true)

@@ -1,7 +1,7 @@
 // The `timeout` of a plain send. It works through a signal, because a producer can already withdraw an aborted record.
 import { VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { resolveSignal } from '../common/abort.ts'
+import { signalOf } from '../common/abort.ts'
 import { toMs } from '../common/unit-options.ts'
 import type { SendOptions } from './codecs/record-encoder.ts'
 import { CALL_OPTIONS, checkOptions } from './keys/key-options.ts'
@@ -18,7 +18,7 @@ export function withSendTimeout<T>(
   send: (signal: AbortSignal | null) => Promise<T>,
 ): Promise<T> {
   const { timeout } = options
-  const signal = resolveSignal(options, 'send')
+  const signal = signalOf(options, 'send')
   if (timeout === undefined || signal?.aborted) return send(signal)
   checkOptions(CALL_OPTIONS, { timeout }, 'send')
   const controller = new AbortController()

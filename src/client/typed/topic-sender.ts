@@ -14,10 +14,10 @@ import { isDate } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { AMBIGUOUS_CRON_EVENT, describeCronAmbiguity } from '../../model/timers/cron-dialects.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../common/abort.ts'
-import { refuseAppendOptions } from '../common/append-only-options.ts'
+import { type AbortOptions, abortedError, CallAbort, signalOf } from '../common/abort.ts'
 import { requireObject, showValue } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
+import { resolveWriteSignal, writeNames } from '../common/write-options.ts'
 import type { CallLimits } from '../keys/key-call.ts'
 import {
   type DelayOptions,
@@ -40,8 +40,7 @@ import type { TopicFormat } from './codecs/topic-codecs.ts'
 import { BulkDelivery } from './common/bulk-delivery.ts'
 import type { SendSpan, Tracing } from './common/tracing.ts'
 import type { Write, WriteLine } from './common/write-line.ts'
-import { usableRetry, withDefaultRetry } from './default-retry.ts'
-import { warnOfIgnoredOptions } from './ignored-options.ts'
+import { withDefaultRetry } from './default-retry.ts'
 import { hasId } from './keys/key-options.ts'
 import type { TopicKeys } from './keys/topic-keys.ts'
 import { type ScheduleOptions, toScheduleError, toScheduleRecord } from './schedule-record.ts'
@@ -57,6 +56,22 @@ export interface TopicSenderOptions {
 }
 
 type PlainSendOptions = Omit<SendOptions<unknown>, 'tx'> & DelayOptions
+
+const SEND_ALL_NAMES = writeNames(
+  ['signal', 'tx', 'delay', 'at', 'retry'],
+  [
+    [
+      ['key', 'headers', 'partition', 'timestamp', 'dependsOn', 'timerId', 'id', 'unique'],
+      'Give it to each record instead.',
+    ],
+    [['timeout'], 'Only records with an "id" take it. Pass { signal: AbortSignal.timeout(ms) } instead.'],
+  ],
+)
+
+const CANCEL_TIMER_NAMES = writeNames(
+  ['signal', 'tx'],
+  [[['timeout'], 'Pass { signal: AbortSignal.timeout(ms) } instead.']],
+)
 
 /** The records of a `sendAll` call. */
 interface Bulk {
@@ -84,8 +99,12 @@ export class TopicSender {
       const isClear = line.isClearFor('producer')
       const record = encodeRecord(format, value, options, null, !isClear)
       const span = tracing.startSend(format.topic, null)
-      if (isClear && span === null && options.timeout === undefined && !isPromiseLike(record))
-        return line.producer.send(record, options)
+      if (isClear && span === null && options.timeout === undefined && !isPromiseLike(record)) {
+        const { signal, delay, at, timerId } = options
+        return signal === undefined && !hasDelayOptions(options)
+          ? line.producer.send(record)
+          : line.producer.send(record, { signal, delay, at, timerId } as AbortOptions)
+      }
       const sending = this.#sendInOrder(record, options, span)
       return span === null ? sending : span.endAfter(sending)
     } catch (thrown) {
@@ -98,9 +117,11 @@ export class TopicSender {
     options: AbortOptions,
   ): Promise<Receipt[] | string[]> {
     const { format, tracing, line, context } = this.#options
-    const signal = resolveSignal(options, 'sendAll')
     const [first, all] = peek(requireIterable(given))
-    if (hasId(first)) return await this.#sendAllWithIds(all, options)
+    // An empty list may stand for records with ids, which take a timeout.
+    if (hasId(first) || (first === undefined && Object(options).timeout !== undefined))
+      return await this.#sendAllWithIds(all, options)
+    const signal = resolveWriteSignal(options, 'sendAll', SEND_ALL_NAMES)
     const { records, count, schedules } = this.#encodeAll(all, options)
     const span = tracing.startSend(format.topic, count)
     const abort = new CallAbort(context.abortListeners, signal, 'sendAll')
@@ -153,10 +174,10 @@ export class TopicSender {
 
   cancelTimer(timerId: string, options: AbortOptions & { readonly tx?: unknown }): Promise<void> {
     const { format, context } = this.#options
-    warnOfIgnoredOptions(context, format.topic, 'cancelTimer', options)
-    return this.#writeTimer('cancelTimer', options, () =>
-      toCancellationRecord({ topic: format.topic, timerId }, context.environment),
-    )
+    return this.#writeTimer('cancelTimer', options, () => {
+      resolveWriteSignal(options, 'cancelTimer', CANCEL_TIMER_NAMES)
+      return toCancellationRecord({ topic: format.topic, timerId }, context.environment)
+    })
   }
 
   /** Waits for the earlier calls like a send, so that it cannot overtake the timer that it cancels or replaces. */
@@ -168,14 +189,14 @@ export class TopicSender {
     const send = async (): Promise<void> => {
       const { line } = this.#options
       const encoding = toRecord()
-      const signal = resolveSignal(options, call)
+      const signal = signalOf(options, call)
       await line.write({ engine: 'timers', encoding, limits: limitsOf(signal, call) }, (record) =>
         line.producer.send(record, { signal }),
       )
     }
     if (options?.tx === undefined) return send()
     return trackIn(options.tx, call, async (writer) => {
-      const limits = limitsOf(resolveSignal(options, call), call)
+      const limits = limitsOf(signalOf(options, call), call)
       await this.#writeInTransaction({ encoding: toRecord(), limits }, (record) => writer.write(record))
     })
   }
@@ -214,8 +235,8 @@ export class TopicSender {
   ): Promise<Receipt[] | string[] | undefined> {
     const { format, tracing } = this.#options
     return trackIn(tx, 'sendAll', (writer): Promise<Receipt[] | string[] | undefined> => {
+      const signal = resolveWriteSignal(options, 'sendAll', SEND_ALL_NAMES)
       const { records, count, schedules } = this.#encodeAll(requireIterable(given), options)
-      const signal = resolveSignal(options, 'sendAll')
       const span = tracing.startSend(format.topic, count)
       const sending = this.#writeInTransaction(
         { encoding: records, count, limits: limitsOf(signal, 'sendAll') },
@@ -242,14 +263,9 @@ export class TopicSender {
 
   #encodeAll(given: Iterable<OutgoingRecord<unknown, unknown>>, options: unknown): Bulk {
     const { format, context } = this.#options
-    refuseAppendOptions(options, 'sendAll', context.environment.log)
-    warnOfIgnoredOptions(context, format.topic, 'sendAll', options)
     const defaults = hasDelayOptions(options) ? options : null
-    if (defaults?.timerId !== undefined)
-      throw new VltavaError('INVALID_ARGUMENT', 'sendAll: give each record its own "timerId", not the call.')
-    const retry = usableRetry(options, context.warnings, format.topic)
     const schedules: Schedule[] = []
-    const encodings = Array.from(withDefaultRetry(given, retry), (one, index) => {
+    const encodings = Array.from(withDefaultRetry(given, Object(options).retry), (one, index) => {
       const encoding = encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index, true)
       if (defaults !== null || hasDelayOptions(one)) {
         const call = `sendAll: the record at index ${index}`

@@ -13,10 +13,12 @@ import { resolveWithDurations } from '../common/duration-names.ts'
 import {
   customOption,
   type OptionsInput,
+  refuseOptions,
   requireObject,
   resolveOptions,
   showValue,
 } from '../common/options.ts'
+import { ONE_OPTIONS_OBJECT } from '../common/write-options.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { GroupWaits } from '../group-wait/group-waits.ts'
@@ -31,6 +33,7 @@ import type { AppendReceipt } from '../keys/append-api.ts'
 import type { ErasureStatus } from '../keys/erasure-status.ts'
 import { Producer } from '../producer/producer.ts'
 import { loadTable, type Table } from '../table/table.ts'
+import { trackIn } from '../transactions/pending-writes.ts'
 import { withKeyWarning } from './codecs/codec-definition.ts'
 import { RecordDecoder, type TypedRecord } from './codecs/record-decoder.ts'
 import type { OutgoingRecord, SendOptions } from './codecs/record-encoder.ts'
@@ -40,7 +43,6 @@ import { RecordStream, type RecordsOptions } from './common/record-stream.ts'
 import type { Unchanged, UnchangedResult } from './common/unchanged.ts'
 import { WriteLine } from './common/write-line.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
-import { warnOfSecondOptions } from './ignored-options.ts'
 import { Job, type JobOptions } from './jobs/job.ts'
 import { type FollowJobsOptions, followJobs, type JobUpdate } from './jobs/job-follower.ts'
 import type { DelayedJob, ResultKeyOptions, ResultOptions } from './jobs/job-result-options.ts'
@@ -314,8 +316,9 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     options: Omit<SendOptions<KeyInput>, 'tx'> & { readonly tx?: unknown } = {},
     extra?: unknown,
   ): Promise<unknown> {
-    if (extra !== undefined) warnOfSecondOptions(this.#client.context, this.name, extra)
     const tx = options?.tx
+    const refusal = extra === undefined ? null : refuseThirdArgument(extra, tx, 'send')
+    if (refusal !== null) return refusal
     return tx === undefined
       ? this.#sender.send(value, options)
       : this.#sender.sendInTransaction(tx, value, options)
@@ -338,8 +341,9 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     options: AbortOptions & { readonly tx?: unknown } = {},
     extra?: unknown,
   ): Promise<unknown> {
-    if (extra !== undefined) warnOfSecondOptions(this.#client.context, this.name, extra)
     const tx = options?.tx
+    const refusal = extra === undefined ? null : refuseThirdArgument(extra, tx, 'sendAll')
+    if (refusal !== null) return refusal
     return tx === undefined
       ? this.#sender.sendAll(records, options)
       : this.#sender.sendAllInTransaction(tx, records, options)
@@ -444,7 +448,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * @throws VltavaError as `admin.timers.list` does
    */
   async listTimers(options: TopicListTimersOptions = {}): Promise<TimerList> {
-    const resolved = resolveWithDurations(LIST_TIMERS_OPTIONS, options, 'listTimers')
+    const { topic: _, ...table } = LIST_TIMERS_OPTIONS
+    const resolved = resolveWithDurations(table, options, 'listTimers')
     return await this.#client.admin.timers.list({ ...resolved, topic: this.name })
   }
 
@@ -636,5 +641,18 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
       this.#client.context.environment.log,
     )
     return withVersions(stream, () => consumer!)
+  }
+}
+
+/**
+ * Returns a rejection if the argument has options, which the types of `send` and `sendAll` do not catch. Like any failed send, it fails
+ * the transaction.
+ */
+function refuseThirdArgument(extra: unknown, tx: unknown, call: string): Promise<never> | null {
+  try {
+    refuseOptions(extra, call, ONE_OPTIONS_OBJECT)
+    return null
+  } catch (error) {
+    return tx === undefined ? Promise.reject(error) : trackIn(tx, call, () => Promise.reject(error))
   }
 }

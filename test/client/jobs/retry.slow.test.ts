@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { RetryLater } from '../../../src/index.ts'
 import { never } from '../groups/stage.ts'
-import { expectError, open, openWatched, queue, run } from './stage.ts'
+import { open, openWatched, queue, run } from './stage.ts'
 
 describe('the retries of one job', () => {
   const busy = new Error('busy')
@@ -82,43 +82,6 @@ describe('the retries of one job', () => {
         )
         expect(started).toHaveLength(4)
       }),
-  )
-
-  it('sendAll with an invalid `retry` -> a warning, or with ids an error', () =>
-    run(async ({ sim }) => {
-      const { jobs, warnings } = openWatched(sim)
-      await jobs.sendAll([{ value: 'a' }], { retry: 3 } as never)
-      expect(warnings('retry-ignored')).toEqual([expect.stringContaining('retry')])
-      await expectError(
-        jobs.sendAll([{ value: 'a', id: 'a' }], { retry: 3 } as never),
-        'INVALID_ARGUMENT',
-        'retry',
-      )
-    }))
-
-  it('sendAll or cancelTimer gets an option that it does not have -> one warning that names it', () =>
-    run(async ({ sim }) => {
-      const { client, jobs, warnings } = openWatched(sim)
-      const records = [{ value: 'a' }]
-      await jobs.sendAll(records, { signal: new AbortController().signal, key: undefined } as never)
-      await jobs.sendAll(records, new AbortController())
-      await jobs.sendAll(records, { key: 'k' } as never)
-      await jobs.sendAll(records, { key: 'k', headers: {}, delay: 1 } as never)
-      await client.transaction((tx) => jobs.sendAll(records, { tx, timeout: '1s', dealy: 1 } as never))
-      await jobs.cancelTimer('t', { timeout: '1s' } as never)
-      expect(
-        warnings('option-ignored').map((line) => /(\w+): the option "(\w+)"/.exec(line)!.slice(1).join(' ')),
-      ).toEqual(['sendAll key', 'sendAll headers', 'sendAll timeout', 'sendAll dealy', 'cancelTimer timeout'])
-    }))
-
-  it.each(['send', 'sendAll'])('%s gets a second object of options -> one warning', (method) =>
-    run(async ({ sim }) => {
-      const { jobs, warnings } = openWatched(sim)
-      const options = [{}, { delay: '1h' }] as never[]
-      for (let i = 0; i < 2; i++)
-        await (method === 'send' ? jobs.send('a', ...options) : jobs.sendAll([{ value: 'a' }], ...options))
-      expect(warnings('option-ignored')).toEqual([expect.stringContaining('third argument')])
-    }),
   )
 
   it('its only attempt ends in a crash -> it does not run again', () =>

@@ -78,7 +78,10 @@ describe('delayed sends that the client refuses', () => {
     ['value of a record', (client) => client.producer().send({ topic: 't' } as never, { delay })],
     ['a session cannot', (client) => client.session().send(RECORD, { delay } as never)],
     ['only some', (client) => topicOf(client).sendAll([{ value: 'a', delay }, { value: 'b' }] as never)],
-    ['its own "timerId"', (client) => topicOf(client).sendAll([RECORD], { delay, timerId: 'a' } as never)],
+    [
+      '"timerId". Give it to each record',
+      (client) => topicOf(client).sendAll([RECORD], { delay, timerId: 'a' } as never),
+    ],
     [
       'index 1: "delay"',
       (client) => topicOf(client).sendAll([{ value: 'a' }, { value: 'b', delay: -1 }], { delay }),

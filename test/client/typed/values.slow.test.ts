@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { recordFromJson } from '../../../src/cli/records/record-json.ts'
 import { bytes, type Codec, json, msgpack, text, type WorkerRecord } from '../../../src/index.ts'
-import { errorOf, logOfWarnings, staged } from '../groups/stage.ts'
+import { errorOf, staged } from '../groups/stage.ts'
 import { toArray } from './stage.ts'
 
 const HALF = '🐎'.slice(0, 1)
@@ -323,20 +323,3 @@ describe('a send', () => {
     }),
   )
 })
-
-it(
-  'a delayed send: its options are an object with an id of its own -> sent, with a warning',
-  staged({}, async (_stage, sim) => {
-    const events: string[] = []
-    const client = sim.client({ log: logOfWarnings((event) => events.push(event)) })
-    const [record, reminder] = [
-      { topic: 'orders', value: 'a' },
-      { id: 'r', delay: 60_000 },
-    ]
-    await client.producer().send(record, reminder)
-    await client.transaction((tx) => tx.send(record, reminder))
-    await client.topic('orders', { value: text() }).sendAll([{ value: 'a' }], reminder)
-    expect(await client.admin.timers.count()).toMatchObject([{ pending: 3 }])
-    expect(events.filter((event) => event === 'send-option-ignored')).toHaveLength(3)
-  }),
-)

@@ -7,9 +7,15 @@ import type { Duration } from '../../../base/units.ts'
 import { isCodecUnavailable, VltavaError } from '../../../model/errors.ts'
 import type { PartitionIndex } from '../../../model/ids.ts'
 import type { AbortOptions } from '../../common/abort.ts'
-import { misplacedOptionError } from '../../common/append-only-options.ts'
-import { isNonNegativeInteger, requireObject, showValue, stripPeriod } from '../../common/options.ts'
+import {
+  checkOptionName,
+  isNonNegativeInteger,
+  requireObject,
+  showValue,
+  stripPeriod,
+} from '../../common/options.ts'
 import type { ProducerHeader, ProducerRecord } from '../../common/records.ts'
+import { checkConditionNames, DELAY_NAMES, writeNames } from '../../common/write-options.ts'
 import { copyIfBytes } from '../../producer/record-input.ts'
 import { type JobRetryOptions, withRetryHeader } from '../../queues/job-retry.ts'
 import type { Transaction } from '../../transactions/transaction.ts'
@@ -192,23 +198,39 @@ function requireEncoded(encoded: unknown): Uint8Array | string {
   throw new TypeError(`the codec's encode must return a Uint8Array or a string, got ${showValue(encoded)}`)
 }
 
-/** Runs for every record, so it compares the names in place of consulting an option table. */
+const RECORD_OPTION_NAMES = [
+  'key',
+  'headers',
+  'partition',
+  'timestamp',
+  'dependsOn',
+  'retry',
+  ...DELAY_NAMES,
+] as const
+
+const UNIQUE_REMEDY = [['unique'], 'It needs an "id", and a call without "tx".'] as const
+
+const SEND_NAMES = writeNames([...RECORD_OPTION_NAMES, 'signal', 'timeout', 'tx'], [UNIQUE_REMEDY])
+
+const SEND_ALL_RECORD_NAMES = writeNames(
+  ['value', ...RECORD_OPTION_NAMES],
+  [
+    UNIQUE_REMEDY,
+    [['id'], 'It needs a call without "tx" in which every record has one.'],
+    [['signal', 'tx'], 'Pass it in the second argument of sendAll.'],
+  ],
+)
+
+/** Runs for every record, so it compares the known names in place, and allocates nothing for them. */
 function checkOptionNames(options: RecordOptions<unknown>, index: RecordIndex): void {
   const ownName = index === null ? 'signal' : 'value'
   for (const name in requireObject(options, index === null ? 'send' : 'sendAll: a record')) {
     if (name === 'key' || name === ownName || name === 'headers') continue
     if (name === 'partition' || name === 'timestamp' || name === 'dependsOn') continue
-    if ((name === 'tx' || name === 'timeout') && index === null) continue
     if (name === 'delay' || name === 'at' || name === 'timerId' || name === 'retry') continue
-    if ((name === 'id' || name === 'unique') && Reflect.get(options, name) === undefined) continue
-    if (name === 'unique') throw invalidOptionError(index, '"unique" needs an "id", and a call without "tx"')
-    if (name === 'id' && index !== null)
-      throw invalidOptionError(index, '"id" needs a call without "tx" in which every record has one')
-    if (name === 'id' || name === 'ifVersion' || name === 'ifEndOffset')
-      throw misplacedOptionError(callName(index), name)
-    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}${index === null ? ', timeout, tx' : ''}, delay, at, timerId, id, unique, retry`
-    throw invalidOptionError(index, `there is no option ${showValue(name)}; there are ${known}`)
+    checkOptionName(options, name, index === null ? SEND_NAMES : SEND_ALL_RECORD_NAMES, callName(index))
   }
+  if (index === null) checkConditionNames(options, SEND_NAMES, 'send')
 }
 
 function toHeaderList(headers: NonNullable<RecordOptions['headers']>, caller: Caller): ProducerHeader[] {

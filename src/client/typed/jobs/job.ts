@@ -5,6 +5,7 @@ import type { Call } from '../../cluster/call.ts'
 import {
   customOption,
   type OptionsInput,
+  refuseOptions,
   requireObject,
   resolveOptions,
   showValue,
@@ -129,9 +130,11 @@ export class Job {
    */
   async result<Result>(options: Omit<ResultOptions<Result>, 'queue'>): Promise<Result> {
     const signature = { call: 'job.result', required: ['results'] } as const
-    const given = { ...requireObject(options, signature), queue: this.#queue } as OptionsInput<
+    const { queue = this.#queue, ...rest } = requireObject(options, signature) as OptionsInput<
       typeof RESULT_OPTIONS
     >
+    if (queue !== this.#queue) refuseOptions({ queue }, signature.call, 'Give it to topic.job().')
+    const given = { ...rest, queue }
     const request = { client: this.#client, topic: this.#job.topic }
     return (await waitForJob(
       request,

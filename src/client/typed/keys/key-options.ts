@@ -5,9 +5,9 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { APPEND_TIMEOUT_MAX_MS } from '../../../model/keys.ts'
 import { SIGNAL_OPTION } from '../../common/abort.ts'
-import { misplacedOptionError } from '../../common/append-only-options.ts'
 import {
   booleanOption,
+  checkOptionName,
   integerOption,
   isNonNegativeInteger,
   type Option,
@@ -17,6 +17,7 @@ import {
 } from '../../common/options.ts'
 import { tokenOption } from '../../common/token.ts'
 import { durationOption } from '../../common/unit-options.ts'
+import { GUARD_NAMES, writeNames } from '../../common/write-options.ts'
 import type { Condition } from '../../keys/append-item.ts'
 import { parseVersion } from '../../keys/versions.ts'
 import type { DelayOptions } from '../../producer/timer-record.ts'
@@ -175,8 +176,6 @@ const PLAIN_SEND_OPTIONS: ReadonlyMap<string, string> = new Map([
   ['partition', 'the key or the id chooses the partition'],
 ])
 
-const GUARD_NAMES = ['id', 'ifVersion', 'ifEndOffset'] as const
-
 /**
  * Throws INVALID_ARGUMENT for an unknown or invalid option. Unlike `resolveOptions`, it visits only the given options and allocates
  * nothing, because it runs for every record.
@@ -198,13 +197,11 @@ function checkOption(table: OptionTable, options: object, name: string, method: 
     throw invalidArgument(method, `option "${name}" must be ${allowed}, got ${showValue(value)}`)
   }
   const reason = table === GET_OPTIONS ? undefined : PLAIN_SEND_OPTIONS.get(name)
-  if (reason !== undefined && value === undefined) return
-  if (reason !== undefined) throw invalidArgument(method, `leave out "${name}": ${reason}`)
-  if (name === 'ifVersion' || name === 'ifEndOffset') throw misplacedOptionError(method, name)
-  throw invalidArgument(
-    method,
-    `there is no option ${showValue(name)}; there are ${Object.keys(table).join(', ')}`,
-  )
+  if (reason !== undefined && value !== undefined)
+    throw invalidArgument(method, `leave out "${name}": ${reason}`)
+  if (value === undefined && reason !== undefined) return
+  const known = Object.keys(table)
+  checkOptionName(options, name, 'headers' in table ? writeNames(known) : { known }, method)
 }
 
 export function hasId(options: unknown): options is { readonly id: string } {

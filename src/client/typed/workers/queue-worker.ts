@@ -1,6 +1,6 @@
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
 import { type AbortOptions, CallAbort, resolveSignal } from '../../common/abort.ts'
-import { type Option, type OptionsInput, resolveOptions } from '../../common/options.ts'
+import { isPlainObject, type Option, type OptionsInput, resolveOptions } from '../../common/options.ts'
 import type { SharedAbortListeners } from '../../common/shared-abort-listeners.ts'
 import { durationOption, toMs } from '../../common/unit-options.ts'
 import { RUN_OPTIONS } from '../../groups/run-options.ts'
@@ -103,8 +103,9 @@ export class QueueWorker {
    * @throws VltavaError only INVALID_ARGUMENT; `done` reports the worker's errors
    */
   async close(options?: QueueWorkerCloseOptions): Promise<void> {
-    // Only `timeout` is read, because an event emitter that calls this method passes arguments of its own.
-    const { timeout } = resolveOptions(CLOSE_OPTIONS, { timeout: options?.timeout }, 'close')
+    // An event emitter that calls this method passes arguments of its own.
+    const given = isPlainObject(options) ? options : { timeout: Object(options).timeout }
+    const { timeout } = resolveOptions(CLOSE_OPTIONS, given, 'close')
     await this.#consumer.close(timeout === null ? undefined : toMs(timeout))
   }
 

@@ -1,5 +1,6 @@
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
 import { type AbortOptions, CallAbort, resolveSignal } from '../../common/abort.ts'
+import { refuseOptions } from '../../common/options.ts'
 import type { SharedAbortListeners } from '../../common/shared-abort-listeners.ts'
 import { GroupConsumer } from '../../groups/group-consumer.ts'
 import type { GroupConsumerHealth } from '../../groups/group-health.ts'
@@ -103,7 +104,9 @@ export class Worker {
   /**
    * Waits for running handlers, commits and leaves the group, so a handler must not await it. Never rejects: `done` reports errors.
    */
-  async close(): Promise<void> {
+  close(): Promise<void>
+  async close(extra?: unknown): Promise<void> {
+    refuseOptions(extra, 'close', 'Give shutdownTimeout to consume().')
     await this.#consumer.close()
     await this.#stopped.catch(() => {})
   }
