@@ -15,9 +15,9 @@ export const DELAY_NAMES = ['delay', 'at', 'timerId'] as const
 /** The remedy for options in an argument after the options. */
 export const ONE_OPTIONS_OBJECT = 'Put all options into the second argument.'
 
-type Remedies = readonly (readonly [names: readonly string[], remedy: string])[]
+type Remedy = readonly [names: readonly string[], remedy: string]
 
-const GUARD_REMEDIES: Remedies = [
+const GUARD_REMEDIES: readonly Remedy[] = [
   [['id', 'unique'], 'Call send(value, { id }) of a typed topic, outside of a transaction.'],
   [['ifVersion'], 'Call append(key, values, { ifVersion }) of a typed topic, outside of a transaction.'],
   [['ifEndOffset'], 'Call append(key, values, { ifEndOffset }) of a typed topic, outside of a transaction.'],
@@ -25,7 +25,7 @@ const GUARD_REMEDIES: Remedies = [
 
 export function writeNames(
   known: readonly string[],
-  remedies: Remedies = [],
+  remedies: readonly Remedy[] = [],
   noun: string = 'option',
 ): OptionNames {
   return {

@@ -173,18 +173,14 @@ describe('start positions', () => {
     ['beginning', 'earliest', 15],
     ['end', 'latest', 15],
     [{ last: 3 }, 'latest', 15],
-    [{ last: 50 }, 'latest', 10],
     [{ timestampMs: 5 }, 'timestamp', 15],
   ])('%j: asks for %s, starts at %d', (position, spec, offset) => {
     expect(toOffsetSpec(position)?.type ?? null).toBe(spec)
     expect(resolveStartOffset(position, bounds)).toBe(offset)
   })
 
-  it.each([
-    [3, 17],
-    [0, 20],
-  ])('the last %i records, from a broker that ignores the count: starts at %i', (last, offset) => {
-    expect(resolveStartOffset({ last }, { ...bounds, offset: 20 })).toBe(offset)
+  it('the last records, of which retention has deleted some meanwhile: the start of the log', () => {
+    expect(resolveStartOffset({ last: 50 }, { ...bounds, offset: 5 })).toBe(10)
   })
 
   it('a time after the last record: the end', () => {

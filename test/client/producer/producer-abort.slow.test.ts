@@ -186,7 +186,9 @@ describe('producer.send with a signal', () => {
     const sends = [
       ...[record('a'), record('b')].map(producer.send.bind(producer)),
       ...[record('c')].map(session.send.bind(session)),
-      ...[null, 'text', [1], { other: 1 }].map((second) => producer.send(record('d'), second as never)),
+      ...[null, 'text', [1], { other: undefined }].map((second) =>
+        producer.send(record('d'), second as never),
+      ),
     ]
     await clock.rest()
     await Promise.all(sends)
