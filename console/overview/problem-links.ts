@@ -63,7 +63,6 @@ const TARGETS: Readonly<Record<ProblemCode, Target | null>> = {
   'standby-stale': 'node',
   'disk-full': 'node',
   'disk-low': 'node',
-  'disks-unchecked': 'node',
   'logs-offline': 'node',
   'logs-damaged': 'partitions',
   'logs-conflict': 'partitions',

@@ -26,7 +26,7 @@ export const PROBLEMS = {
   unreachable: kind('unknown', 'No broker responds'),
   refused: kind('unknown', 'The brokers refuse the health check'),
   'not-authorized': kind('unknown', 'ACLs hide a part of the cluster'),
-  'problems-unchecked': kind('warning', 'A broker did not report its problems'),
+  'problems-unchecked': kind('unknown', 'A broker did not report its problems'),
 
   // The quorum
   'no-controller': kind('unavailable', 'No controller is active'),
@@ -62,7 +62,6 @@ export const PROBLEMS = {
   // Disks
   'disk-full': kind('degraded', 'A broker has a full disk'),
   'disk-low': kind('warning', 'A node is running out of disk space'),
-  'disks-unchecked': kind('warning', 'A broker does not report its disk'),
   'logs-offline': kind('degraded', 'A broker has damaged or missing logs'),
   'logs-damaged': kind('degraded', 'A replica has corrupt or missing records'),
   'logs-conflict': kind('degraded', 'A replica has committed records that its leader lacks'),

@@ -5,7 +5,7 @@ import {
   type ResolveConfigs,
   type TopicDefaults,
 } from '../../core/metadata/settings/topic-defaults.ts'
-import { checkTopicChange } from '../../core/metadata/settings/topic-rules.ts'
+import { topicRefusals } from '../../core/metadata/settings/topic-rules.ts'
 import { plural } from '../terminal/output.ts'
 import { type ActualState, type Configs, isUnreadable } from './actual-state.ts'
 import type { Change, Plan, ValueChange } from './changes.ts'
@@ -43,7 +43,7 @@ export function checkNewDefaults(plan: Plan, actual: ActualState): void {
     // Broker settings change first, so each topic briefly has the new defaults with its old overrides.
     const between = resolveNew({ name, overrides })
     const before = { overrides, configs: resolveOld({ name, overrides }) }
-    for (const refusal of checkTopicChange({ name, before, after: { overrides, configs: between } }).refusals)
+    for (const refusal of topicRefusals({ name, before, after: { overrides, configs: between } }))
       plan.problems.push({
         line: null,
         message: `The new defaults apply before any topic changes. ${refusal}`,

@@ -13,7 +13,7 @@ import {
   type ResolveConfigs,
   type TopicDefaults,
 } from '../../core/metadata/settings/topic-defaults.ts'
-import { checkTopicChange, type TopicConfigs } from '../../core/metadata/settings/topic-rules.ts'
+import { type TopicConfigs, topicRefusals } from '../../core/metadata/settings/topic-rules.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
@@ -342,7 +342,7 @@ class TopicPlanner {
       overrides,
       configs: this.#resolve({ name, overrides }),
     })
-    const { refusals } = checkTopicChange({
+    const refusals = topicRefusals({
       name,
       before: found && resolved(found.configs),
       partitions: Array.from({ length: partitions?.value ?? found?.partitions ?? 1 }, () => ({})),

@@ -2,6 +2,7 @@
 // between attempts.
 
 import { hello } from '../../formats/protocol/hello.ts'
+import { checkServerRelease } from '../../io/net/release-check.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type BrokerAddress, withAddressHint } from '../cluster/address-hint.ts'
@@ -108,6 +109,7 @@ export class ReaderConnections {
       const { clusterId } = this.#view
       const request = { software: CLIENT_SOFTWARE, clusterId, peer: null, logsIn: !!logIn, clientId }
       const { body: server } = await connection.request(hello, request, { timeoutMs })
+      checkServerRelease(server, url)
       if (!server.isBroker) {
         const detail = `Node ${server.nodeId} at ${url} is a controller only; give the addresses of brokers.`
         throw new VltavaError('CONNECTION_FAILED', detail)

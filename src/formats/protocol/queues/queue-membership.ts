@@ -59,7 +59,7 @@ export const queueHeartbeat = defineApi({
      * only from a coordinator that ignores jitter, order and limits.
      */
     conflicts: optional(policyConflictsSchema),
-    /** Absent from a coordinator that ignores the `burst` of a rate limit. */
+    /** Always true. A client of 0.6.0 refuses the `burst` of a rate limit without it. */
     supportsBurst: optional(boolean()),
     /** The member sends the value from its join back as `joinedAt`. */
     coordinatorPosition: optional(coordinatorPositionSchema),

@@ -119,7 +119,7 @@ export const shareFetch = defineApi({
     blockage: optional(
       struct({ topicId: topicIdSchema, partition: partitionIndexSchema, ...blockageFields }),
     ),
-    /** Whether this broker honors the `delayMs` of a release. Sent with records. */
+    /** Always true with records. A client of 0.6.0 sends no `delayMs` in a release without it. */
     supportsDelays: optional(boolean()),
     /**
      * Whether permits are set aside for the member's remaining `freeSlots`. A member that has filled them elsewhere sends a fetch with
