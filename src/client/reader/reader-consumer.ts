@@ -5,6 +5,7 @@ import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { compressionOf, isControl } from '../../formats/record/batch-format.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
 import { closedError } from '../common/options.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
@@ -55,8 +56,9 @@ export class ReaderConsumer implements BatchSource {
     }
   }
 
-  async ready(): Promise<void> {
-    await this.positions()
+  async ready(options?: AbortOptions): Promise<void> {
+    const abort = new CallAbort(this.#context.abortListeners, resolveSignal(options, 'ready'), 'ready')
+    await abort.step(() => this.positions())
   }
 
   async positions(): Promise<ReadonlyMap<PartitionIndex, Offset>> {

@@ -195,6 +195,13 @@ describe.each(['reader', 'client'] as const)('records() of a %s', (kind) => {
     await expectCleanClose(harness)
   })
 
+  it('ready with a signal that aborts, or with an unknown option -> fails', async () => {
+    const harness = await withOrders(kind, [1])
+    const { stream } = harness.read()
+    await expect(stream.ready({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'ABORTED' })
+    await expect(stream.ready({ timeout: '1s' } as object)).rejects.toThrow('no option "timeout"')
+  })
+
   it('no broker runs -> BOOTSTRAP_UNREACHABLE after bootstrapTimeoutMs', async () => {
     const harness = await withOrders(kind, [1])
     for (const broker of harness.cluster.brokers.values()) broker.kill()

@@ -14,6 +14,7 @@ import {
   type Option,
   type OptionsInput,
   type ResolvedOptions,
+  refuseOptions,
 } from '../../common/options.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import { BASIC_CONSUMER_OPTIONS, callbackOption } from '../../consumer/basic-consumer-options.ts'
@@ -129,6 +130,15 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     this.#log = log
     this.#options = resolveWithDurations(RECORDS_OPTIONS, given, 'records')
     const { partitions, keys, follow, signal, consumer } = this.#options
+    if (follow) {
+      const { transactionWait, transactionWaitMs, failIfIncomplete } = given
+      const endOptions = {
+        transactionWait,
+        transactionWaitMs,
+        failIfIncomplete: failIfIncomplete || undefined,
+      }
+      refuseOptions(endOptions, 'records', 'It needs follow: false, because a loop that follows has no end.')
+    }
     const from = given.from ?? (follow && keys === undefined ? 'end' : 'beginning')
     const options = { ...consumer, topic: format.topic, from, partitions, signal }
     this.#consumer = createConsumer(options)
