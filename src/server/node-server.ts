@@ -413,8 +413,7 @@ async function assembleNodeComponents(
   const onChannel = (channel: Channel): void => void accept(channel)
   const nativePorts = [...native, await loopback.listen({ host: 'self', port: 1, onChannel })]
   const { url } = native.find(({ isDefault }) => isDefault)!
-  const isSingleNode = options.secret === null
-  if (!isSingleNode) warnOfGuessedUrls(log, native)
+  if (options.secret !== null) warnOfGuessedUrls(log, native)
   const voters = [...(config.peers ?? [{ nodeId: identity.nodeId, url }]), ...unlistedVoters]
   const peers = new PeerConnections({
     connectTimeoutMs,
@@ -432,7 +431,7 @@ async function assembleNodeComponents(
     await kafka.open(native)
     own.listeners.push(...native, ...kafka.listeners)
     if (config.roles.broker) guard.metadata.onImage(missingListenerLogger(log, own))
-    const addresses = brokerAddresses(native, kafka.listeners, { isSingleNode })
+    const addresses = brokerAddresses(native, kafka.listeners)
     const host = brokerHostOf(config.texts['broker.host'], options.environment.process.hostName)
     const broker = { ...identity, ...addresses, rack: config.texts['broker.rack'], host }
     Object.assign(

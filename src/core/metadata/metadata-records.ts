@@ -1,8 +1,7 @@
 // The record schemas of the metadata log. Each Raft entry holds one batch of records that is applied atomically (RAFT-34).
 //
-// A record named `...-enabled` is a gate. It has no fields, and raises the metadata version, so that nodes of releases without the feature
-// can no longer join. An *incarnation* is one run of a broker's process. *Auto-join* is the active controller giving a new controller a
-// vote without an operator.
+// An *incarnation* is one run of a broker's process. *Auto-join* is the active controller giving a new controller a vote without an
+// operator.
 
 import {
   boolean,

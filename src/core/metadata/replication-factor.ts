@@ -70,7 +70,7 @@ export function expectedReplicationFactor(
 /**
  * Whether the controller adds replicas to the topic by itself as brokers join. It does so for the topics that Vltava created, since they
  * have no owner who would: the internal topics, and the workers' dead-letter and retry topics. A user's topic can have a name like the
- * latter. So those are also recognized by their max.message.bytes, which workers of every release set to BATCH_ABSOLUTE_MAX_BYTES.
+ * latter. So those are also recognized by their max.message.bytes, which workers set to BATCH_ABSOLUTE_MAX_BYTES.
  */
 export function growsAutomatically({ name, overrides }: TopicImage): boolean {
   return (

@@ -130,7 +130,7 @@ export const snapshotRecordSchema = union({
     clusterId: nullable(clusterIdSchema),
     voters: list(struct(voterFields), VOTERS_MAX),
     metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
-    /** False in the snapshots of releases that do not write `acceptedLoss`. */
+    /** False in the snapshots of releases up to 0.4.0, which did not write `acceptedLoss`. */
     tracksAcceptedLoss: withOmittedFallback(boolean(), false),
     /** Of the log that the snapshot replaces. Releases up to 0.4.0 and a forced recovery write none. */
     lineage: optional(lineageSchema),

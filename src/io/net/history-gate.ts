@@ -139,7 +139,7 @@ function historyMismatchError(one: PeerHistory, other: PeerHistory): VltavaError
         `node ${old.nodeId} is from before that. Its data is untouched. To bring it back as a standby, which needs the controller role, run \`vltava standby add ${old.nodeId}\` ` +
         `on the recovered cluster, unless it is a standby there already, and start node ${old.nodeId} again. To bring it back as an ` +
         `ordinary node with its logs, stop it and run ` +
-        `\`vltava cluster recover --data-dir DIR --join ${recovered.recoveryId}\` with the current release. If the recovery ` +
+        `\`vltava cluster recover --data-dir DIR --join ${recovered.recoveryId}\`. If the recovery ` +
         `was a mistake, stop node ${recovered.nodeId} and the other nodes of the recovered cluster instead, and delete the file DIR/superseded ` +
         `of node ${old.nodeId}.`
   return new VltavaError('INCONSISTENT_CLUSTER_ID', detail)

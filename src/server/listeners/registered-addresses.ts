@@ -8,11 +8,8 @@ type Addresses = Pick<BrokerIdentity, 'url' | 'nativeListeners' | 'kafkaAddress'
 export function brokerAddresses(
   native: readonly NativeListener[],
   kafka: readonly KafkaListener[],
-  { isSingleNode }: { readonly isSingleNode: boolean },
 ): Addresses {
   const own = { url: native.find(({ isDefault }) => isDefault)!.url, nativeListeners: native }
-  // A single node registers only its URL, so that every release can still read its metadata.
-  if (isSingleNode) return own
   const listeners = {
     native: native.flatMap(({ name, url }) => (name === null ? [] : [{ name, address: url }])),
     kafka: kafka.flatMap(({ name, address }) => (name === null ? [] : [{ name, address }])),

@@ -180,7 +180,7 @@ function adviceFor(topic: TopicImage): string {
   if ((topic.replication?.target ?? null) !== null)
     return 'The controller is adding replicas. The command waits for that, and says what holds it up.'
   if (growsAutomatically(topic))
-    return 'The controller adds replicas by itself while the brokers are up and all nodes run this release. The command waits for that, and says what holds it up.'
+    return 'The controller adds replicas by itself while the brokers are up. The command waits for that, and says what holds it up.'
   if (isRequested(topic))
     return 'The cluster was smaller for a time, or the change was cancelled. Add the replicas.'
   return (

@@ -35,7 +35,7 @@ import { remoteRangeSchema } from '../../../model/object-storage/remote-log.ts'
 import { defineApi } from '../api.ts'
 import { backupTokenSchema } from './backup-apis.ts'
 
-/** The longest `leaseMs` of a hold that every release accepts. A longer lease goes in `longLeaseMs`. */
+/** The longest `leaseMs` of a hold that a node of 0.6.0 accepts. A longer lease goes in `longLeaseMs`. */
 export const MARKER_LEASE_MAX_MS = 8_000
 /** The longest time for which a backup can delay the end of a transaction. It covers a decision and its markers on slow disks. */
 export const MARKER_LONG_LEASE_MAX_MS = 64_000

@@ -102,9 +102,9 @@ export const describeQueue = defineApi({
     hidesTopics: optional(boolean()),
     /** Where the policy differs from the options of the members. */
     conflicts: optional(policyConflictsSchema),
-    /** Whether the coordinator knows the group as paused. Absent only from a release that cannot pause. */
+    /** Whether the coordinator knows the group as paused. */
     isPaused: optional(boolean()),
-    /** Whether the coordinator knows the policy as pinned. Absent only from a release that cannot pin. */
+    /** Whether the coordinator knows the policy as pinned. */
     isPinned: optional(boolean()),
     /** Sent if the group is paused, but a leader may still deliver, even in a topic that ACLs hide. */
     isPausing: optional(boolean()),

@@ -86,7 +86,7 @@ export const listTimers = defineApi({
     after: nullable(cursorSchema),
     /** The most timers to return. */
     limit: integer(1, TIMER_PAGE_MAX),
-    /** Leaves out the timers that do not repeat. A release without schedules ignores it. */
+    /** Leaves out the timers that do not repeat. */
     schedulesOnly: optional(boolean()),
   }),
   response: struct({
