@@ -71,7 +71,6 @@ export type {
   BrokerListing,
   BrokerOptions,
   Drained,
-  Drained as DrainResult,
   DrainOptions,
 } from './admin/broker-admin.ts'
 export type { ClusterAdmin } from './admin/cluster-admin.ts'
@@ -89,11 +88,9 @@ export type {
   GroupMember,
   GroupPartition,
   GroupVerdict,
-  GroupVerdict as GroupHealthStatus,
 } from './admin/group-description.ts'
 export type {
   PositionReset,
-  PositionReset as OffsetReset,
   ResetGroupOptions,
   ResetTarget,
 } from './admin/group-reset.ts'
@@ -179,7 +176,6 @@ export type {
   OngoingReassignment,
   ReassignmentStarted,
   WantedReplicas,
-  WantedReplicas as NewPartitionReassignment,
 } from './admin/reassign-calls.ts'
 export type { RecordLossPlan } from './admin/record-loss.ts'
 export type {
@@ -228,11 +224,9 @@ export type { OpenTelemetryApi } from './common/open-telemetry.ts'
 export type {
   ConsumerRecord,
   OnSettled,
-  OnSettled as DeliveryCallback,
   ProducerHeader,
   ProducerRecord,
   Receipt,
-  Receipt as RecordMetadata,
   ReceiptReplica,
 } from './common/records.ts'
 export type { ClientTls } from './common/tls-option.ts'

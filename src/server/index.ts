@@ -1,7 +1,5 @@
 // vltava/server: embed a node in a process of your own.
 
-/** Every node setting by name, with its type, default (`fallback`), allowed values and description (`doc`). */
-export { NODE_SETTINGS as CONFIG_TABLE } from '../core/metadata/settings/node-settings.ts'
 export { type NodeConfig, readConfig } from './config.ts'
 export type { ConfigSources } from './config-sources.ts'
 export type { EmbeddedBroker, EmbeddedClientOptions } from './embedded-broker.ts'

@@ -1,17 +1,13 @@
-// vltava/testing: an in-process cluster, a deterministic simulator for testing producers and consumers, and the in-memory clock,
-// network, file system and process that they use.
+// vltava/testing: an in-process cluster, and a deterministic simulator for testing producers and consumers.
 import '../io/platform/node/missing-globals.ts'
 
-export { MemoryNetwork } from '../io/net/memory-transport.ts'
 export { PoisonError } from '../io/platform/node/nondeterministic-api-guard.ts'
-export { MemoryFileSystem, type PowerLoss, randomPowerLoss } from '../io/storage/files/memory-file-system.ts'
+export type { PowerLoss } from '../io/storage/files/memory-file-system.ts'
 export { VltavaError } from '../model/errors.ts'
 export { type StartClusterOptions, startCluster } from './cluster/start-cluster.ts'
 export type { TestClientOptions } from './cluster/test-client.ts'
 export type { Party, TestCluster } from './cluster/test-cluster.ts'
 export type { TestSettingName, TestSettings } from './cluster/test-settings.ts'
-export { ManualClock } from './process/manual-clock.ts'
-export { MemoryMachine, MemoryProcess } from './process/memory-process.ts'
 export { RecordingLog } from './process/recording-log.ts'
 export type { ScenarioCluster } from './scenario/scenario-cluster.ts'
 export type {
@@ -24,7 +20,6 @@ export type { Scenario, SimulationReport } from './scenario/scenario-run.ts'
 export { type SimulationSummary, simulate, simulateMany } from './scenario/simulate.ts'
 export {
   DEFAULT_FAULTS,
-  type ScenarioOptions,
   SIMULATION_FAULTS,
   type SimulateManyOptions,
   type SimulateOptions,

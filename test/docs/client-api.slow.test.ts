@@ -24,6 +24,10 @@ describe('the exports of the package', () => {
     ).toEqual([])
   })
 
+  it('each: has one name', () => {
+    expect(exports.flatMap(({ aliases }) => aliases)).toEqual([])
+  })
+
   it('the main ones: have an @example', () => {
     const hasExample = (name: string, file: string): boolean =>
       exports

@@ -218,7 +218,7 @@ export class TestCluster {
 
   /**
    * Simulates a power failure of the node's machine. Requires `storage: 'memory'`.
-   * @param loss which unsynced data survives. By default none does; `randomPowerLoss()` keeps a random part.
+   * @param loss which unsynced data survives. By default none does.
    * @throws VltavaError like `kill`
    */
   async losePower(id: NodeId, loss: PowerLoss = {}): Promise<void> {

@@ -20,14 +20,6 @@ const CALLBACKS_PER_INSTANT_MAX = 100_000
 /**
  * A fake clock that moves only when the test advances it. Callbacks run inside `advance` and `runPending`, never synchronously
  * inside `setTimer` or `afterPendingIo`.
- * @example
- * ```ts
- * import { ManualClock } from 'vltava/testing'
- *
- * const clock = new ManualClock()
- * clock.setTimer(60_000, () => console.log('a minute later'))
- * clock.advance(60_000) // Runs the callback.
- * ```
  */
 export class ManualClock implements Clock {
   #monotonicMs: number

@@ -5,7 +5,7 @@ import { resolveSchedule, toTimerRecord } from '../../../src/client/producer/tim
 import { type Client, text } from '../../../src/index.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { TIMER_DELAY_MAX_MS } from '../../../src/model/limits.ts'
-import { ManualClock } from '../../../src/testing/index.ts'
+import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { expectCleanClose, makeHarness, watch } from '../harness.ts'
 
 const NOW_MS = Date.UTC(2026, 0, 1)

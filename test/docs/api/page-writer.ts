@@ -52,7 +52,7 @@ export class PageWriter {
 
   #writeExport(exported: Export, level: number): void {
     const { checker } = this.#context
-    const { name, symbol, aliases } = exported
+    const { name, symbol } = exported
     this.#pending.delete(exported)
     if (symbol.flags & ts.SymbolFlags.Function) {
       const signatures = checker.getTypeOfSymbol(symbol).getCallSignatures()
@@ -60,8 +60,7 @@ export class PageWriter {
       return
     }
     const { summary, examples } = docOfSymbol(checker, symbol)
-    const also = aliases.length === 0 ? '' : `Also exported as ${aliases.map(code).join(' and ')}.`
-    this.#blocks.push(heading(level, name, exported), summary || exported.note, also)
+    this.#blocks.push(heading(level, name, exported), summary || exported.note)
     if (symbol.flags & ts.SymbolFlags.Variable) {
       this.#blocks.push(this.#constant(exported), ...exampleBlocks(examples))
     } else if (isClass(exported) || (level === 2 && this.#membersOf(exported).some(isMethod))) {

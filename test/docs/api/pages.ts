@@ -228,7 +228,7 @@ export const PAGES: readonly Page[] = [
     title: 'Test cluster',
     purpose: 'Run a cluster inside a test, advance its time, and kill or cut off its brokers.',
     intro: `These are exports of \`vltava/testing\`. For a walkthrough, see ${guide('Testing', 'testing')}.`,
-    sources: /^src\/testing\//,
+    sources: /^src\/(?:testing\/|io\/storage\/files\/memory-)/,
     main: ['startCluster', 'TestCluster'],
   },
   {
@@ -242,11 +242,11 @@ export const PAGES: readonly Page[] = [
   {
     file: 'test-doubles.md',
     title: 'Test doubles',
-    purpose: 'Replace the clock, network, file system or log with one in memory.',
+    purpose: 'Collect the log events of a client or a cluster, to check them in a test.',
     intro:
-      'These exports of `vltava/testing` are the parts that [test clusters](testing.md) and [simulations](simulation.md) are built from. Most tests do not need them.',
-    sources: /^src\/(?:testing\/process\/|io\/net\/memory-|io\/storage\/files\/memory-)/,
-    main: ['ManualClock', 'RecordingLog'],
+      'Pass a `RecordingLog` of `vltava/testing` as the option `log` of a client or of [a test cluster](testing.md).',
+    sources: /^src\/testing\/process\//,
+    main: ['RecordingLog'],
     isCompact: true,
   },
   {
@@ -254,7 +254,7 @@ export const PAGES: readonly Page[] = [
     title: 'Server',
     purpose: 'Run a broker inside your own process.',
     intro: `These are the exports of \`vltava/server\`. For a walkthrough, see ${guide('Embedding', 'embedding')}.`,
-    sources: /^src\/(?:server\/|core\/metadata\/settings\/)/,
+    sources: /^src\/server\//,
     main: ['startBroker', 'EmbeddedBroker', 'NodeServer', 'readConfig'],
   },
 ]

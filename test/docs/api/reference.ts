@@ -25,7 +25,7 @@ function exportList(exports: readonly Export[]): string {
     const list = (isValue: boolean): string =>
       exports
         .filter((one) => one.entries.includes(entry) && one.isValue === isValue)
-        .flatMap((one) => [one.name, ...one.aliases].map((name) => linkTo(code(name), one)))
+        .map((one) => linkTo(code(one.name), one))
         .sort((a, b) => a.localeCompare(b, 'en'))
         .join(',\n')
     return [`### ${entry}`, `Values:\n${list(true)}`, `Types:\n${list(false)}`]

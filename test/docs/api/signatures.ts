@@ -83,7 +83,7 @@ function parametersOf(context: Context, signature: ts.Signature) {
   })
 }
 
-/** @param callee such as `producer.send` or `new ManualClock` */
+/** @param callee such as `producer.send` or `new RecordingLog` */
 export function renderSignature(context: Context, callee: string, signature: ts.Signature): Rendered {
   const doc = docOfMember(context.checker, signature.declaration)
   const parameters = parametersOf(context, signature).filter(({ text }) => !text.endsWith('never[]'))

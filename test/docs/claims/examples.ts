@@ -254,7 +254,6 @@ const OTHERS: Examples = {
     leavesIn('orders', '3 apples'),
     leavesIn('reminders', 'Your trial ends tomorrow'),
   ],
-  'testing/process/manual-clock': prints('a minute later'),
   'testing/process/recording-log': async ({ run }) => {
     expect((await run({ append: 'console.log(log.events.length > 0)' })).lines).toEqual([like(/^\[/), 'true'])
   },
