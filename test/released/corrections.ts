@@ -1,5 +1,31 @@
-/**
- * The tests of the last release's manual that expect a result which was wrong, by their full names, each with the reason. They must
- * fail now. Any other failure is a broken program, and does not belong here. Empty this list when `LAST_RELEASE` changes.
- */
-export const CORRECTED_CLAIMS: Readonly<Record<string, string>> = {}
+// What the current build does differently from the last release on purpose, each with the reason. A program may be broken only where
+// users gain, and the changelog must give the upgrade step. Empty these lists when `LAST_RELEASE` changes.
+type Reasons = Readonly<Record<string, string>>
+
+const UNUSABLE_PART = 'It is a part of the test cluster that no public call takes or returns.'
+
+/** The tests of the last release's manual that must fail now, by their full names. */
+export const CORRECTED_CLAIMS: Reasons = {}
+
+/** The names that the last release exported, and that must be gone now. */
+export const REMOVED_EXPORTS: Reasons = {
+  DeliveryCallback: 'It was a second name of OnSettled.',
+  DrainResult: 'It was a second name of Drained.',
+  GroupHealthStatus: 'It was a second name of GroupVerdict.',
+  NewPartitionReassignment: 'It was a second name of WantedReplicas.',
+  OffsetReset: 'It was a second name of PositionReset.',
+  RecordMetadata: 'It was a second name of Receipt.',
+  MaybeDelayed: 'No call takes it.',
+  WithOptionalDelay: 'No call takes it.',
+  ScenarioOptions: 'The calls take SimulateOptions and SimulateManyOptions.',
+  CONFIG_TABLE: 'It is the internal table from which settings are parsed.',
+  ManualClock: UNUSABLE_PART,
+  MemoryFileSystem: UNUSABLE_PART,
+  MemoryMachine: UNUSABLE_PART,
+  MemoryNetwork: UNUSABLE_PART,
+  MemoryProcess: UNUSABLE_PART,
+  randomPowerLoss: 'Its argument is an internal source of random numbers.',
+}
+
+/** The programs around a method that must no longer compile, by names such as `fake of Topic.update`. */
+export const CHANGED_SIGNATURES: Reasons = {}

@@ -56,7 +56,7 @@ function load(project: string, text: string) {
 }
 
 /** Of a name that several entry points export, only the first counts. */
-function exportsOf(project: string) {
+export function exportsOf(project: string) {
   const manifest = JSON.parse(readFileSync(join(project, 'node_modules/vltava/package.json'), 'utf8'))
   const entries = Object.keys(manifest.exports)
     .filter((path) => !path.endsWith('.json'))
@@ -123,8 +123,10 @@ function describe(checker: ts.TypeChecker, file: ts.SourceFile, signature: ts.Si
   }
 }
 
-export function readPublicApi(project: string): PublicApi {
-  const { entries, names } = exportsOf(project)
+/** @param skipped exports to leave out, with their methods */
+export function readPublicApi(project: string, skipped: readonly string[]): PublicApi {
+  const { entries, names: allNames } = exportsOf(project)
+  const names = allNames.filter(({ name }) => !skipped.includes(name))
   const imports = entries
     .map(
       (entry) =>
@@ -151,6 +153,7 @@ export function readPublicApi(project: string): PublicApi {
     // A class that is not exported is internal, such as the broker inside a `NodeServer`.
     if (index >= roots.length && (type.getSymbol()?.flags ?? 0) & ts.SymbolFlags.Class) continue
     for (const member of checker.getPropertiesOfType(type)) {
+      if (index < entries.length && skipped.includes(member.name)) continue
       const declared = member.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(member) : member
       if (!isPublic(declared) || seen.has(declared.declarations![0]!)) continue
       seen.add(declared.declarations![0]!)

@@ -104,9 +104,12 @@ function refusedProbes(
   return new Map([...refused, ...refusedProbes(project, imports, others)])
 }
 
-/** Both arguments are projects in which a version is installed. No program of the older one can contain a probe that it refuses. */
-export function compareTypes(older: string, newer: string): Comparison {
-  const { imports, methods } = readPublicApi(older)
+/**
+ * `older` and `newer` are projects in which a version is installed. No program of the older one can contain a probe that it refuses.
+ * @param removed the exports that the newer version lacks on purpose
+ */
+export function compareTypes(older: string, newer: string, removed: readonly string[] = []): Comparison {
+  const { imports, methods } = readPublicApi(older, removed)
   // The compiler prints a type that is not exported with the path of its file, which no program can import.
   const probes = methods.flatMap(probesOf).filter(({ code }) => !code.includes('import("'))
   const invalid = refusedProbes(older, imports, probes)
