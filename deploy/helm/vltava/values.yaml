@@ -7,7 +7,7 @@ image:
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
-# Finalizes an upgrade once every pod runs this release, such as 0.5.0. That rules out a rollback. A change restarts the pods.
+# Finalizes an upgrade once every pod runs this release, such as 0.7.0. That rules out a rollback. A change restarts the pods.
 finalizedVersion: ""
 
 # The number of brokers. Pod N has the node id N.
