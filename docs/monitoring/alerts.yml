@@ -37,7 +37,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "No broker of {{ $labels.job }} reports the problems of the cluster."
-          description: "List every broker as a target of Prometheus, and finish the upgrade. The broker with the lowest id reports them."
+          description: "List every broker as a target of Prometheus. The broker with the lowest id reports them."
   # Rules with the details of one node, group or queue, and thresholds that you may want to change.
   - name: vltava
     rules:

@@ -675,7 +675,7 @@ components:
           schema:
             $ref: "#/components/schemas/Error"
     NotImplemented:
-      description: The request needs forks, subscriptions or newer brokers.
+      description: The request needs forks or subscriptions.
       content:
         application/json:
           schema:

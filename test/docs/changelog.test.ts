@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { readDocument } from './documents.ts'
 
-const SECTIONS = ['Security fixes', 'Fixes of lost data', 'Added', 'Changed', 'Other fixes']
+const SECTIONS = ['Upgrade steps', 'Security fixes', 'Fixes of lost data', 'Added', 'Changed', 'Other fixes']
 
 it('CHANGELOG.md: each release -> its changes are in the known sections, in their order', () => {
   const releases = readDocument('CHANGELOG.md').split(/^## /m).slice(1)
