@@ -3,9 +3,12 @@
 type Reasons = Readonly<Record<string, string>>
 
 const UNUSABLE_PART = 'It is a part of the test cluster that no public call takes or returns.'
+const UPDATE_RESULT = 'In generic code, the type of the result now includes the outcome of UNCHANGED.'
 
 /** The tests of the last release's manual that must fail now, by their full names. */
-export const CORRECTED_CLAIMS: Reasons = {}
+export const CORRECTED_CLAIMS: Reasons = {
+  'src/testing/process/manual-clock.ts: @example': 'ManualClock is no longer exported.',
+}
 
 /** The names that the last release exported, and that must be gone now. */
 export const REMOVED_EXPORTS: Reasons = {
@@ -28,4 +31,7 @@ export const REMOVED_EXPORTS: Reasons = {
 }
 
 /** The programs around a method that must no longer compile, by names such as `fake of Topic.update`. */
-export const CHANGED_SIGNATURES: Reasons = {}
+export const CHANGED_SIGNATURES: Reasons = {
+  'call of Topic.update': UPDATE_RESULT,
+  'wrapper of Topic.update': UPDATE_RESULT,
+}

@@ -1,14 +1,14 @@
 // Runs the samples and examples of the last release against the current build, with that release's own tests of them.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import type { JsonTestResults } from 'vitest/reporters'
 import { MANIFEST } from '../docs/entries.ts'
 import { LAST_RELEASE } from '../end-to-end/released-build.ts'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
-import { CORRECTED_CLAIMS } from './corrections.ts'
+import { CORRECTED_CLAIMS, REMOVED_EXPORTS } from './corrections.ts'
 import { extractRelease } from './release-files.ts'
 
 const VITEST = join(REPOSITORY_ROOT, 'node_modules/vitest/vitest.mjs')
@@ -40,6 +40,20 @@ function redirectToCurrentBuild(release: string): void {
   }
 }
 
+/** One test compiles all samples, so listing it in corrections.ts for one example of a removed export would hide every other error. */
+function expectErrorsOfRemovedExports(release: string): void {
+  const removedImport = new RegExp(
+    `^ \\* import \\{.*\\b(?:${Object.keys(REMOVED_EXPORTS).join('|')})\\b`,
+    'gm',
+  )
+  if (Object.keys(REMOVED_EXPORTS).length === 0) return
+  for (const name of readdirSync(join(release, 'src'), { recursive: true, encoding: 'utf8' })) {
+    if (!name.endsWith('.ts')) continue
+    const path = join(release, 'src', name)
+    writeFileSync(path, readFileSync(path, 'utf8').replace(removedImport, ' * // @ts-expect-error\n$&'))
+  }
+}
+
 async function runTests(release: string): Promise<JsonTestResults> {
   const report = join(release, 'report.json')
   const child = spawn(
@@ -57,6 +71,7 @@ it(
   async () => {
     const release = extractRelease(process.env['COMPARED_RELEASE'] ?? LAST_RELEASE)
     redirectToCurrentBuild(release)
+    expectErrorsOfRemovedExports(release)
     const { testResults, numPassedTests, numPendingTests } = await runTests(release)
     console.log(`${numPassedTests} tests of the release passed, and ${numPendingTests} were skipped`)
     // A file that could not be loaded, or whose hook failed, has a message of its own.
