@@ -325,7 +325,6 @@ export const HAZARDS: ReadonlyMap<string, string> = new Map([
   ['KEY-13', 'Colliding hashes show the record of another key.'],
   ['KEY-14', 'A condition on the end offset never holds after a transaction marker.'],
   ['KEY-15', 'A mirrored or replayed record is dropped as a duplicate.'],
-  ['KEY-16', 'An older broker ignores a condition, a filter or a scope.'],
   ['KEY-17', 'A key-scoped token gets other keys.'],
   ['KEY-18', 'Each record wakes every reader of a key.'],
   ['KEY-19', 'The reader of a quiet key falls behind retention.'],
