@@ -32,6 +32,7 @@ export function documentPaths(): readonly string[] {
     'SECURITY.md',
     ...pagesIn('benchmarks'),
     'src/model/GLOSSARY.md',
+    'src/migrations/README.md',
     ...pagesIn('docs'),
     ...ofExamples,
   ]
