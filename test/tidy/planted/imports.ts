@@ -44,8 +44,8 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       'src/client/e.ts': "import { copy } from '../broker/a.ts'",
     },
     findings: [
-      'src/broker/a.ts:1 import-table: broker may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, io/storage, io/net, io/platform, security, io/object-storage; not controller',
-      'src/controller/c.ts:1 import-table: controller may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, io/storage, io/net, io/platform, security, io/object-storage; not client',
+      'src/broker/a.ts:1 import-table: broker may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, migrations, io/storage, io/net, io/platform, security, io/object-storage; not controller',
+      'src/controller/c.ts:1 import-table: controller may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, migrations, io/storage, io/net, io/platform, security, io/object-storage; not client',
       'src/client/e.ts:1 import-table: client may import base, base/async, base/schema, model, formats/record, formats/protocol, core/security, io/net, io/platform; not broker',
     ],
   },
@@ -144,7 +144,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     },
     findings: [
       'src/cli/topics.ts:1 import-table: cli may not import testing here: only chaos runs and stories drive testing',
-      'src/server/c.ts:1 import-table: server may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, io/storage, io/net, io/platform, security, io/object-storage, broker, controller, client, kafka, http; not testing',
+      'src/server/c.ts:1 import-table: server may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, migrations, io/storage, io/net, io/platform, security, io/object-storage, broker, controller, client, kafka, http; not testing',
     ],
   },
   {

@@ -27,7 +27,6 @@ const SETTINGS = {
   'log.retention.check.interval.ms': 200,
   'offsets.topic.num.partitions': 1,
   'transaction.state.log.num.partitions': 1,
-  'auto.leader.rebalance.enable': 'false',
 }
 
 export class BackupStage {
