@@ -483,6 +483,9 @@ async function assembleNodeComponents(
     }
     return { directory, inProcess, ports, native, kafka, peers, ...roles, url, heapTuning, bootstrapAdmin }
   } catch (error) {
+    // The roles schedule their periodic tasks when they are constructed, and those timers would keep the process alive.
+    roles.broker?.tasks.cancel()
+    roles.controller?.tasks.cancel()
     peers.close()
     await Promise.all([...nativePorts, ...kafka.closables].map((open) => open.close()))
     throw error
