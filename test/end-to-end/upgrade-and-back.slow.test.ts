@@ -94,6 +94,10 @@ describe.skipIf(!isThere)(`an upgrade from the last release${isThere ? '' : WITH
     await cluster.command(old, ['topic', 'create', 'led-by-the-others', '--replication-factor', '2'])
     cluster.start(1, PRESENT)
     expect(await cluster.whenLogged(1, 'upgrade-not-finalized')).toContain('vltava cluster finalize')
+    await using client = createClient({ bootstrap: cluster.bootstrap, log: null })
+    expect((await client.admin.cluster.health()).problems).toContainEqual(
+      expect.objectContaining({ code: 'upgrade-not-finalized' }),
+    )
     await cluster.command(PRESENT, ['cluster', 'finalize'])
     await cluster.whenReady(1)
     expect(cluster.endings).toEqual([])

@@ -63,6 +63,21 @@ describe('assessHealth', () => {
     ).toEqual(expected)
   })
 
+  it.each([
+    ['all brokers run it', {}, [], 'notice Finalize before'],
+    ['one broker is upgraded', stats({ software: 'vltava/2' }), [], 'warning Finalize before'],
+    ['a node is behind', {}, [4], 'warning Start these nodes with 0.6.0: 4. Then finalize before'],
+  ])(
+    '0.6.0 was never finalized, and %s -> the advice is to finalize, not to go on',
+    (_, changes, olderNodes, expected) => {
+      const quorum = { ...QUORUM, isFinalized: false, awaitsMigration: true, olderNodes }
+      const { problems, notices } = assessHealth({ ...HEALTHY, ...changes, quorum }, false)
+      expect([...problems, ...notices].map(({ severity, advice }) => `${severity} ${advice}`)).toEqual([
+        expect.stringContaining(expected),
+      ])
+    },
+  )
+
   it('an old controller is not finalized, and one broker is upgraded -> no advice to finalize', () => {
     const quorum = { ...QUORUM, isFinalized: false }
     const { problems, notices } = assessHealth(

@@ -106,6 +106,20 @@ export function* versionProblems({ brokers, standbys = [], quorum }: ObservedClu
   const olderNodes = typeof quorum === 'string' ? [] : quorum.olderNodes
   // An active controller that is not upgraded yet finds no node behind its own release, so the brokers' versions count too.
   const isMixed = versions.size > 1 || olderNodes.length > 0
+  if (typeof quorum !== 'string' && quorum.awaitsMigration === true) {
+    const first =
+      olderNodes.length > 0
+        ? `Start these nodes with 0.6.0: ${olderNodes.join(', ')}. Then finalize`
+        : 'Finalize'
+    yield {
+      code: 'upgrade-not-finalized',
+      ...(isMixed && { severity: 'warning' }),
+      message: 'Release 0.6.0 is not finalized, so a broker of a later release stays fenced',
+      advice: `${first} before you upgrade another node. After that, the cluster cannot return to a release before 0.6.0.`,
+      command: 'cluster finalize',
+    }
+    return
+  }
   if (!isMixed && typeof quorum !== 'string' && quorum.isFinalized === false) {
     yield {
       code: 'upgrade-not-finalized',

@@ -42,6 +42,8 @@ export interface ObservedQuorum extends QuorumHealth {
   /** Nodes whose release holds back the metadata version. */
   readonly olderNodes: readonly NodeId[]
   readonly isFinalized?: boolean
+  /** The metadata is below the version that brokers of this release need, which only an active controller of 0.6.0 leaves so. */
+  readonly awaitsMigration?: boolean
   readonly nonVoters?: readonly NonVoter[]
   /** The non-voters that follow the quorum. */
   readonly learners?: readonly NodeId[]

@@ -12,6 +12,7 @@ import { PROBLEM_SURVEY_WAIT_MAX_MS, surveyProblems } from '../../../formats/pro
 import { surveyBroker } from '../../../formats/protocol/surveys/surveys.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../../model/ids.ts'
+import { LAST_AUTOMATIC_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
@@ -258,6 +259,7 @@ function observedQuorum(description: QuorumDescription, elapsedMs: number): Obse
     silentVoters: silent.map(({ nodeId }) => nodeId),
     olderNodes: heldBackBy,
     isFinalized,
+    awaitsMigration: description.metadataVersion < LAST_AUTOMATIC_METADATA_VERSION,
     nonVoters,
     learners: members.filter(({ isVoter }) => !isVoter).map(({ nodeId }) => nodeId),
   }

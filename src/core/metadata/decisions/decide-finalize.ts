@@ -18,7 +18,7 @@ export function decideFinalize(context: DecisionContext): Decision<Finalized> {
     throw new VltavaError(
       'UNSUPPORTED_VERSION',
       `The upgrade cannot be finalized. First start these nodes with release ${VERSION}: ${outdated.join(', ')}. ` +
-        'Remove a node that is gone for good with "vltava broker unregister" and "vltava quorum remove-voter".',
+        'Remove a node that is gone for good with "vltava broker unregister" and "vltava quorum remove-voter", or "vltava standby remove".',
     )
   }
   const isFinalized = context.image.metadataVersion >= METADATA_VERSION
