@@ -124,6 +124,13 @@ describe('writes', () => {
     expect(await toArray(topic.records({ follow: false }))).toMatchObject([{ value: 'a' }, { value: 'b' }])
   })
 
+  it('tx.commitOffsets with options -> refused, and the transaction does not commit', async () => {
+    const { client } = await setUp()
+    const args = ['g', [{ topic: 't', partition: 0, offset: 0 }], { signal: AbortSignal.abort() }]
+    const committing = client.transaction((tx) => Reflect.apply(tx.commitOffsets, tx, args))
+    await expect(committing).rejects.toThrow('tx.commitOffsets: there is no option "signal"')
+  })
+
   it('sendAll in an exactly-once worker -> only the output of the attempt that succeeds', async () => {
     const { client, topic } = await setUp()
     const output = client.topic('output', { value: text() })

@@ -111,8 +111,11 @@ export class OpenTransaction implements Transaction, TransactionWriter {
     })
   }
 
-  commitOffsets(group: string, offsets: readonly OffsetToCommit[]): Promise<void> {
-    return this.writes.track(() => this.#commitInOrder(resolveGroupOffsets(this.#context, group, offsets)))
+  commitOffsets(group: string, offsets: readonly OffsetToCommit[], extra?: unknown): Promise<void> {
+    return this.writes.track(() => {
+      refuseOptions(extra, 'tx.commitOffsets')
+      return this.#commitInOrder(resolveGroupOffsets(this.#context, group, offsets))
+    })
   }
 
   commitGroupOffsets(offsets: GroupOffsets, coordinator?: Coordinator): Promise<void> {
