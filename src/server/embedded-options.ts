@@ -69,7 +69,7 @@ const START_BROKER_OPTIONS = {
   settings: nodeSettingsOption<EmbeddedBrokerSettings>({}),
   /** How long to wait for another broker to release `dataDir`, such as the previous container of a deployment. Default 0. */
   lockTimeout: durationOption({ min: 0, fallback: 0 }),
-  /** Whether to use the formats of this release. With `false`, the previous release can still open the directory. Default `true`. */
+  /** Whether to use the formats of this release. With `false`, release 0.6.0 can still open the directory. Default `true`. */
   finalize: booleanOption(true),
   /** How long the broker may take to become ready once it listens, which includes recovering its logs. Default `'5m'`. */
   readyTimeout: durationOption({ min: 0, fallback: '5m' }),

@@ -1,6 +1,6 @@
 // An earlier release, built from the history of this repository, to run beside the present one.
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
@@ -60,8 +60,6 @@ async function bundleCommands(dist: string): Promise<void> {
     external: (id) => !id.startsWith('.') && !isAbsolute(id),
     output: { dir: join(dist, 'commands') },
   })
-  // Later launchers load the bundle themselves, but that of 0.1.0 loads this file.
-  writeFileSync(entry, "export * from '../commands/main.js'\n")
 }
 
 function succeed(command: string, args: readonly string[]): void {

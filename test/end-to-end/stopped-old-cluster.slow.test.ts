@@ -85,7 +85,7 @@ describe.skipIf(!hasCommit(RELEASE))('a stopped cluster of 0.5.0', () => {
     const run = () => promisify(execFile)(process.execPath, [join(PRESENT, 'bin/vltava.cjs'), ...recover])
     cluster.start(2, old, SETTINGS)
     await cluster.whenListening(2)
-    await expect(run()).rejects.toThrow(TOO_OLD)
+    await expect(run()).rejects.toThrow(/runs a release before 0\.6\.0.* Stop it/)
     await cluster.stop(2, 'SIGKILL')
     await run()
     cluster.start(1, PRESENT, SETTINGS)

@@ -30,7 +30,7 @@ interface BrokerStatus {
   /** host:port of the broker's Kafka listener; null if it has none. */
   readonly kafka: string | null
   readonly pid: number | null
-  readonly state: 'up' | 'fenced' | 'down'
+  readonly state: 'up' | 'fenced' | 'down' | 'incompatible'
   readonly isStandby?: true
 }
 
@@ -102,10 +102,7 @@ async function remoteStatus(options: CommonOptions, terminal: Terminal): Promise
   }
 }
 
-/**
- * The status of the local cluster. A running broker that does not respond is reported as fenced. So is one of an incompatible version,
- * with a warning.
- */
+/** The status of the local cluster. A running broker that does not respond is reported as fenced. */
 export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatus> {
   const running = cluster.runningNodes()
   const refusals = await fetchVersionRefusals(cluster)
@@ -113,7 +110,8 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
   const described = urls.length === 0 ? null : await tryDescribeCluster(cluster, urls)
   const brokers = cluster.nodes.map((node): BrokerStatus => {
     const isRunning = running.includes(node)
-    const state = !isRunning ? 'down' : isUp(described, node.id) ? 'up' : 'fenced'
+    const notUp = refusals.has(node.id) ? 'incompatible' : 'fenced'
+    const state = !isRunning ? 'down' : isUp(described, node.id) ? 'up' : notUp
     return {
       id: node.id,
       url: node.url,

@@ -76,10 +76,7 @@ export function addUpCommand(cluster: Command, terminal: Terminal, run: RunActio
     .option('--gateway', `also run an HTTP gateway from now on, with streams in the topic "${STREAMS_TOPIC}"`)
     .option('--gateway-port <port>', 'like --gateway, on this port (default: 7180, or the port that it had)')
     .option('--no-gateway', 'stop the gateway, and do not start it again')
-    .option(
-      '--no-finalize',
-      'keep the formats of the release that ran the cluster before, so that it can run it again',
-    )
+    .option('--no-finalize', 'write no format that is newer than release 0.6.0, so that you can return to it')
     .option('-d, --detach', 'return when the brokers are ready, and leave them running in the background')
     .addHelpText(
       'after',

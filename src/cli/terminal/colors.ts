@@ -21,7 +21,7 @@ const STATES_BY_COLOR = {
   ],
   red: [
     ...['unavailable', 'down', 'fenced', 'cut off', 'unreachable', 'stalled', 'failed', 'dead-lettering'],
-    ...['incomplete', 'damaged', 'unreadable', 'different'],
+    ...['incomplete', 'damaged', 'unreadable', 'different', 'incompatible'],
   ],
 } as const
 const COLORS = ['green', 'yellow', 'red'] as const

@@ -92,7 +92,15 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
       if (peer !== undefined) logFailure(call.connection, peer.nodeId, options.history?.refusalOf(peer))
       return response
     } catch (error) {
-      if (call.body.peer !== null) logFailure(call.connection, call.body.peer.nodeId, error)
+      const { connection, body } = call
+      const { remoteAddress } = connection
+      if (body.peer !== null) logFailure(connection, body.peer.nodeId, error)
+      // The operator may not know that an old client still runs, and such a client shows the refusal only after its timeouts.
+      else if (error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION')
+        failureLog.onHandshakeFailed(remoteAddress.replace(/:\d+$/, ''), error, {
+          remoteAddress,
+          clientId: body.clientId,
+        })
       throw error
     }
   }

@@ -12,14 +12,17 @@ const PEERS_MAX = 100
  */
 export class PeerFailureLog {
   readonly #log: Log
-  readonly #loggedErrorCodes = new Map<NodeId, string>()
+  readonly #loggedErrorCodes = new Map<NodeId | string, string>()
 
   constructor(log: Log) {
     this.#log = log
   }
 
-  /** Logs a permanent handshake failure once. Ignores transient errors, such as a node being down. */
-  onHandshakeFailed(peer: NodeId, error: unknown, fields: LogFields): void {
+  /**
+   * Logs a permanent handshake failure once. Ignores transient errors, such as a node being down.
+   * @param peer a node's id, or a client's host
+   */
+  onHandshakeFailed(peer: NodeId | string, error: unknown, fields: LogFields): void {
     if (!(error instanceof VltavaError)) return
     const { code, message } = tlsFailureCause(error) ?? error
     if (!PERMANENT_ERRORS.has(code) || this.#loggedErrorCodes.get(peer) === code) return
@@ -28,7 +31,7 @@ export class PeerFailureLog {
       this.#loggedErrorCodes.delete(oldest)
     this.#loggedErrorCodes.set(peer, code)
     const event = code === 'AUTHENTICATION_FAILED' ? 'peer-proof-wrong' : 'peer-refused'
-    this.#log.warn(event, { ...fields, code, reason: message })
+    this.#log.warn(typeof peer === 'string' ? 'client-refused' : event, { ...fields, code, reason: message })
   }
 
   onHandshakeSucceeded(peer: NodeId): void {

@@ -55,8 +55,11 @@ export async function findRunningNodes(
       )
       return { nodeId, recoveryCount: helloResponse.recoveryCount ?? null, copy }
     } catch (error) {
-      // A node that is too old to be asked must be stopped, which its refusal says.
-      if (!(error instanceof VltavaError) || error.code === 'UNSUPPORTED_VERSION') throw error
+      if (!(error instanceof VltavaError)) throw error
+      if (error.code === 'UNSUPPORTED_VERSION') {
+        const detail = `Node ${nodeId} at ${url} runs a release before 0.6.0, so it cannot be asked whether the cluster was recovered already. Stop it, and run this command again.`
+        throw new VltavaError(error.code, detail, { cause: error })
+      }
       // A server that demands a certificate is running all the same.
       const isTlsFailure = error.code === 'TLS_FAILED' || tlsFailureCause(error) !== null
       const isAbsent = !isTlsFailure && ['CONNECTION_FAILED', 'INCONSISTENT_CLUSTER_ID'].includes(error.code)

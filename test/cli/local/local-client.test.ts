@@ -44,6 +44,7 @@ describe.skipIf(process.platform === 'win32')('a running broker of an incompatib
     const status = JSON.parse((await cluster('status', '--json')).text)
     expect(status.warnings).toEqual([expect.stringContaining(REFUSAL)])
     expect(status.isStale).toBeUndefined()
+    expect(status.brokers).toMatchObject([{ state: 'incompatible' }])
   })
 
   it('up -> fails with the refusal', async () => {

@@ -22,7 +22,7 @@ async function dial(software: string, isPeer: boolean) {
     ({ code, message }) => `${code} ${message}`,
   )
   await settle(clock)
-  return { outcome: await outcome, warnings: log.named('peer-refused').length }
+  return { outcome: await outcome, warnings: log.named(isPeer ? 'peer-refused' : 'client-refused').length }
 }
 
 it.each([
@@ -30,13 +30,13 @@ it.each([
     'vltava-client/0.1.0',
     false,
     /^UNSUPPORTED_VERSION This client runs vltava-client\/0.1.0, but 0.6.0 or later is needed. Upgrade/,
-    0,
+    1,
   ],
-  ['vltava-client/0.5.0', false, /^UNSUPPORTED_VERSION/, 0],
+  ['vltava-client/0.5.0', false, /^UNSUPPORTED_VERSION/, 1],
   [
     'vltava/0.5.0',
     true,
-    /^UNSUPPORTED_VERSION Node 7 runs vltava\/0.5.0, but 0.6.0 or later .* stop all its nodes/,
+    /^UNSUPPORTED_VERSION Node 7 runs vltava\/0.5.0, but 0.6.0 or later .* Stop every node/,
     1,
   ],
   ['vltava-client/0.6.0', false, /^connected/, 0],
