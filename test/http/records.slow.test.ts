@@ -46,7 +46,7 @@ describe('POST /records', () => {
     }))
 
   it('a delay -> 202, and the record comes later', () =>
-    playHttp({ settings: { 'timers.topic.num.partitions': 1 } }, async ({ gateway, sleep }) => {
+    playHttp({ settings: { 'timer.topic.num.partitions': 1 } }, async ({ gateway, sleep }) => {
       const one = gateway(RECORDS)
       expect(await one.post('t/records?key=a&delay=10s', 'late')).toMatchObject({
         status: 202,

@@ -82,7 +82,7 @@ describe('an NDJSON body whose last line is near the limit', () => {
       playHttp(
         {
           configs: { 'key.index': 'false', 'max.message.bytes': String(LIMIT), ...configs },
-          settings: { 'timers.topic.num.partitions': 1 },
+          settings: { 'timer.topic.num.partitions': 1 },
         },
         async ({ gateway, client, sleep }) => {
           const one = gateway({ ...RECORDS, storedHeaders: ['x-event'] })

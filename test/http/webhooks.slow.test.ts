@@ -6,7 +6,7 @@ import { type Caller, JSON_BODY, playHttp, RECORDS } from './stage.ts'
 
 const OPTIONS = { ...RECORDS, storedHeaders: ['X-Event', 'x-signature'], idHeader: 'X-Delivery' }
 const LINES = { 'content-type': 'application/x-ndjson' }
-const PLAIN = { configs: { 'key.index': 'false' }, settings: { 'timers.topic.num.partitions': 1 } }
+const PLAIN = { configs: { 'key.index': 'false' }, settings: { 'timer.topic.num.partitions': 1 } }
 
 /** The headers of each record whose names begin with `x-`, as the bytes' characters. */
 async function storedHeaders(caller: Caller): Promise<Record<string, string>[]> {

@@ -150,7 +150,8 @@ describe('the option tls', () => {
 
   it.each([
     ['the node', {}, ['wss:']],
-    ['a proxy', {}, ['wss:', 'ws:']],
+    ['a proxy', {}, ['wss:']],
+    ['a proxy', { tls: false }, ['wss:', 'ws:']],
     ['a proxy', { tls: true }, ['wss:']],
     ['a proxy', { auth: { user: 'ann', password: 'a long password' } }, ['wss:']],
   ])(

@@ -104,10 +104,12 @@ describe('an indexed topic', () => {
     expect(await run(topic.get('a'))).toMatchObject({ value: 1, offset: 1 })
   })
 
-  it('a raw send with a job as its options -> stored', async () => {
+  it('a raw send with an id among its options -> refused, because nothing would check it', async () => {
     const { run, client } = await start({ nodes: 1 })
-    const job = { id: 'job-1', signal: new AbortController().signal }
-    expect((await run(client.producer().send({ topic: 't', value: '1' }, job))).offset).toBe(0)
+    const options = { id: 'job-1', signal: new AbortController().signal }
+    await expect(run(client.producer().send({ topic: 't', value: '1' }, options))).rejects.toThrow(
+      'no option "id"',
+    )
   })
 
   it('KEY-07: an unclean election loses indexed records -> their versions and ids are void on every replica', async () => {

@@ -52,13 +52,13 @@ async function withRecords(replicationFactor: number, task: (scene: Scene) => Pr
 
 describe('search', () => {
   it('a committed, a long aborted and an open transaction -> only committed records, in both directions', () =>
-    withRecords(1, async ({ options, page }) => {
+    withRecords(1, async ({ options, baseMs, page }) => {
       const { client } = options
       const hold = (values: readonly number[]) =>
         holdTransaction(
           client,
           'x',
-          values.map((n) => ({ topic: 't', partition: 0, value: String(n) })),
+          values.map((n) => ({ topic: 't', partition: 0, value: String(n), timestampMs: baseMs + n })),
         )
       await (await hold([150]))()
       const end = await hold(numbers(200, 900))

@@ -41,7 +41,7 @@ function brokerConfig(manifests: readonly Manifest[], ordinal: number) {
 describeWith(['helm'], 'the Helm chart: valid values', () => {
   it.each([
     [{}, 'new-cluster'],
-    [{ finalizedVersion: '0.5.0' }, '0.5.0'],
+    [{ finalizedVersion: '0.7.0' }, '0.7.0'],
   ])('%j -> auto.finalize is %s', async (values, expected) => {
     expect(brokerConfig(await template(values), 0).texts['auto.finalize']).toBe(expected)
   })

@@ -188,6 +188,6 @@ describe('the problems of brokers', () => {
     await virtual.pass(10_000)
     const next = await scrape()
     expect(next).toMatch(/^vltava_problems\{code="broker-(down|unreachable)",severity="degraded"\} 1$/m)
-    expect(next).not.toContain('code="problems-unchecked",severity="unknown"')
+    expect(next).not.toContain('code="problems-unchecked",severity="unknown"} 1')
   })
 })
