@@ -56,7 +56,7 @@ export class MetadataNotifier {
 
   /**
    * Makes the clients that use these topics request metadata. The notification says that their configs have changed, because
-   * released clients refresh only for that reason.
+   * clients refresh only for that reason.
    */
   requestRefresh(topicIds: readonly TopicId[], image: ClusterImage): void {
     for (let start = 0; start < topicIds.length; start += TOPICS_PER_REQUEST_MAX) {

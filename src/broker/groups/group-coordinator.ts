@@ -408,7 +408,7 @@ export class GroupCoordinator {
       )
   }
 
-  /** Leaves out share groups, whose kind released clients cannot decode. */
+  /** Leaves out share groups, which `list-queues` lists instead. */
   async list(partition: PartitionIndex): Promise<readonly ListedGroup[]> {
     const listed = await this.#shards
       .forPartition(partition)

@@ -128,7 +128,7 @@ export interface PartitionImage {
   /** Absent until the first upload or a restore, and never afterwards. Its changes do not bump the partition epoch. */
   readonly remoteLog?: RemoteLog | undefined
   /**
-   * Absent if no loss was ever accepted. A snapshot of releases up to 0.4.0 does not record this, so loading one assumes an accepted loss in
+   * Absent if no loss was ever accepted. Snapshots up to 0.4.0 do not record this, so loading one assumes an accepted loss in
    * the partition's leader epoch at that time.
    */
   readonly acceptedLoss?: AcceptedLoss | undefined

@@ -187,7 +187,7 @@ class ImageBuilder {
 
   /**
    * A partition's `acceptedLoss` records its last unclean election or forced recovery, after which followers may discard committed records
-   * that the leader lacks. A snapshot without `tracksAcceptedLoss` is from a release up to 0.4.0, which did not store that. Such an election may
+   * that the leader lacks. A snapshot without `tracksAcceptedLoss` is from 0.4.0 or before, and lacks that. Such an election may
    * have happened, so one is assumed in the partition's current leader epoch.
    */
   #addPartition(record: Extract<SnapshotRecord, { readonly type: 'partition' }>): void {

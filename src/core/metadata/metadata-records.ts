@@ -226,14 +226,16 @@ export const metadataRecordSchema = union({
     fenced: boolean(),
     shuttingDown: boolean(),
     cause: causeSchema,
-    /** Now always null. Stored records have the version of a broker that had registered with a controller of 0.1.0. */
+    // Stored records have a version if their broker had registered with a controller of 0.1.0.
+    /** Always written as null. Any other value replaces the broker's metadata version. */
     metadataVersion: withOmittedFallback(nullable(metadataVersionSchema), null),
   }),
   'topic-created': struct({
     topicId: topicIdSchema,
     name: text(TOPIC_NAME_MAX_CHARACTERS),
     configs: configsSchema,
-    /** The replication factor, if the owner chose it. Releases up to 0.3.0 did not store it, so their choice is unknown. */
+    // Releases up to 0.3.0 did not store this field, so the choice is unknown for their topics.
+    /** The replication factor, if the owner chose it. */
     requestedReplicationFactor: optional(replicationFactorSchema),
   }),
   /** Deletes the topic with its partitions. Brokers delete the data after this record is committed. */

@@ -28,9 +28,9 @@ export function hasVote(
 }
 
 /**
- * Whether an operator has taken or withheld this node's vote, so that only `quorum add-voter` may give it one. Releases up to 0.3.0 stored no
- * record of a removal, so without a record this is inferred. Only an operator could take the vote of an initial voter. Any other directory
- * that is no newcomer was in the cluster together with such a release, so it is a learner by the operator's choice.
+ * Whether an operator has taken or withheld this node's vote, so that only `quorum add-voter` may give it one. Releases up to 0.3.0
+ * stored no record of a removal, so without a record this is inferred. Only an operator could take the vote of an initial voter. Any other
+ * directory that is no newcomer was in the cluster together with such a release, so it is a learner by the operator's choice.
  */
 export function isRemovedByOperator(
   { voters, voteChanges }: Pick<ClusterImage, 'voters' | 'voteChanges'>,

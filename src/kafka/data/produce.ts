@@ -144,7 +144,7 @@ function prepareAppend(
     if (transactionalId) checkTransactionalId(transactionalId)
     const invalid = checkBatch(records, call.version)
     if (invalid !== null) return invalid
-    // Kafka stores such records with -1. Released clients cannot read that, so they get the time of their arrival.
+    // Kafka stores such records with -1. Native clients cannot read that, so they get the time of their arrival.
     if (hasNoTimestamps(records, 0))
       fillTimestamps(records, broker.environment.clock.wallMs(), broker.environment.cpu)
     const isById = call.version >= PRODUCE_TOPIC_IDS_VERSION

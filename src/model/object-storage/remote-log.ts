@@ -84,13 +84,14 @@ export const remoteLogSchema = struct({
   restoredEpoch: optional(leaderEpochSchema),
   /** What the operator chose for restored records that are read in place: `kept` there, or `downloading` to the replicas. */
   inPlace: optional(oneOf(['kept', 'downloading'])),
-  /** Who committed the latest versions, oldest first. It identifies the objects of a lost manifest. Releases up to 0.4.0 stored none. */
+  // Releases up to 0.4.0 stored no writers.
+  /** Who committed the latest versions, oldest first. It identifies the objects of a lost manifest. */
   writers: optional(
     list(
       struct({
         /** The first version that it committed. */
         fromVersion: count,
-        /** null for the versions that a release up to 0.4.0 committed. */
+        /** null if the writer is unknown. */
         writerId: nullable(writerIdSchema),
       }),
       REMEMBERED_WRITERS_MAX,

@@ -90,9 +90,10 @@ export const restoreStateSchema = struct({
   finishedPartitionCount: count,
   /** The size of all record batches. */
   sizeBytes: count,
+  // Release 0.3.0 stored restores without this field.
   /**
    * Where the records of topics that are not tiered go, unless they must be downloaded. `download-if-fits` downloads them if the disks have
-   * space, and `in-place` leaves them in the object store. Release 0.3.0 stored restores without it, whose records stay in place.
+   * space, and `in-place` leaves them in the object store. If it is absent, they stay in place too.
    */
   history: optional(oneOf(['download-if-fits', 'in-place'])),
   /** Present if a single topic is restored with the progress of its consumer groups and queues. The first step fills in the result. */

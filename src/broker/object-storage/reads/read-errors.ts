@@ -1,5 +1,5 @@
-// Released clients take an unknown error code as fatal. So the native protocol reports a failure of the object store under the code
-// of the same failure of a disk, which they retry. The message still names the store.
+// A consumer treats a failure of the object store like the same failure of a disk, so the native protocol reports it under that code.
+// The message still names the store.
 
 import type { WireError } from '../../../formats/protocol/error-schema.ts'
 import { ERRORS, type ErrorName, errorNameForCode } from '../../../model/error-codes.ts'

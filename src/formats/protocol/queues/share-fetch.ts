@@ -119,7 +119,7 @@ export const shareFetch = defineApi({
     blockage: optional(
       struct({ topicId: topicIdSchema, partition: partitionIndexSchema, ...blockageFields }),
     ),
-    /** Always true with records. A client of 0.6.0 sends no `delayMs` in a release without it. */
+    /** Always true with records. Without it, a client of 0.6.0 releases no record with a `delayMs`. */
     supportsDelays: optional(boolean()),
     /**
      * Whether permits are set aside for the member's remaining `freeSlots`. A member that has filled them elsewhere sends a fetch with
