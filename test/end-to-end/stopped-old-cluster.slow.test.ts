@@ -79,6 +79,19 @@ describe.skipIf(!hasCommit(RELEASE))('a stopped cluster of 0.5.0', () => {
     expect(cluster.endings).toEqual([])
   }, 300_000)
 
+  it('only one node starts on this release -> health names the old nodes as the cause, and that node can go back', async () => {
+    const { cluster, acknowledged } = await stoppedCluster('partly-old')
+    for (const id of cluster.ids) cluster.start(id, id === 3 ? PRESENT : old, SETTINGS)
+    for (const id of [1, 2]) await cluster.whenReady(id)
+    await cluster.whenListening(3)
+    const { problems } = await clientOf(present, cluster).admin.cluster.health()
+    expect(problems).toMatchObject([{ code: 'refused', message: expect.stringMatching(TOO_OLD) }])
+    await cluster.stop(3)
+    cluster.start(3, old, SETTINGS)
+    await cluster.whenReady(3)
+    expect(await readNumbers(clientOf(oldEntry, cluster), 'orders')).toEqual(acknowledged)
+  }, 300_000)
+
   it('is recovered by force on one node -> migrated too, and a node that returns with 0.5.0 learns of the recovery', async () => {
     const { cluster, acknowledged } = await stoppedCluster('recovered-old')
     const recover = ['cluster', 'recover', '--data-dir', join(cluster.directory, 'node-1'), '--yes']

@@ -132,7 +132,7 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
           this.#silent.set(address.url, { address, connection: connections.connectedTo(address) })
       }
     }
-    throw brokerError ?? noBrokerError(failures, view.clusterId === null)
+    throw finalError(failures, brokerError, view.clusterId === null)
   }
 
   /** Removes and returns the next address. A new client prefers one that `#dial` has connected meanwhile. */
@@ -220,12 +220,22 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
   }
 }
 
-/** @param failures the error of each address that was tried */
-function noBrokerError(failures: ReadonlyMap<string, VltavaError>, isBootstrap: boolean): VltavaError {
+/**
+ * @param failures the error of each address that was tried
+ * @param brokerError the last of them that came from a broker
+ */
+function finalError(
+  failures: ReadonlyMap<string, VltavaError>,
+  brokerError: VltavaError | null,
+  isBootstrap: boolean,
+): VltavaError {
+  // A broker that is starting may wait for ever, if the others are too old to talk to it. So their refusal is the better cause.
+  if (brokerError !== null && brokerError.code !== 'BROKER_FENCED') return brokerError
   const errors = [...failures.values()]
   const tooOld = errors.filter(({ code }) => code === 'UNSUPPORTED_VERSION')
   // A client that has worked with the cluster outlasts an outage of its brokers, even if one address leads to a broker that is too old.
   if (tooOld.length > 0 && (isBootstrap || tooOld.length === errors.length)) return tooOld[0]!
+  if (brokerError !== null) return brokerError
   if (isBootstrap && errors.length > 0 && errors.every(tlsFailureCause)) {
     const reasons = errors.map(({ message }) => message).join(' ')
     return new VltavaError('BOOTSTRAP_UNREACHABLE', `No connection to ${reasons}`, {
