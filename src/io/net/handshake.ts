@@ -93,14 +93,9 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
       return response
     } catch (error) {
       const { connection, body } = call
-      const { remoteAddress } = connection
       if (body.peer !== null) logFailure(connection, body.peer.nodeId, error)
-      // The operator may not know that an old client still runs, and such a client shows the refusal only after its timeouts.
       else if (error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION')
-        failureLog.onHandshakeFailed(remoteAddress.replace(/:\d+$/, ''), error, {
-          remoteAddress,
-          clientId: body.clientId,
-        })
+        failureLog.onClientRefused(connection.remoteAddress, body.clientId, error)
       throw error
     }
   }

@@ -12,17 +12,15 @@ const PEERS_MAX = 100
  */
 export class PeerFailureLog {
   readonly #log: Log
-  readonly #loggedErrorCodes = new Map<NodeId | string, string>()
+  readonly #loggedErrorCodes = new Map<NodeId, string>()
+  readonly #loggedClients = new Set<string>()
 
   constructor(log: Log) {
     this.#log = log
   }
 
-  /**
-   * Logs a permanent handshake failure once. Ignores transient errors, such as a node being down.
-   * @param peer a node's id, or a client's host
-   */
-  onHandshakeFailed(peer: NodeId | string, error: unknown, fields: LogFields): void {
+  /** Logs a permanent handshake failure once. Ignores transient errors, such as a node being down. */
+  onHandshakeFailed(peer: NodeId, error: unknown, fields: LogFields): void {
     if (!(error instanceof VltavaError)) return
     const { code, message } = tlsFailureCause(error) ?? error
     if (!PERMANENT_ERRORS.has(code) || this.#loggedErrorCodes.get(peer) === code) return
@@ -31,7 +29,18 @@ export class PeerFailureLog {
       this.#loggedErrorCodes.delete(oldest)
     this.#loggedErrorCodes.set(peer, code)
     const event = code === 'AUTHENTICATION_FAILED' ? 'peer-proof-wrong' : 'peer-refused'
-    this.#log.warn(typeof peer === 'string' ? 'client-refused' : event, { ...fields, code, reason: message })
+    this.#log.warn(event, { ...fields, code, reason: message })
+  }
+
+  /**
+   * Logs once for each host and client id that a client is too old. The operator may not know that it still runs, and it shows the refusal
+   * only after its timeouts. No entry is forgotten, because a caller that changes its id could then fill the log.
+   */
+  onClientRefused(remoteAddress: string, clientId: string, { code, message }: VltavaError): void {
+    const key = `${remoteAddress.replace(/:\d+$/, '')} ${clientId}`
+    if (this.#loggedClients.size >= PEERS_MAX || this.#loggedClients.has(key)) return
+    this.#loggedClients.add(key)
+    this.#log.warn('client-refused', { remoteAddress, clientId, code, reason: message })
   }
 
   onHandshakeSucceeded(peer: NodeId): void {

@@ -38,7 +38,7 @@ export function checkCallerRelease(software: string, nodeId: number | null): voi
 
 const CLUSTER_REMEDY =
   'Stop every node of that release, and start them all on the new one, which cannot be undone. ' +
-  'To avoid downtime, first roll the cluster to 0.6.0 and run "vltava cluster finalize".'
+  'If the cluster still runs that release, you can avoid downtime: first roll to 0.6.0, and run "vltava cluster finalize".'
 
 function tooOld(who: string, software: string, remedy: string): VltavaError {
   const release = TOO_OLD_SOFTWARE.test(software) ? software : `a release before ${OLDEST_SUPPORTED.release}`

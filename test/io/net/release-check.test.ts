@@ -2,8 +2,11 @@ import { expect, it } from 'vitest'
 import { raftMessage } from '../../../src/formats/protocol/quorum.ts'
 import { MemoryNetwork } from '../../../src/io/net/memory-transport.ts'
 import { openConnection } from '../../../src/io/net/open-connection.ts'
+import { PeerFailureLog } from '../../../src/io/net/peer-failure-log.ts'
 import { checkServerRelease } from '../../../src/io/net/release-check.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { settle } from './settle.ts'
 import { CLUSTER, openOptions, peerCredentials, testNode } from './test-node.ts'
 
@@ -64,3 +67,15 @@ it.each([
     else expect(check).toThrow(refusal)
   },
 )
+
+it('old clients that retry -> one warning for each host and client id, up to a limit', () => {
+  const log = new RecordingLog()
+  const failures = new PeerFailureLog(log)
+  const refuse = (address: string, clientId: string) =>
+    failures.onClientRefused(address, clientId, new VltavaError('UNSUPPORTED_VERSION'))
+  for (const address of ['a:1', 'a:2', 'b:1'])
+    for (const clientId of ['billing', 'mailer']) refuse(address, clientId)
+  expect(log.named('client-refused')).toHaveLength(4)
+  for (let i = 0; i < 1_000; i++) refuse('c:1', String(i))
+  expect(log.named('client-refused')).toHaveLength(100)
+})
