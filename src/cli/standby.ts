@@ -73,10 +73,10 @@ export function addedText(nodeIds: readonly NodeId[]): string {
       `Node ${nodeId} is a standby. Start it with "vltava serve --node-id ${nodeId} --peers ...", where --peers lists the voters ` +
       `and node ${nodeId} itself. It needs the cluster secret, so restart a single node with --cluster-secret-file if it has none. ` +
       '"vltava standby status" shows when it has its first consistent point. ' +
-      `If it was in this cluster before a recovery, start it as it is; "vltava cluster move-to ${nodeId}" then moves the cluster back.`
+      `If it was in this cluster before a recovery, start it on its data, with this release; "vltava cluster move-to ${nodeId}" then moves the cluster back.`
     )
   return (
-    `The cluster now has ${nodesText(nodeIds)} as standbys. If they were in this cluster before a recovery, start them as they are. ` +
+    `The cluster now has ${nodesText(nodeIds)} as standbys. If they were in this cluster before a recovery, start them on their data, with this release. ` +
     'A new node needs the cluster secret, and --peers with the voters and itself. "vltava standby status" shows when they have ' +
     `their consistent points. Then "vltava cluster move-to ${nodeIds.join(',')}" can move the cluster to them.`
   )

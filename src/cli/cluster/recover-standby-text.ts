@@ -35,10 +35,10 @@ export function wayBackSteps(
 ): string[] {
   const brokers = formerNodes.filter((id) => !formerVoters.includes(id))
   const grow = `Start the old brokers without a vote (${brokers.join(', ')}) on empty data directories, and run \`vltava cluster balance\`.`
-  const others = `Start the other standbys (${otherStandbys.join(', ')}) again as they are. They rejoin by themselves.`
+  const others = `Start the other standbys (${otherStandbys.join(', ')}) again on their data, with this release. They rejoin by themselves.`
   return [
     ...(otherStandbys.length === 0 ? [] : [others]),
-    `Every record has one copy now. When the old nodes can return, run \`vltava standby add ${formerVoters.join(' ')}\`, and start them as they are. They rejoin as standbys, for which each needs the roles broker and controller. A node that has lost its disk, or whose disk is older than this standby, needs node ${nodeId} in its --peers.`,
+    `Every record has one copy now. When the old nodes can return, run \`vltava standby add ${formerVoters.join(' ')}\`, and start them on their data, with this release. They rejoin as standbys, for which each needs the roles broker and controller. A node that has lost its disk, or whose disk is older than this standby, needs node ${nodeId} in its --peers.`,
     'Wait until `vltava standby status` shows a point for each of them.',
     `Go back with \`vltava cluster move-to ${formerVoters.join(',')}\`.`,
     ...(brokers.length === 0 ? [] : [grow]),

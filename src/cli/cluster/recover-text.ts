@@ -66,7 +66,7 @@ export function recoveredText(report: RecoveryReport): string {
   const elect =
     'When those nodes run, give the offline partitions leaders: `vltava partition elect --all --unclean`.'
   const standbys = report.otherCopies.filter(({ isStandby }) => isStandby).map((copy) => copy.nodeId)
-  const restart = `The standbys (${standbys.join(', ')}) exit when they reach it. Start them again as they are, and they rejoin by themselves.`
+  const restart = `The standbys (${standbys.join(', ')}) exit when they reach it. Start them again on their data, with this release, and they rejoin by themselves.`
   const hasOffline = awaitedBrokers.length > 0
   const steps = [
     `Start node ${nodeId} with its usual settings. It is the only voter.`,

@@ -114,8 +114,8 @@ export function* versionProblems({ brokers, standbys = [], quorum }: ObservedClu
     yield {
       code: 'upgrade-not-finalized',
       ...(isMixed && { severity: 'warning' }),
-      message: 'Release 0.6.0 is not finalized, so a broker of a later release stays fenced',
-      advice: `${first} before you upgrade another node. After that, the cluster cannot return to a release before 0.6.0.`,
+      message: 'Release 0.6.0 is not finalized, so a broker of a later release cannot finish starting',
+      advice: `${first} before you upgrade another node. A broker that waits for it then starts to serve. After that, the cluster cannot return to a release before 0.6.0.`,
       command: 'cluster finalize',
     }
     return

@@ -29,7 +29,7 @@ function leftBehindVoter(nodeId: NodeId, all: readonly NodeId[]): Finding {
     severity: 'warning',
     message: `Controller ${nodeId} has no vote: the cluster was recovered without it`,
     advice:
-      `Do not start it yet. To go back to the old nodes, run "vltava standby add ${all.join(' ')}", and then start them as they are. ` +
+      `Do not start it yet. To go back to the old nodes, run "vltava standby add ${all.join(' ')}", and then start them on their data, with the release of this cluster. ` +
       'When "vltava standby status" shows their points, run "vltava cluster move-to" with the nodes that are to run the cluster. ' +
       `To replace it, start a node with its id on an empty disk. If it is gone for good, run "vltava quorum remove-voter ${nodeId}".`,
   }
