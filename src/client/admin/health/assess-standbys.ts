@@ -38,7 +38,7 @@ function* roleProblems({ status, broker }: ObservedStandby): Iterable<Finding> {
   const name = `Standby ${nodeId}`
   const removal = `If it is gone for good, run "vltava standby remove ${nodeId}".`
   if (state === 'not-started') {
-    const advice = `Start it with the voters and itself in controller.quorum.voters. A node from before a recovery starts as it is. ${removal}`
+    const advice = `Start it with the voters and itself in controller.quorum.voters. A node from before a recovery starts on its data, with the release of this cluster. ${removal}`
     yield { code: 'standby-down', message: `${name} has not started yet`, advice }
   } else if (state === 'silent') {
     // `reportAgeMs` is null if no report of the standby is known, as after a change of controller. If such a standby responds to this
