@@ -127,7 +127,7 @@ describe('writes', () => {
   it('tx.commitOffsets with options -> refused, and the transaction does not commit', async () => {
     const { client } = await setUp()
     const args = ['g', [{ topic: 't', partition: 0, offset: 0 }], { signal: AbortSignal.abort() }]
-    const committing = client.transaction((tx) => Reflect.apply(tx.commitOffsets, tx, args))
+    const committing = client.transaction((tx) => tx.commitOffsets(...(args as [never, never])))
     await expect(committing).rejects.toThrow('tx.commitOffsets: there is no option "signal"')
   })
 
