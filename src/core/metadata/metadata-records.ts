@@ -316,7 +316,7 @@ export const metadataRecordSchema = union({
   }),
   /** Allocates a block of producer ids to a broker. The block number is the metadata offset of this batch. */
   'producer-ids-allocated': struct({ brokerId: nodeIdSchema }),
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'groups-enabled': struct({}),
   /** The broker's advertised Kafka listener, valid until its next registration. */
   'kafka-address-changed': struct({
@@ -334,7 +334,7 @@ export const metadataRecordSchema = union({
   'acl-removed': aclRecordSchema,
   /** Replaces all quotas of an entity. */
   'quota-changed': quotaRecordSchema,
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'journal-enabled': struct({}),
   /** The addresses of the broker's named listeners. They stay valid across registrations. */
   'listeners-changed': struct({
@@ -342,7 +342,7 @@ export const metadataRecordSchema = union({
     /** null if the broker has no named listener. */
     listeners: advertisedListenersSchema,
   }),
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'kafka-topics-enabled': struct({}),
   /** Replaces all configs of a group. */
   'group-configs-changed': struct({
@@ -350,20 +350,20 @@ export const metadataRecordSchema = union({
     configs: configsSchema,
     cause: causeSchema,
   }),
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'acl-ranges-enabled': struct({}),
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'topic-defaults-enabled': struct({}),
   /** Replaces the topic defaults on which the configurations of all brokers agree. Dynamic defaults take precedence. */
   'static-topic-defaults-changed': struct({
     configs: configsSchema,
     cause: causeSchema,
   }),
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'transactions-enabled': struct({}),
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'share-groups-enabled': struct({}),
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'timers-enabled': struct({}),
   /** Commits the part of a partition that is in the object store. */
   'remote-log-changed': struct({
@@ -396,7 +396,7 @@ export const metadataRecordSchema = union({
   'producer-id-base-raised': producerIdBaseRecordSchema,
   /** Binds the cluster to its object store. */
   'object-store-changed': objectStoreRecordSchema,
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'tiering-enabled': struct({}),
   /** The last forced recovery. It occurs only in snapshots, because a recovery replaces the log with one. */
   'cluster-recovered': recoveryRecordSchema,
@@ -420,11 +420,11 @@ export const metadataRecordSchema = union({
   }),
   /** Calls for a check of all objects, or notes the end of one. */
   'store-check-changed': storeCheckRecordSchema,
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'restores-extended': struct({}),
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'job-controls-enabled': struct({}),
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'key-index-enabled': struct({}),
   /** Allows every format up to this version, and so ends the possibility of a rollback. */
   'upgrade-finalized': struct({
@@ -439,7 +439,7 @@ export const metadataRecordSchema = union({
   }),
   /** Replaces the list of the standbys, which copy every partition without being among its replicas. */
   'standbys-changed': standbysRecordSchema,
-  /** Only raises the metadata version. It occurs in stored metadata, and is no longer written. */
+  /** Only raises the metadata version. Nodes read it from stored metadata, and do not write it. */
   'queue-patches-enabled': struct({}),
 })
 
