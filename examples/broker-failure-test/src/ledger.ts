@@ -17,14 +17,10 @@ export function paymentsTopic(client: Client) {
 }
 
 export function startBookkeeper(client: Client, ledger: Ledger) {
-  return paymentsTopic(client).consume(
-    'bookkeeper',
-    ({ value }) => {
-      // After a failure, a record can be delivered again.
-      if (ledger.booked.has(value.id)) return
-      ledger.booked.add(value.id)
-      ledger.balance += value.cents
-    },
-    { from: 'beginning' },
-  )
+  return paymentsTopic(client).consume('bookkeeper', ({ value }) => {
+    // After a failure, a record can be delivered again.
+    if (ledger.booked.has(value.id)) return
+    ledger.booked.add(value.id)
+    ledger.balance += value.cents
+  })
 }

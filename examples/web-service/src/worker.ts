@@ -17,7 +17,7 @@ const dispatcher = shop.accounts.consume(
     if (value.type === 'ordered')
       await shop.shipments.send({ id: value.id, item: value.item }, { key: user, id: value.id })
   },
-  { from: 'beginning', concurrency: 8, retry: { attempts: 10, backoff: '1s' }, signal: shutdown },
+  { concurrency: 8, retry: { attempts: 10, backoff: '1s' }, signal: shutdown },
 )
 
 const shipper = shop.shipments.work(

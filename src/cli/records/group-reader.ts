@@ -61,13 +61,6 @@ export class GroupReader {
         // Suppress the client's slow-handler warning: here it only means that stdout is read slowly, e.g. by a pager.
         if (reason !== 'handler') printToStderr(terminal, detail)
       },
-      onStartedAtEnd: (positions) => {
-        const names = [...new Set(positions.map(({ topic }) => topic))].join(', ')
-        printToStderr(
-          terminal,
-          `vltava: group ${group} has no committed offsets in ${names}, so it starts at the end and skips the existing records. "vltava group reset" moves it back.`,
-        )
-      },
       onCommitted: (positions) => {
         for (const position of positions)
           if (position.offset > (this.#uncommittedOffsets.get(partitionName(position)) ?? -1))

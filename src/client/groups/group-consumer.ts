@@ -61,7 +61,7 @@ const invalidArgumentError = (detail: string): VltavaError => new VltavaError('I
  * import { createClient } from 'vltava/client'
  *
  * const client = createClient({ bootstrap: '127.0.0.1:7101' })
- * await using consumer = client.consumer({ group: 'audit', topics: /^orders\./, from: 'beginning' })
+ * await using consumer = client.consumer({ group: 'audit', topics: /^orders\./ })
  * await consumer.run(({ topic, offset }) => console.log(topic, offset), { concurrency: 8 })
  * ```
  */

@@ -60,17 +60,12 @@ const MEMBER_OPTIONS = {
    * the assignor that most members prefer, or `'uniform'` if none has a preference. Default: no preference.
    */
   assignor: choiceOption([...ASSIGNORS, null], null),
-  /** Commits processed offsets without calls to `commit()`. A new group's start offsets are always committed. Default true. */
+  /** Commits processed offsets without calls to `commit()`. A start other than the beginning is always committed. Default true. */
   autoCommit: booleanOption(true),
   /** Milliseconds from processing a record to its commit. Kafka's `auto.commit.interval.ms`. 1 to 3,600,000, default 200. */
   autoCommitIntervalMs: integerOption({ min: 1, max: 3_600_000, fallback: 200 }),
   /** Called with the offsets whose commit the coordinator has acknowledged. Must not throw. */
   onCommitted: callbackOption<(positions: readonly TopicPosition[]) => unknown>(),
-  /**
-   * Called when the group starts at the end of non-empty partitions, because it is new or its committed offsets have expired. The
-   * client also logs a warning. Must not throw.
-   */
-  onStartedAtEnd: callbackOption<(positions: readonly TopicPosition[]) => unknown>(),
 } as const
 
 const { partitions: _partitions, keys: _keys, ...FETCH_OPTIONS } = CONSUMER_OPTIONS
@@ -86,10 +81,10 @@ export const GROUP_OPTIONS = {
   ...FETCH_OPTIONS,
   /**
    * Where to start in a topic without committed offsets. Partitions created later start at their beginning. So do the topics that
-   * match a pattern, except those that match when the group first starts. Default `'end'`.
+   * match a pattern, except those that match when the group first starts. Default `'beginning'`, or `'end'` without `group`.
    */
   from: customOption<StartPosition>({
-    fallback: 'end',
+    fallback: 'beginning',
     allowed:
       '"beginning", "end", an offset, a Date from 1970 on, { last: n } or { timestampMs: t }; for single partitions call seek in onAssigned',
     check: isStartPosition,
@@ -168,6 +163,8 @@ export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupO
     throw new VltavaError('INVALID_ARGUMENT', `consumer: option "${memberOption}" needs the option "group".`)
   return {
     ...options,
+    // Without a group nothing is committed, so a start at the beginning would repeat the whole topic at every start.
+    from: options.group === null ? (rest.from ?? 'end') : options.from,
     topics: [...new Set(topics)],
     topicPatterns,
     topicsFromBeginning: [],

@@ -8,7 +8,6 @@
 // A forced recovery can undo the initial commit. The log has grown since, so `from` must not be applied to it again. The member then starts
 // at the offsets that it remembers, but no later than where `from` pointed right after the recovery.
 
-import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { commitPositions, fetchPositions } from '../../formats/protocol/groups/positions.ts'
@@ -23,18 +22,9 @@ import { fetchTopic, type TopicSnapshot } from '../cluster/routes.ts'
 import { type OffsetSpec, resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
 import type { GroupContext } from './group-context.ts'
 import type { Membership } from './membership.ts'
-import {
-  type AssignedPartition,
-  groupByTopic,
-  partitionKeyOf,
-  type TopicPosition,
-} from './owned-partition.ts'
+import { type AssignedPartition, groupByTopic, partitionKeyOf } from './owned-partition.ts'
 import { StartMemory } from './start-memory.ts'
 import type { TopicWatcher } from './topic-watcher.ts'
-
-const STARTS_AT_END_WARNING =
-  'The group is new or its committed offsets have expired, so it skips the records before this offset. ' +
-  "To read them, reset the group; to avoid this, set from: 'beginning'."
 
 /** Errors about a matched topic that has just left the subscription, or that the coordinator does not know as part of it yet. */
 const TOPIC_NOT_SUBSCRIBED_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
@@ -46,8 +36,6 @@ const TOPIC_NOT_SUBSCRIBED_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
 
 interface PartitionStart extends AssignedPartition {
   readonly offset: Offset
-  /** How many offsets the group skips by starting at the log end; 0 for any other start position. */
-  readonly skippedOffsetsCount: number
 }
 
 export class StartOffsetResolver {
@@ -56,11 +44,6 @@ export class StartOffsetResolver {
   readonly #context: GroupContext
   readonly #membership: Membership
   readonly #topicWatcher: TopicWatcher
-  /**
-   * Partitions whose initial commit skips records, kept until the warning is logged. They outlive an attempt, because the commit
-   * may succeed although its response is lost.
-   */
-  readonly #pendingSkipWarnings = new Map<PartitionKey, PartitionStart>()
   /**
    * Whether an earlier group of this name has finished replayed dead letters in its retry topics. The coordinator then moves an initial
    * commit past those, so the commit is needed even with `from: 'beginning'`.
@@ -96,34 +79,7 @@ export class StartOffsetResolver {
     if (unstarted.size > 0 && this.#topicWatcher.matches.size > 0) await this.#commitInitialOffsetsOfMatches()
     const named = [...unstarted].filter(([, topic]) => this.#topicWatcher.isNamed(topic))
     await Promise.all(named.map(([topicId, topic]) => this.#commitInitialOffsets(topic, topicId)))
-    if (this.#pendingSkipWarnings.size > 0) await this.#warnOfSkippedRecords()
     return unstarted.size === 0 ? committed : await this.#fetchCommittedOffsets(partitions, requireStable)
-  }
-
-  /** Warns that the group skips records by starting at the log end, which matters if its committed offsets have expired. */
-  async #warnOfSkippedRecords(): Promise<void> {
-    const { options, log } = this.#context
-    const { group, onStartedAtEnd } = options
-    const sent = [...this.#pendingSkipWarnings.values()]
-    const committed = await this.#fetchCommittedOffsets(sent)
-    const positions: TopicPosition[] = []
-    for (const start of sent) {
-      const { topic, partition, offset, skippedOffsetsCount: skipped } = start
-      // The coordinator ignores the initial commit for a re-created topic that the group consumed before.
-      const isCommitted = (committed.get(partitionKeyOf(start))?.offset ?? 0) > 0
-      if (!this.#pendingSkipWarnings.delete(partitionKeyOf(start)) || !isCommitted) continue
-      log.warn('group-starts-at-end', {
-        group,
-        topic,
-        partition,
-        offset,
-        skipped,
-        detail: STARTS_AT_END_WARNING,
-      })
-      positions.push({ topic, partition, offset, leaderEpoch: -1 })
-    }
-    // Defer the user's callback, so that it cannot throw into the rebalance.
-    if (onStartedAtEnd !== null && positions.length > 0) queueMicrotask(() => onStartedAtEnd(positions))
   }
 
   /** @param partitions null for all of the group's offsets. */
@@ -153,9 +109,6 @@ export class StartOffsetResolver {
     if (snapshot.topic.topicId !== topicId)
       throw new VltavaError('UNKNOWN_TOPIC_ID', `Topic "${topic}" was deleted and created again.`)
     const starts = await this.#lookUpStartOffsets(snapshot)
-    const atEnd = starts.filter(({ skippedOffsetsCount }) => skippedOffsetsCount > 0)
-    // Check all partitions first: this member may own only ones added later, while the group has offsets for the others.
-    if (atEnd.length > 0 && (await this.#fetchCommittedOffsets(starts)).size > 0) return
     const { body } = await this.#sendInitialCommit(starts)
     for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
   }
@@ -187,8 +140,6 @@ export class StartOffsetResolver {
   #sendInitialCommit(
     starts: readonly PartitionStart[],
   ): Promise<{ readonly body: ResponseOf<typeof commitPositions> }> {
-    for (const start of starts)
-      if (start.skippedOffsetsCount > 0) this.#pendingSkipWarnings.set(partitionKeyOf(start), start)
     if (this.#coordinatorPosition) this.memory.onInitialCommit(starts, this.#coordinatorPosition)
     const positions = starts.map(({ topicId, offset, partition }) => ({
       topicId,
@@ -231,11 +182,9 @@ export class StartOffsetResolver {
         // ended after it (less the count of `last`). The remembered offset alone could skip new records that reuse offsets of lost ones.
         const remembered = this.memory.offsetOf(topicId, partition) ?? offset
         const resumed = Math.min(offset, remembered, recovered[partition]!.offset!)
-        return { topic, topicId, partition, offset: resumed, skippedOffsetsCount: 0 }
+        return { topic, topicId, partition, offset: resumed }
       }
-      const skippedOffsetsCount =
-        offset < result.highWatermark ? 0 : result.highWatermark - result.logStartOffset
-      return { topic, topicId, partition, offset, skippedOffsetsCount }
+      return { topic, topicId, partition, offset }
     })
   }
 

@@ -190,7 +190,7 @@ export class TestCluster {
 
   /**
    * Creates a client of this cluster; `stop` closes it. With the setting `login: 'required'`, `auth` defaults to `operator`.
-   * Tests cause failures on purpose, so without `log` it warns only of likely mistakes, such as a new group that skips records.
+   * Tests cause failures on purpose, so without `log` it warns only of likely mistakes, such as a due time that has already passed.
    * @throws VltavaError INVALID_ARGUMENT for an invalid option; CLOSED after `stop`
    */
   client(options: TestClientOptions = {}): Client {

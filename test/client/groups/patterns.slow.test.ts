@@ -7,7 +7,6 @@ import { simulate } from '../../../src/testing/index.ts'
 import { errorOf, logOfWarnings, ORDERS_0, type Stage, staged, work } from './stage.ts'
 
 const ORDERS = /^orders/
-const AT_END = 'group-starts-at-end'
 const POLL_INTERVAL_MS = 30_000
 
 /** Creates a topic with one record in each partition. */
@@ -27,7 +26,7 @@ describe.each([null, 'billing'])('GroupConsumer: a pattern, with the group %s', 
     'from end -> new records of the first matches, and all records of later topics and partitions',
     staged({ brokers: 3 }, async (stage) => {
       await stage.fill(2)
-      const { consumer, done } = work(open(stage))
+      const { consumer, done } = work(open(stage, { from: 'end' }))
       await consumer.ready()
       expect(consumer.topics).toEqual(['orders'])
       await stage.fill(1)
@@ -234,15 +233,16 @@ describe('GroupConsumer: a pattern in a group that starts from the end', () => {
   )
 
   it(
-    'the same when nothing had matched, so that the group has no offsets -> the skip is reported',
+    'the same when nothing had matched, so that the group has no offsets -> from applies',
     staged({}, async (stage) => {
       const options = { ...FROM_END, topics: /^late/ }
       const first = stage.member(options)
       await first.ready()
       await first.close()
       await create(stage, 'late')
-      await stage.member(options).ready()
-      expect(stage.warned(AT_END)).toMatchObject([{ topic: 'late', skipped: 1 }])
+      const second = stage.member(options)
+      await second.ready()
+      expect(await second.positions()).toContainEqual(expect.objectContaining({ topic: 'late', offset: 1 }))
     }),
   )
 
@@ -322,7 +322,9 @@ describe('GroupConsumer: the first commit of a pattern', () => {
         .spyOn(GroupCoordinator.prototype, 'commit')
         .mockResolvedValueOnce([{ code: 'UNKNOWN_TOPIC_OR_PARTITION', detail: 'gone' }])
       onTestFinished(() => commit.mockRestore())
-      const { consumer, done } = work(sim.client().consumer({ group: 'billing', topics: ORDERS }))
+      const { consumer, done } = work(
+        sim.client().consumer({ group: 'billing', topics: ORDERS, from: 'end' }),
+      )
       await consumer.ready()
       await stage.fill(1)
       await sim.until(() => done.length > 0)

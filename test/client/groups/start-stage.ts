@@ -1,7 +1,5 @@
 import type { Stage } from './stage.ts'
 
-export const AT_END = 'group-starts-at-end'
-
 export async function recreateOrders({ client }: Stage, partitions: number): Promise<void> {
   await client.admin.deleteTopic('orders')
   await client.admin.createTopic({ name: 'orders', partitions })

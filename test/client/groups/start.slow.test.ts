@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { staged, work } from './stage.ts'
-import { AT_END, recreateOrders } from './start-stage.ts'
+import { recreateOrders } from './start-stage.ts'
 
 describe('GroupConsumer: a recreated topic', () => {
   it(
@@ -13,19 +13,23 @@ describe('GroupConsumer: a recreated topic', () => {
       await first.consumer.close()
       const { done } = work(stage.member({ from: 'end' }))
       await sim.until(() => done.length === 2)
-      expect(stage.warned(AT_END)).toEqual([])
+      expect(done).toEqual(['orders/0@0', 'orders/0@1'])
     }),
   )
 })
 
-describe('GroupConsumer: a start at the end', () => {
+describe('GroupConsumer: the option from', () => {
   it(
-    'other values of from -> a warning only where they mean the end',
+    'each of its forms -> the new group starts there',
     staged({}, async (stage) => {
       await stage.fill(3)
-      const starts = { first: 'beginning', last: { last: 1 }, future: { timestampMs: 2 ** 50 } } as const
-      for (const [group, from] of Object.entries(starts)) await stage.member({ group, from }).ready()
-      expect(stage.warned(AT_END)).toMatchObject([{ group: 'future' }])
+      const offsets: number[] = []
+      for (const from of ['beginning', { last: 1 }, { timestampMs: 2 ** 50 }, 'end'] as const) {
+        const consumer = stage.member({ group: `group-${offsets.length}`, from })
+        await consumer.ready()
+        offsets.push((await consumer.positions())[0]!.offset)
+      }
+      expect(offsets).toEqual([0, 2, 3, 3])
     }),
   )
 })

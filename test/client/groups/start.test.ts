@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { TopicPosition } from '../../../src/client/groups/owned-partition.ts'
+import { text } from '../../../src/client/node.ts'
 import { ORDERS_0, staged, work } from './stage.ts'
-import { AT_END, recreateOrders } from './start-stage.ts'
+import { recreateOrders } from './start-stage.ts'
 
 describe('GroupConsumer: a recreated topic', () => {
   it(
@@ -20,38 +20,49 @@ describe('GroupConsumer: a recreated topic', () => {
   )
 })
 
-describe('GroupConsumer: a start at the end', () => {
+describe('GroupConsumer: the default start', () => {
   it(
-    'the committed offsets have expired -> a warning for each non-empty partition, and none at the next start',
+    'a new group, and the same after its offsets have expired -> it reads from the beginning',
     staged(
-      {
-        partitions: 2,
-        settings: { 'offsets.retention.minutes': 1, 'offsets.retention.check.interval.ms': 1_000 },
-      },
+      { settings: { 'offsets.retention.minutes': 1, 'offsets.retention.check.interval.ms': 1_000 } },
       async (stage, sim) => {
-        const started: TopicPosition[] = []
-        const join = async (): Promise<void> => {
-          const consumer = stage.member({
-            from: 'end',
-            onStartedAtEnd: (positions) => started.push(...positions),
-          })
-          await consumer.ready()
+        for (const count of [1, 2]) {
+          await stage.fill(1)
+          const { consumer, done } = work(stage.member({ from: undefined }))
+          await sim.until(() => stage.committed['orders/0'] === count)
+          expect(done).toEqual(['orders/0@0', 'orders/0@1'].slice(0, count))
           await consumer.close()
+          await sim.sleep(65_000)
         }
-        await join()
-        await stage.fill(3)
-        await sim.sleep(65_000)
-        expect(stage.warnings).toEqual([])
-        await join()
-        await join()
-        expect(stage.warnings).toMatchObject([
-          { event: AT_END, fields: { group: 'billing', ...ORDERS_0, offset: 3, skipped: 3 } },
-        ])
-        expect(started).toMatchObject([{ ...ORDERS_0, offset: 3 }])
       },
     ),
   )
 
+  it(
+    'a typed worker, and a record that is sent before the worker has joined -> the handler gets it',
+    staged({}, async ({ client }) => {
+      const orders = client.topic('orders', { value: text() })
+      await orders.send('earlier')
+      const seen: string[] = []
+      const worker = orders.consume('audit', ({ value }) => void seen.push(value))
+      await orders.waitForGroup('audit', await orders.send('later'))
+      await worker.close()
+      expect(seen).toEqual(['earlier', 'later'])
+    }),
+  )
+
+  it(
+    'no group -> it starts at the end, as a consumer of one topic does',
+    staged({}, async (stage) => {
+      await stage.fill(2)
+      await using consumer = stage.client.consumer({ topics: ['orders'] })
+      await consumer.ready()
+      expect(await consumer.positions()).toMatchObject([{ ...ORDERS_0, offset: 2 }])
+    }),
+  )
+})
+
+describe('GroupConsumer: a start at the end', () => {
   it(
     'retention has passed the committed offset -> an error, or with autoOffsetReset a warning',
     staged({}, async (stage, sim) => {

@@ -3,17 +3,16 @@ import { text } from '../../../src/client/node.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 
 it.each([
-  [{}, ['group-starts-at-end', 'due-time-skipped']],
+  [{}, ['due-time-skipped']],
   [{ log: null }, []],
 ])(
-  'a client of a test cluster with %j: two mistakes and a failing handler -> warns of %j',
+  'a client of a test cluster with %j: a mistake and a failing handler -> warns of %j',
   async (options, events) => {
     const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
     onTestFinished(() => warn.mockRestore())
     await using cluster = await startCluster({ brokers: 1 })
     const orders = cluster.client(options).topic('orders', { value: text() })
     await orders.create()
-    await orders.send('skipped')
     await orders.consume('billing', () => Promise.reject(new Error('no')), { deadLetter: true }).ready()
 
     await cluster.advanceTime('2h')

@@ -96,9 +96,9 @@ const NOT_NESTED = [
 ] as const
 
 export const WORKER_OPTIONS = {
-  /** Where a group without committed offsets starts: `'beginning'`, `'end'`, a `Date` or `{ last: n }`. Default `'end'`. */
+  /** Where a group without committed offsets starts: `'beginning'`, `'end'`, a `Date` or `{ last: n }`. Default `'beginning'`. */
   from: customOption<StartPosition>({
-    fallback: 'end',
+    fallback: 'beginning',
     allowed: '"beginning", "end", a Date, an offset or { last: n }',
     check: isStartPosition,
   }),

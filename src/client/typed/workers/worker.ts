@@ -24,7 +24,7 @@ export interface WorkerParts {
  *
  * const client = createClient({ bootstrap: '127.0.0.1:7101' })
  * const orders = client.topic('orders', { value: json<{ id: string }>() })
- * const worker = orders.consume('billing', ({ value }) => console.log(value.id), { from: 'beginning', deadLetter: true })
+ * const worker = orders.consume('billing', ({ value }) => console.log(value.id), { deadLetter: true })
  * process.once('SIGTERM', () => worker.close())
  * await worker.done
  * await client.close()
