@@ -1,5 +1,5 @@
-// The retry options of a single job. They replace those of its queue, but cannot exceed the queue's number of attempts or its longest
-// backoff. The sender stores them as JSON in a header of the record, and the worker reads them from there and applies them (ADR 107).
+// The retry options of a single job. They replace those of its queue, but cannot exceed the queue's number of attempts.
+// The sender stores them as JSON in a header of the record, and the worker reads them from there and applies them (ADR 107).
 import { SHARE_BACKOFF_MAX_MS, SHARE_DELIVERY_COUNT_MAX } from '../../model/limits.ts'
 import { type BackoffOverrides, RETRY_HEADER } from '../../model/queues/jobs.ts'
 import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
@@ -13,13 +13,13 @@ const JOB_RETRY_OPTIONS = {
     allowed: `an integer from 1 to ${SHARE_DELIVERY_COUNT_MAX}`,
     check: (value) => value === null || within(value, 1, SHARE_DELIVERY_COUNT_MAX) !== undefined,
   }),
-  /** The wait before the first retry. It doubles each time, up to the queue's `maxBackoff`. At most `'24h'`. Default: the queue's. */
+  /** The wait before the first retry. It doubles each time, up to `maxBackoff`. At most `'24h'`. Default: the queue's. */
   backoff: durationOption({ min: 0, max: '24h', fallback: null }),
   /** The longest wait between attempts. Set it to `backoff` for a fixed wait. At most `'24h'`. Default: the queue's. */
   maxBackoff: durationOption({ min: 0, max: '24h', fallback: null }),
 } as const
 
-/** How one job is retried, within the bounds of its queue. */
+/** How one job is retried. */
 export type JobRetryOptions = OptionsInput<typeof JOB_RETRY_OPTIONS>
 
 interface JobRetry extends BackoffOverrides {

@@ -11,16 +11,17 @@ const BACKOFF_STEP_MIN_MS = 10
 const DELAY_STEP_MAX_MS = 1_000
 
 /**
- * The backoff doubles with each delivery. A job's `own` first wait replaces the queue's, and its own maximum can lower the result. The
- * result never exceeds the queue's maximum, or the queue's first wait if that is higher.
+ * The backoff doubles with each delivery. A job's `own` first wait and maximum replace the queue's. The queue's maximum limits only the
+ * doubling, so it never shortens a first wait.
  */
 export function backoffMsAfter(
   deliveryCount: number,
   policy: QueuePolicy,
   own: BackoffOverrides = {},
 ): number {
-  const doubledMs = (own.backoffMs ?? policy.backoffMs) * 2 ** Math.min(deliveryCount - 1, 30)
-  return Math.min(doubledMs, own.backoffMaxMs ?? doubledMs, Math.max(policy.backoffMs, policy.backoffMaxMs))
+  const firstMs = own.backoffMs ?? policy.backoffMs
+  const maxMs = own.backoffMaxMs ?? Math.max(firstMs, policy.backoffMaxMs)
+  return Math.min(firstMs * 2 ** Math.min(deliveryCount - 1, 30), maxMs)
 }
 
 export function unlocked(range: RecordRange): RecordRange {

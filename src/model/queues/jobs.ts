@@ -54,7 +54,7 @@ export const CANCELLED_JOB_TIMER_MS = 24 * 3_600_000
 export interface BackoffOverrides {
   /** The job's own first wait. */
   readonly backoffMs?: number | undefined
-  /** The job's own longest wait. The queue's applies too. */
+  /** The job's own longest wait. */
   readonly backoffMaxMs?: number | undefined
   /** The wait that the handler has chosen for this retry. */
   readonly retryAfterMs?: number | undefined

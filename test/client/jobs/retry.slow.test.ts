@@ -9,6 +9,8 @@ describe('the retries of one job', () => {
     ['fewer attempts', { retry: { attempts: 2 } }, busy, [1]],
     ['more than the queue allows', { retry: { attempts: 9, backoff: '3s' } }, busy, [3, 5, 5]],
     ['a fixed backoff', { retry: { backoff: '2s', maxBackoff: '2s' } }, busy, [2, 2, 2]],
+    ["a backoff above the queue's maximum", { retry: { backoff: '8s' } }, busy, [8, 8, 8]],
+    ["a maximum above the queue's", { retry: { backoff: '3s', maxBackoff: '10s' } }, busy, [3, 6, 10]],
     ['a malformed header', { headers: { 'vltava-retry': 'null' } }, busy, [1, 2, 4]],
     [
       "the handler's delay",
@@ -29,26 +31,6 @@ describe('the retries of one job', () => {
       expect(times.slice(1).map((time, i) => Math.floor((time - times[i]!) / 1_000))).toEqual(waits)
       expect(actions).toEqual([...waits.map(() => 'retry'), 'dead-letter'])
       expect(await job.status()).toMatchObject({ attempt: waits.length + 1, lastError: 'Error: busy' })
-    }),
-  )
-
-  it.each([
-    [{ backoff: '1m' }, 1],
-    [{ backoff: '1m', maxBackoff: '1m' }, 1],
-    [{ backoff: '3s', maxBackoff: '1m' }, 1],
-    [{ backoff: '1m', maxBackoff: '5s' }, 0],
-    [{ backoff: '1s', maxBackoff: '1m' }, 0],
-    [{ backoff: '3s' }, 0],
-    [{ attempts: 3 }, 0],
-  ] as const)('%j in a queue with a maxBackoff of 5 s -> %i warnings', (retry, count) =>
-    run(async ({ sim, handler, reaches }) => {
-      const { jobs, warnings } = openWatched(sim)
-      const job = jobs.job({ queue, receipt: await jobs.send('throw', { retry }) })
-      jobs.work(queue, handler, { retry: { attempts: 4, maxBackoff: '5s' } })
-      await reaches(job, 'failed')
-      expect(warnings('job-backoff-limited')).toEqual(
-        Array.from({ length: count }, () => expect.stringContaining('retry.maxBackoff')),
-      )
     }),
   )
 

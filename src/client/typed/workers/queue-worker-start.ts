@@ -5,7 +5,6 @@ import { QueueConsumer } from '../../queues/queue-consumer.ts'
 import { RecordDecoder } from '../codecs/record-decoder.ts'
 import type { TopicFormat } from '../codecs/topic-codecs.ts'
 import type { Tracing } from '../common/tracing.ts'
-import { JobBackoffCheck } from './job-backoff-check.ts'
 import { ResultWriter } from './job-result-writer.ts'
 import { prepareQueueTopics } from './queue-topics.ts'
 import { QueueWorker } from './queue-worker.ts'
@@ -52,12 +51,6 @@ export function startQueueWorker(
     resultWriter,
     log: context.environment.log,
   })
-  // Warns if the queue shortens the backoff that a job has asked for.
-  const backoffCheck = new JobBackoffCheck(context, group)
-  const onFailure: typeof callbacks.onFailure = (failed, thrown, action) => {
-    if (action === 'retry') backoffCheck.start(failed.record, failed.attempt)
-    return callbacks.onFailure(failed, thrown, action)
-  }
   const prepare = async (signal: AbortSignal): Promise<void> => {
     if (resultWriter !== null) await resultWriter.checkTopic(signal)
     for (const { topic, failureTopics } of resolved.sources)
@@ -70,7 +63,6 @@ export function startQueueWorker(
         {
           ...resolved.consumer,
           ...callbacks,
-          onFailure,
           prepare,
           // An erasure marker is a tombstone. If no topic passes tombstones to the handler, the leaders need not deliver the markers.
           skipsErasures: formats.every(({ tombstones }) => !tombstones),
