@@ -307,7 +307,11 @@ describe('jobs and policies', () => {
       Object.values(
         await vltava('apply -f - --prune group-configs --allow-mass-delete --yes', { input }),
       ).join(' ')
-    expect(await apply('groups: [{ name: post }]\n')).toMatch(/^0 .*this resumes it.*unpins the policy/s)
+    expect(await apply('groups: [{ name: post }]\n')).toMatch(/^0 .*unpins the policy/s)
+    expect((await vltava('queue describe post')).out).toContain('The queue is paused')
+    expect(await apply('groups: [{ name: post, configs: { share.paused: false } }]\n')).toMatch(
+      /^0 .*this resumes it/s,
+    )
     expect((await vltava('queue describe post')).out).not.toMatch(/paused|pinned|by key/)
     expect(await apply(exported.out)).toMatch(/^0 .*This pauses the queue/s)
     expect((await vltava('queue describe post')).out).toBe(described)

@@ -83,7 +83,7 @@ export function addApplyCommand(command: Command, terminal: Terminal, run: RunAc
       '--allow-reordering',
       'add partitions even if a queue that orders by key has unfinished keyed jobs',
     )
-    .option('--yes', 'confirm that pruning deletes records permanently; required without a terminal')
+    .option('--yes', 'confirm changes that delete records permanently; required without a terminal')
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
@@ -250,16 +250,16 @@ function requireSameTopics({ changes, problems }: Plan, topics: ReadonlySet<stri
 
 async function confirmDeletions(changes: readonly Change[], { options, terminal }: Run): Promise<void> {
   const losing = changes.flatMap((change) => {
-    if (change.action === 'alter-broker-settings') return change.prunesRecordsOf ?? []
-    return change.action === 'delete-topic' || (change.action === 'alter-configs' && change.prunesRecords)
+    if (change.action === 'alter-broker-settings') return change.deletesRecordsOf ?? []
+    return change.action === 'delete-topic' || (change.action === 'alter-configs' && change.deletesRecords)
       ? [change.topic]
       : []
   })
   const topics = [...new Set(losing)]
   if (topics.length === 0 || options.yes === true) return
-  const loss = `deletes records of ${topics.length === 1 ? `topic ${topics[0]}` : plural(topics.length, 'topic')} permanently`
+  const loss = `can delete records of ${topics.length === 1 ? `topic ${topics[0]}` : plural(topics.length, 'topic')} permanently`
   // With --json no diff was shown, and with -f - the input is used up.
   if (!terminal.isInputTty || !terminal.isErrorTty || options.json === true || options.file === '-')
-    throw new UsageError(`pruning ${loss}; add --yes if you mean it. Nothing was changed.`)
-  await askForYes(terminal, `Pruning ${loss}`)
+    throw new UsageError(`applying the file ${loss}; add --yes if you mean it. Nothing was changed.`)
+  await askForYes(terminal, `Applying the file ${loss}`)
 }

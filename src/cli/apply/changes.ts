@@ -39,8 +39,8 @@ export type Change = { readonly warnings: readonly string[] } & (
   | {
       readonly action: 'alter-broker-settings'
       readonly configs: readonly ValueChange[]
-      /** The topics that lose records only because a topic default is pruned. */
-      readonly prunesRecordsOf?: readonly string[]
+      /** The topics that can lose records because of the new topic defaults. */
+      readonly deletesRecordsOf?: readonly string[]
     }
   | {
       readonly action: 'create-topic'
@@ -57,8 +57,8 @@ export type Change = { readonly warnings: readonly string[] } & (
       readonly action: 'alter-configs'
       readonly topic: string
       readonly configs: readonly ValueChange[]
-      /** Whether it deletes records only because overrides are pruned, and not because of a value in the file. */
-      readonly prunesRecords: boolean
+      /** Whether the topic can lose records that it keeps at present. */
+      readonly deletesRecords: boolean
       /** The cluster-wide defaults of the configs that change, if any are set. */
       readonly defaults?: Readonly<Record<string, string>>
     }

@@ -30,14 +30,13 @@ export function checkNewDefaults(plan: Plan, actual: ActualState): void {
   const resolverAfter = (configs: readonly ValueChange[]): ResolveConfigs =>
     configResolver(defaultsAfter(actual, [{ ...change, configs }]))
   const [resolveOld, resolveNew] = [resolverAfter([]), resolverAfter(change.configs)]
-  const resolveUnpruned = resolverAfter(change.configs.filter(({ to }) => to !== null))
   const topicChanges = new Map(
     plan.changes.flatMap((one) =>
       one.action === 'alter-configs' ? [[one.topic, one.configs] as const] : [],
     ),
   )
   const topicsByWarning = new Map<string, string[]>()
-  const pruned: string[] = []
+  const losing: string[] = []
   const endangered: string[] = []
   for (const { name, configs: overrides } of actual.topics) {
     // Broker settings change first, so each topic briefly has the new defaults with its old overrides.
@@ -53,7 +52,7 @@ export function checkNewDefaults(plan: Plan, actual: ActualState): void {
     const final = resolveNew({ name, overrides: withChanges(overrides, topicChanges.get(name) ?? []) })
     if (recordLossWarnings(final, between).some((warning) => warnings.includes(warning)))
       endangered.push(name)
-    if (recordLossWarnings(resolveUnpruned({ name, overrides }), between).length > 0) pruned.push(name)
+    losing.push(name)
     for (const warning of warnings) {
       const topics = topicsByWarning.get(warning) ?? []
       topics.push(name)
@@ -66,7 +65,7 @@ export function checkNewDefaults(plan: Plan, actual: ActualState): void {
       message: `The new defaults could delete records of ${topicsText(endangered)} before the configs in the file protect them. Run the command with --only topics first.`,
     })
   const warnings = [...topicsByWarning].map(([warning, topics]) => `In ${topicsText(topics)}: ${warning}`)
-  plan.changes[0] = { ...change, warnings, ...(pruned.length > 0 && { prunesRecordsOf: pruned }) }
+  plan.changes[0] = { ...change, warnings, ...(losing.length > 0 && { deletesRecordsOf: losing }) }
 }
 
 function topicsText(topics: readonly string[]): string {

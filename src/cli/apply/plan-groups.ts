@@ -21,11 +21,11 @@ export function planGroups(
   const listed = new Map(desired.map((group) => [group.name, group]))
   for (const group of new Set([...listed.keys(), ...groups.keys()])) {
     const wanted = listed.get(group)
-    const { changed, kept } = diffValues(
-      plainConfigs(wanted?.configs ?? new Map()),
-      groups.get(group) ?? new Map<string, string>(),
-      prunes,
-    )
+    const configs = plainConfigs(wanted?.configs ?? new Map())
+    const managed = new Map(groups.get(group))
+    // An operator pauses a queue during an incident, which a file that was written earlier must not end.
+    if (!configs.has(QUEUE_PAUSED_CONFIG)) managed.delete(QUEUE_PAUSED_CONFIG)
+    const { changed, kept } = diffValues(configs, managed, prunes)
     for (const config of kept) plan.extras.push({ kind: 'group-configs', group, ...config })
     if (changed.length === 0) continue
     if (permissions.isEnforced && !permissions.groups.get(group)?.includes('alter-configs'))

@@ -228,13 +228,10 @@ class TopicPlanner {
     for (const config of kept) this.#plan.extras.push({ kind: 'configs', topic: name, ...config })
     if (changed.length === 0) return
     this.requirePermission('alter-configs', topic)
-    const unpruned: Configs = new Map([...before, ...desired])
-    const after = prunes ? desired : unpruned
+    const after: Configs = prunes ? desired : new Map([...before, ...desired])
     this.#checkRules(topic, found, after)
     const effective = (overrides: Configs): Configs => this.#resolve({ name, overrides })
     const warnings = recordLossWarnings(effective(before), effective(after))
-    const prunesRecords =
-      warnings.length > 0 && recordLossWarnings(effective(unpruned), effective(after)).length > 0
     const defaults = [...inheritedConfigs(effective(new Map()), after)].filter(([config]) =>
       changed.some((one) => one.name === config),
     )
@@ -242,7 +239,7 @@ class TopicPlanner {
       action: 'alter-configs',
       topic: name,
       configs: changed,
-      prunesRecords,
+      deletesRecords: warnings.length > 0,
       warnings: hasKeyIndex(after) && !hasKeyIndex(before) ? [...warnings, KEY_CHECK_WARNING] : warnings,
       ...(defaults.length > 0 && { defaults: Object.fromEntries(defaults) }),
     })

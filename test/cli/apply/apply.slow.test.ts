@@ -81,7 +81,7 @@ describe('vltava apply', () => {
     expect(await apply(FILE)).toEqual(ends(0, /Made 7 changes/))
     expect(await apply(FILE, `${PRUNE_ALL} --check`)).toEqual({ code: 0, text: 'Nothing to change.\n' })
     const changed = FILE.replace('partitions: 2', 'partitions: 3').replace('30d', '1d')
-    expect(await apply(changed)).toEqual(ends(0, /Keys move.*30d -> 1d\n.*older than 1d/s))
+    expect(await apply(changed, '--yes')).toEqual(ends(0, /Keys move.*30d -> 1d\n.*older than 1d/s))
     expect(await apply(changed, '--check')).toMatchObject({ code: 0 })
   })
 
@@ -142,6 +142,15 @@ describe('vltava apply', () => {
     expect(await topicNames()).toBe('1.10 orders')
     expect(await vltava(`apply -f ${path} --prune topics`, answering('yes\n'))).toMatchObject({ code: 0 })
     expect((await vltava('topic list --internal')).text).toBe('__consumer_offsets\norders\n')
+  })
+
+  it('a shorter retention in the file -> needs --yes', async () => {
+    await apply('topics: [{ name: orders, configs: { retention.ms: 30d } }]')
+    const shorter = 'topics: [{ name: orders, configs: { retention.ms: 1d } }]'
+    expect(await apply(shorter)).toEqual(ends(2, /records of topic orders permanently; add --yes/))
+    expect(await apply(shorter, '--check')).toMatchObject({ code: 3 })
+    expect(await apply(shorter, '--yes')).toMatchObject({ code: 0 })
+    expect(await apply(shorter, '--check')).toMatchObject({ code: 0 })
   })
 
   it('three runs at once -> all succeed, and the cluster matches', async () => {
@@ -266,12 +275,12 @@ describe('vltava export', () => {
 })
 
 describe('a topic of jobs', () => {
-  it('created with --queue -> exported, and a file that turns it off warns', async () => {
+  it('created with --queue -> exported, and a file that turns it off needs --yes', async () => {
     await vltava('topic create emails --queue')
     const { text } = await vltava('export')
     expect(text).toMatch(/retention.wait.for.queues: "?true/)
     expect(await apply(text.replace(/(queues: "?)true/, '$1false'))).toEqual(
-      ends(0, /can delete unfinished jobs/),
+      ends(2, /can delete unfinished jobs.*add --yes/s),
     )
   })
 })

@@ -7,12 +7,13 @@ const topics = [actualTopic('a'), actualTopic('b'), actualTopic('own', { 'retent
 const FOREVER = settings({ 'log.retention.ms': '-1' })
 
 describe('apply with topic defaults', () => {
-  it('a shorter default -> warns about the topics that follow it', () => {
+  it('a shorter default -> asks about the topics that follow it', () => {
     expect(planOf('brokerSettings: { log.retention.hours: 1d }', { topics }).changes).toEqual([
       {
         action: 'alter-broker-settings',
         configs: [{ name: 'log.retention.hours', from: null, to: '24' }],
         warnings: ['In 2 topics, such as a: Records older than 1d will be deleted.'],
+        deletesRecordsOf: ['a', 'b'],
       },
     ])
   })
@@ -25,7 +26,7 @@ describe('apply with topic defaults', () => {
     const [change] = planOf('brokerSettings: { num.partitions: 2 }', actual, {
       prune: ['broker-settings'],
     }).changes
-    expect(change?.action === 'alter-broker-settings' && change.prunesRecordsOf).toEqual(losing)
+    expect(change?.action === 'alter-broker-settings' && change.deletesRecordsOf).toEqual(losing)
   })
 
   it('a shorter default, and the override that exempts a topic -> refused, since the default would come first', () => {

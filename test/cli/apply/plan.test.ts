@@ -209,7 +209,7 @@ describe('the planner', () => {
     const { changes } = planOf(`topics: [{ name: a, configs: { ${config} } }]`, {
       topics: [actualTopic('a', before)],
     })
-    expect(changes).toMatchObject([{ prunesRecords: false }])
+    expect(changes).toMatchObject([{ deletesRecords: !warning.test('') }])
     expect(changes[0]!.warnings.join()).toMatch(warning)
   })
 
