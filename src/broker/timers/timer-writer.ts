@@ -22,7 +22,6 @@ import {
   TIMER_UNCOMMITTED_MAX,
 } from '../../model/limits.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
-import { AMBIGUOUS_CRON_EVENT, describeCronAmbiguity } from '../../model/timers/cron-dialects.ts'
 import { SCHEDULES_PER_BATCH_MAX } from '../../model/timers/schedule.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
@@ -134,14 +133,7 @@ export class TimerWriter {
           'A schedule cannot be replaced while one of its runs is being published. Try again.',
         )
       const firstRuns = await planFirstRuns(this.#options, log.index, upserts)
-      const result = this.#tryAppend(append, false, firstRuns) as LeaderAppendResult
-      // A Kafka producer cannot be sent a warning.
-      for (const { schedule } of upserts) {
-        const detail = describeCronAmbiguity(schedule.cron ?? '')
-        if (detail !== null)
-          this.#warnings.warn(AMBIGUOUS_CRON_EVENT, { principal: schedule.principal, detail })
-      }
-      return result
+      return this.#tryAppend(append, false, firstRuns) as LeaderAppendResult
     })
   }
 

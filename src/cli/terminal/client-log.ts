@@ -3,10 +3,9 @@
 import { type Log, silentLog } from '../../base/log.ts'
 import { KEY_RETRY_EVENT } from '../../model/keys.ts'
 import { QUEUE_ORDER_EVENT } from '../../model/queues/jobs.ts'
-import { AMBIGUOUS_CRON_EVENT } from '../../model/timers/cron-dialects.ts'
 import { printToStderr, type Terminal } from './terminal.ts'
 
-const PRINTED_WARNINGS: readonly string[] = ['state-can-expire', QUEUE_ORDER_EVENT, AMBIGUOUS_CRON_EVENT]
+const PRINTED_WARNINGS: readonly string[] = ['state-can-expire', QUEUE_ORDER_EVENT]
 
 /**
  * Retries are reported from this many failures on. The backoffs until then take one or two seconds, so an ordinary change of leaders prints

@@ -12,7 +12,6 @@ import {
 } from '../../base/async/maybe-async.ts'
 import { isDate } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { AMBIGUOUS_CRON_EVENT, describeCronAmbiguity } from '../../model/timers/cron-dialects.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type AbortOptions, abortedError, CallAbort, signalOf } from '../common/abort.ts'
 import { requireObject, showValue } from '../common/options.ts'
@@ -158,16 +157,9 @@ export class TopicSender {
     const { format, context } = this.#options
     const writing = this.#writeTimer('schedule', options, () =>
       toScheduleRecord(format, requireTimerId(id, context.environment, 'schedule'), value, options),
-    ).then(
-      () => {
-        const detail = describeCronAmbiguity(options.cron ?? '')
-        if (detail !== null)
-          context.environment.log.warn(AMBIGUOUS_CRON_EVENT, { topic: format.topic, timerId: id, detail })
-      },
-      (thrown: unknown) => {
-        throw toScheduleError(thrown, id)
-      },
-    )
+    ).catch((thrown: unknown) => {
+      throw toScheduleError(thrown, id)
+    })
     // A transaction reports the failure of a write that nobody awaits.
     return options?.tx === undefined ? writing : mayBeUnawaited(writing)
   }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { cronTimes } from '../../../src/broker/timers/cron-times.ts'
 import { ScheduleCalculator } from '../../../src/broker/timers/schedule-calculator.ts'
 import { intervalTimes, planRun, planUpsert } from '../../../src/core/timers/schedule-runs.ts'
-import { describeCronAmbiguity, findCronMistake } from '../../../src/model/timers/cron-dialects.ts'
+import { findCronMistake } from '../../../src/model/timers/cron-dialects.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 /** All times are in UTC, without their year. */
@@ -123,20 +123,16 @@ describe('patterns of other schedulers', () => {
     '0 * /2 * * *',
     '0 0 * /2 * *',
     '* /5 * * *',
+    '0 0 9 * /2 ?',
+    '0 0 9 ? * 2',
+    '0 0 9 ? * 2-6',
+    '0 0 9 ? * 6L',
+    '0 0 9 ? * 6#3',
+    '0 9 ? * 1',
   ])('%s -> refused, but a stored one still has runs', (pattern) => {
     expect(findCronMistake(pattern)).not.toBeNull()
     expect(cronTimes(pattern, 'UTC')(0)).toBeGreaterThan(0)
   })
-
-  it.each(['0 0 9 ? * 2', '0 0 9 ? * 2-6', '0 0 9 ? * 6L', '0 0 9 ? * 6#3', '0 9 ? * 1', '0 0 9 * /2 ?'])(
-    '%s -> a warning',
-    (pattern) => {
-      expect([findCronMistake(pattern), describeCronAmbiguity(pattern)]).toEqual([
-        null,
-        expect.stringContaining(pattern),
-      ])
-    },
-  )
 
   it.each([
     '0 0 9 * * ?',
@@ -150,6 +146,6 @@ describe('patterns of other schedulers', () => {
     '* */5 * * *',
     '@daily',
   ])('%s -> accepted', (pattern) => {
-    expect([findCronMistake(pattern), describeCronAmbiguity(pattern)]).toEqual([null, null])
+    expect(findCronMistake(pattern)).toBeNull()
   })
 })

@@ -17,12 +17,12 @@ it.each([{ authorizer: 'off' }, { authorizer: 'on', 'super.users': 'User:shop' }
   },
 )
 
-it('a weekday number of Quartz -> stored, and the CLI prints the warning of its client', async () => {
+it('a weekday number of Quartz -> refused with the remedy', async () => {
   await using cluster = await startCluster({ brokers: 1, sockets: true })
   await cluster.client().admin.createTopic({ name: 'reports' })
   const args = ['timer', 'schedule', 'reports', 's', 'v', '--cron', '0 0 9 ? * 2', '-b', cluster.bootstrap]
   expect(await capture((terminal) => runCommand(args, terminal))).toMatchObject({
-    code: 0,
-    text: expect.stringContaining('weekday 1 is Monday'),
+    code: 1,
+    text: expect.stringContaining('Write weekdays as names'),
   })
 })
