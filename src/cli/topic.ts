@@ -147,7 +147,10 @@ function addCreateCommand(command: Command, terminal: Terminal, run: RunAction):
       '--key-index',
       'index keys and ids, for lookups and conditional appends; sets key.index=true; unless it is a queue, no default retention applies',
     )
-    .option('--if-not-exists', 'succeed without a change if the topic exists, with a warning if it differs')
+    .option(
+      '--if-not-exists',
+      'leave an existing topic as it is; fail if it deletes records that --config would keep',
+    )
     .option('--json', 'print one JSON object for each topic, one per line')
     .addHelpText(
       'after',

@@ -1,6 +1,8 @@
 // Builds the response to a metadata request of the native protocol from the metadata image.
 import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image.ts'
-import { expiresRecords } from '../../core/metadata/settings/topic-configs.ts'
+import { expiresByOldDefault, ownConfigs } from '../../core/metadata/settings/default-retention.ts'
+import { expiresRecords, valueIfMissing } from '../../core/metadata/settings/topic-configs.ts'
+import { type TopicDefaults, topicDefaultsOf } from '../../core/metadata/settings/topic-defaults.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { type clusterMetadata, PRODUCER_CONFIGS } from '../../formats/protocol/cluster-metadata.ts'
 import { wireError } from '../../formats/protocol/error-schema.ts'
@@ -16,15 +18,12 @@ type TopicMetadata = Response['topics'][number]
  * A partition's `cutOff` lists the members of its ELR whose log end was cut off by crash recovery. `keyCheck` is present while the topic
  * waits for a key index, or after that index was refused.
  */
-function topicMetadata(topic: TopicImage): TopicMetadata {
+function topicMetadata(topic: TopicImage, defaults: TopicDefaults): TopicMetadata {
   return {
     error: null,
     name: topic.name,
     topicId: topic.topicId,
-    configs: [...topic.configs]
-      .map(([name, value]) => ({ ...configMetadata(name, value), isInherited: !topic.overrides.has(name) }))
-      // Of the inherited defaults, send only those that producers need. With all of them, a list of all topics could outgrow a message.
-      .filter(({ name, isInherited }) => !isInherited || PRODUCER_CONFIGS.includes(name)),
+    configs: configsMetadata(topic, defaults),
     partitions: topic.partitions.map((partition) => ({
       partition: partition.partition,
       leader: partition.leader,
@@ -41,6 +40,23 @@ function topicMetadata(topic: TopicImage): TopicMetadata {
     expiresRecords: expiresRecords(topic.configs),
     ...(topic.keyCheck && { keyCheck: topic.keyCheck }),
   }
+}
+
+/**
+ * Of the inherited defaults, only those that producers need are sent. With all of them, a list of all topics could outgrow a message. The
+ * old default retention is sent too, because a client cannot derive it from the defaults of the cluster.
+ */
+function configsMetadata(
+  { overrides, configs }: TopicImage,
+  defaults: TopicDefaults,
+): TopicMetadata['configs'] {
+  const own = ownConfigs(overrides, defaults)
+  const sent = [...configs].filter(([name]) => own.has(name) || PRODUCER_CONFIGS.includes(name))
+  if (expiresByOldDefault(configs)) sent.push(['retention.ms', valueIfMissing('retention.ms')])
+  return sent.map(([name, value]) => ({
+    ...configMetadata(name, own.get(name) ?? value),
+    isInherited: !own.has(name),
+  }))
 }
 
 /** Producers size their batches by max.message.bytes, so they get the limit that is in effect. */
@@ -78,14 +94,15 @@ export function describeCluster(
 ): Response {
   if (image.clusterId === null)
     throw new VltavaError('BROKER_FENCED', 'The broker has no cluster metadata yet.')
+  const defaults = topicDefaultsOf(image)
   const topics =
     request.topics === null
-      ? [...image.topics.values()].map(topicMetadata)
+      ? [...image.topics.values()].map((topic) => topicMetadata(topic, defaults))
       : request.topics.map((name) => {
           const topicId = newest.topicIds.get(name)
           if (topicId === undefined) return unknownTopic(name)
           const topic = image.topics.get(topicId)
-          return topic === undefined ? pendingTopicMetadata(name) : topicMetadata(topic)
+          return topic === undefined ? pendingTopicMetadata(name) : topicMetadata(topic, defaults)
         })
   return {
     clusterId: image.clusterId,

@@ -1,6 +1,7 @@
 // Describes the configs of a topic, a group, this broker or all brokers: each value, its default, and where it comes from.
 import { type ClusterImage, mayTakeReplicas, topicNamed } from '../../core/metadata/cluster-image.ts'
 import type { CurrentSettings } from '../../core/metadata/settings/current-settings.ts'
+import { ownConfigs } from '../../core/metadata/settings/default-retention.ts'
 import {
   allowedGroupConfigValues,
   GROUP_CONFIGS,
@@ -22,6 +23,7 @@ import {
   TOPIC_SETTINGS,
   type TopicSettingName,
   toConfigList,
+  valueIfMissing,
 } from '../../core/metadata/settings/topic-configs.ts'
 import {
   builtInReplicationFactor,
@@ -83,9 +85,10 @@ function describeTopicConfigs(image: ClusterImage, name: string): Response {
 
 /** Lists the topic configs, except hidden ones that are not set. An inert config is one of Kafka's that is only stored. */
 export function topicConfigEntries(
-  overrides: ReadonlyMap<string, string>,
+  storedOverrides: ReadonlyMap<string, string>,
   defaults: TopicDefaults,
 ): Response['configs'] {
+  const overrides = ownConfigs(storedOverrides, defaults)
   const names = Object.keys(TOPIC_SETTINGS) as TopicSettingName[]
   const defaultValues = inheritedConfigs(clusterDefaultConfigs(defaults), overrides)
   return names.toSorted().flatMap((setting) => {
@@ -96,9 +99,10 @@ export function topicConfigEntries(
     const defaultSource = inherited?.value === defaultValue ? inherited.source : 'default'
     const isDefault = value === undefined
     if (isDefault && row.isHidden) return []
+    const isMissing = !storedOverrides.has(setting) && !defaultValues.has(setting)
     return {
       name: setting,
-      value: value ?? defaultValue,
+      value: value ?? (isMissing ? valueIfMissing(setting) : defaultValue),
       isDefault,
       defaultValue,
       allowed: allowedValues(row),

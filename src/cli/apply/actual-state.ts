@@ -25,6 +25,8 @@ export interface ActualTopic {
   readonly replicaCounts: readonly [ReplicaCounts, ...ReplicaCounts[]]
   /** The overrides, without defaults. Incomplete without the permission `describe-configs`. */
   readonly configs: Configs
+  /** The retention.ms of a topic that still has the default of the release that created it. */
+  readonly oldDefaultRetention?: string | undefined
   /** Whether the topic's owner is known to have chosen the replication factor, instead of getting the default. */
   readonly isReplicationChosen?: boolean
 }
@@ -54,6 +56,13 @@ export interface ActualState {
   readonly users: ReadonlySet<string>
   /** The caller's permissions. If ACLs are enforced, they cover each topic and group that the cluster has or the file lists. */
   readonly permissions: Permissions
+}
+
+/** The configs that the topic has now, given those that follow from its overrides and the cluster's defaults. */
+export function withOldDefault({ oldDefaultRetention }: ActualTopic, configs: Configs): Configs {
+  return oldDefaultRetention === undefined
+    ? configs
+    : new Map(configs).set('retention.ms', oldDefaultRetention)
 }
 
 export function isUnreadable(section: object): section is Unreadable {

@@ -70,6 +70,9 @@ export async function fetchState(
         topic.replication?.target ?? null,
       ),
       configs: overridesOf(topic),
+      oldDefaultRetention: topic.configs.find(
+        ({ name, isInherited }) => isInherited && name === 'retention.ms',
+      )?.value,
       isReplicationChosen: (topic.replication?.requested ?? null) !== null,
     })),
     mayHideTopics: metadata.hidesTopics || !permissions.cluster.includes('describe'),
@@ -117,7 +120,10 @@ function staticDefaults(settings: readonly ConfigDescription[]): Configs {
     settings
       .filter(
         ({ name, source, defaultValue }) =>
-          isTopicDefault(name) && source !== 'default' && defaultValue !== '',
+          // The built-in retention is taken from the brokers, because it depends on their release.
+          isTopicDefault(name) &&
+          (source !== 'default' || name === 'log.retention.hours') &&
+          defaultValue !== '',
       )
       .map(({ name, defaultValue }) => [name, defaultValue]),
   )

@@ -7,7 +7,7 @@ import {
 } from '../../core/metadata/settings/topic-defaults.ts'
 import { topicRefusals } from '../../core/metadata/settings/topic-rules.ts'
 import { plural } from '../terminal/output.ts'
-import { type ActualState, type Configs, isUnreadable } from './actual-state.ts'
+import { type ActualState, type Configs, isUnreadable, withOldDefault } from './actual-state.ts'
 import type { Change, Plan, ValueChange } from './changes.ts'
 import { recordLossWarnings } from './record-loss.ts'
 
@@ -38,10 +38,11 @@ export function checkNewDefaults(plan: Plan, actual: ActualState): void {
   const topicsByWarning = new Map<string, string[]>()
   const losing: string[] = []
   const endangered: string[] = []
-  for (const { name, configs: overrides } of actual.topics) {
+  for (const topic of actual.topics) {
+    const { name, configs: overrides } = topic
     // Broker settings change first, so each topic briefly has the new defaults with its old overrides.
     const between = resolveNew({ name, overrides })
-    const before = { overrides, configs: resolveOld({ name, overrides }) }
+    const before = { overrides, configs: withOldDefault(topic, resolveOld({ name, overrides })) }
     for (const refusal of topicRefusals({ name, before, after: { overrides, configs: between } }))
       plan.problems.push({
         line: null,

@@ -27,6 +27,7 @@ import {
   MIN_ISR,
   mayOnTopic,
   type ReplicaCounts,
+  withOldDefault,
 } from './actual-state.ts'
 import { type Change, diffValues, type Plan, type PlanOptions } from './changes.ts'
 import { type DesiredTopic, plainConfigs } from './desired-state.ts'
@@ -231,9 +232,9 @@ class TopicPlanner {
     const after: Configs = prunes ? desired : new Map([...before, ...desired])
     this.#checkRules(topic, found, after)
     const effective = (overrides: Configs): Configs => this.#resolve({ name, overrides })
-    const warnings = recordLossWarnings(effective(before), effective(after))
-    const defaults = [...inheritedConfigs(effective(new Map()), after)].filter(([config]) =>
-      changed.some((one) => one.name === config),
+    const warnings = recordLossWarnings(withOldDefault(found, effective(before)), effective(after))
+    const defaults = [...withOldDefault(found, inheritedConfigs(effective(new Map()), after))].filter(
+      ([config]) => changed.some((one) => one.name === config),
     )
     this.#add({
       action: 'alter-configs',

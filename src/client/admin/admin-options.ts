@@ -84,7 +84,7 @@ export const CREATE_TOPIC_OPTIONS = {
    * added partitions. With `ifNotExists`, an existing topic without the index fails with INVALID_CONFIG. Default false.
    */
   keyIndex: booleanOption(false),
-  /** Returns an existing topic of this name instead of failing. Logs a warning if it differs from the other options. Default false. */
+  /** Returns an existing topic of this name as it is. Fails with INVALID_CONFIG if it deletes records that `configs` would keep. Default false. */
   ifNotExists: booleanOption(false),
   /** Topic configs by their Kafka names, such as `{ 'segment.bytes': '67108864' }`. Default: none. */
   configs: customOption<Readonly<Record<string, string>>>({

@@ -101,7 +101,7 @@ import {
 import { StandbyAdmin } from './standby-admin.ts'
 import { TimerAdmin } from './timers/timer-admin.ts'
 import { TokenAdmin } from './token-admin.ts'
-import { warnOfDifferences } from './topic-differences.ts'
+import { checkExistingTopic } from './topic-differences.ts'
 import { TransactionAdmin } from './transaction-admin.ts'
 import {
   carryOutElectionPlans,
@@ -281,10 +281,7 @@ export class Admin {
     const { timeoutMs, signal, ...topic } = resolveCreateTopic(options)
     const call = startCall(this.#context, { timeoutMs, signal }, 'createTopic')
     return await call.run(
-      () =>
-        requestTopicCreation(call, topic, (partitions) =>
-          warnOfDifferences(this.#context, options, partitions),
-        ),
+      () => requestTopicCreation(call, topic, (existing) => checkExistingTopic(call, options, existing)),
       'TOPIC_ALREADY_EXISTS',
     )
   }

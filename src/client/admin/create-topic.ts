@@ -5,11 +5,11 @@ import { addKeyIndexCommand } from '../../model/key-check.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { waitForQueuesCommand, waitsForQueues } from '../../model/queues/queue-retention.ts'
 import type { Call } from '../cluster/call.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
 import { CONTROLLER, fetchTopic } from '../cluster/routes.ts'
 import { withPlainNumbers } from '../common/config-units.ts'
 import type { resolveCreateTopic, TimeoutOptions } from './admin-options.ts'
 import { awaitPropagation } from './propagation.ts'
-import type { PartitionReplicas } from './topic-differences.ts'
 
 /** The result of `admin.createTopic`. With `ifNotExists`, it may describe a topic that already existed. */
 export interface CreatedTopic {
@@ -32,7 +32,7 @@ type NewTopic = Omit<ReturnType<typeof resolveCreateTopic>, keyof TimeoutOptions
 export async function requestTopicCreation(
   call: Call,
   { queue, keyIndex, ...topic }: NewTopic,
-  onExisting?: (partitions: PartitionReplicas) => Promise<void>,
+  onExisting?: (existing: TopicView) => Promise<void>,
 ): Promise<CreatedTopic> {
   const configs = Object.entries(withPlainNumbers(topic.configs)).map(([name, value]) => ({ name, value }))
   try {
@@ -43,18 +43,19 @@ export async function requestTopicCreation(
     return { topicId, partitions, replicationFactor }
   } catch (error) {
     if (!(topic.ifNotExists && toVltavaError(error).code === 'TOPIC_ALREADY_EXISTS')) throw error
-    const { topicId, partitions, configs: existing } = (await fetchTopic(call, topic.name)).topic
-    if (queue && !waitsForQueues(existing))
+    const { topic: existing } = await fetchTopic(call, topic.name)
+    const { topicId, partitions } = existing
+    if (queue && !waitsForQueues(existing.configs))
       throw new VltavaError(
         'INVALID_CONFIG',
         `Topic ${topic.name} exists already, and its retention does not wait for queues. To change that, run: ${waitForQueuesCommand(topic.name)}`,
       )
-    if (keyIndex && !hasKeyIndex(existing))
+    if (keyIndex && !hasKeyIndex(existing.configs))
       throw new VltavaError(
         'INVALID_CONFIG',
         `Topic ${topic.name} exists already without a key index. To add one, run: ${addKeyIndexCommand(topic.name)}`,
       )
-    await onExisting?.(partitions)
+    await onExisting?.(existing)
     const [first] = partitions
     const replicationFactor = first === undefined ? 0 : first.replicas.length - first.observers.length
     return { topicId, partitions: partitions.length, replicationFactor }

@@ -1,66 +1,94 @@
-// Warns if `createTopic` with `ifNotExists` finds a topic that differs from its options. The call leaves that topic as it is. Without a
-// warning, someone who adds partitions or a longer retention to the call would learn only from idle workers or lost records that it had no
-// effect.
+// Compares the topic that `createTopic` with `ifNotExists` has found with the options of the call, which leaves that topic as it is. The
+// call fails if the topic deletes records that the caller asked to keep. Any other difference loses nothing, and is logged.
 
-import { toVltavaError } from '../../model/errors.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
+import { operand } from '../../base/printable.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Call } from '../cluster/call.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
 import { withPlainNumbers } from '../common/config-units.ts'
 import { showValue } from '../common/options.ts'
-import { startCall } from './admin-call.ts'
+import { startCall, unlessCallEnded } from './admin-call.ts'
 import type { CreateTopicOptions } from './admin-options.ts'
 import { fetchConfigs } from './config-calls.ts'
+import {
+  asksForNoLimit,
+  asksToKeep,
+  type ExistingConfig,
+  hasPolicy,
+  unwantedDeletions,
+} from './unwanted-deletions.ts'
 
 const TOPIC_DIFFERS_EVENT = 'topic-differs'
-const RETENTION_DIFFERS_EVENT = 'topic-retention-differs'
 const NOT_COMPARED_EVENT = 'topic-configs-not-compared'
-export const DIFFERENCE_EVENTS: readonly string[] = [
-  TOPIC_DIFFERS_EVENT,
-  RETENTION_DIFFERS_EVENT,
-  NOT_COMPARED_EVENT,
-]
+export const DIFFERENCE_EVENTS: readonly string[] = [TOPIC_DIFFERS_EVENT, NOT_COMPARED_EVENT]
 
-/** The topic exists by now, so a slow check must not hold up the application. */
-const CHECK_TIMEOUT_MS = 2_000
-const REMEDY = 'To change the topic, use "vltava topic alter".'
+/** A comparison that can only lead to a warning must not hold up the application. */
+const WARNING_TIMEOUT_MS = 2_000
 
-type Configs = Readonly<Record<string, string | null | undefined>>
-export type PartitionReplicas = readonly Readonly<Record<'replicas' | 'observers', readonly unknown[]>>[]
+type Configs = Readonly<Record<string, string | undefined>>
+type PartitionReplicas = TopicView['partitions']
 
-/** Compares only the options that the caller has passed, because a default expresses no wish. Never rejects. */
-export async function warnOfDifferences(
-  context: ClientContext,
+/**
+ * Compares only the options that the caller has passed, because a default expresses no wish.
+ * @throws VltavaError INVALID_CONFIG if the topic deletes records that the options would keep
+ */
+export async function checkExistingTopic(
+  call: Call,
   wanted: CreateTopicOptions,
-  partitions: PartitionReplicas,
+  topic: TopicView,
 ): Promise<void> {
   const { name, signal } = wanted
   const configs = withPlainNumbers(wanted.configs ?? {})
-  const describe = async (): Promise<Configs> => {
-    const call = startCall(context, { timeoutMs: CHECK_TIMEOUT_MS, signal }, 'createTopic')
-    const described = await fetchConfigs(call, { resource: 'topic', name })
-    return Object.fromEntries(described.map((config) => [config.name, config.value]))
-  }
-  // The usual ACLs of a producer do not allow describing configs, so a failure is no warning.
+  const policy = topic.allConfigs.get('cleanup.policy') ?? 'delete'
+  const mayLose = asksToKeep(configs) && (topic.expiresRecords !== false || hasPolicy(policy, 'compact'))
   const onFailure = (thrown: unknown): null => {
-    const detail = `The configs of topic ${name} could not be compared, and may differ. ${toVltavaError(thrown).message}`
-    context.environment.log.info(NOT_COMPARED_EVENT, { topic: name, detail })
+    const error = unlessCallEnded(thrown)
+    // The usual ACLs of a producer do not allow describing configs.
+    if (mayLose && error.code !== 'TOPIC_AUTHORIZATION_FAILED') throw error
+    const detail = `The configs of topic ${name} could not be compared, and may differ. ${error.message}`
+    call.context.environment.log.info(NOT_COMPARED_EVENT, { topic: name, detail })
     return null
   }
-  const actual = Object.keys(configs).length === 0 ? null : await describe().catch(onFailure)
+  const lookup = mayLose
+    ? call
+    : startCall(call.context, { timeoutMs: WARNING_TIMEOUT_MS, signal }, 'createTopic')
+  const described =
+    Object.keys(configs).length === 0
+      ? null
+      : await fetchConfigs(lookup, { resource: 'topic', name }).catch(onFailure)
+  // Without a description, the metadata still tells the topic's policy, and whether it has any limit.
+  if (described === null && topic.expiresRecords && asksForNoLimit(configs))
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      `Topic ${name} exists already, and its retention deletes records that you asked to keep. Ask for less, or have its owner run: ${alterCommand(name, ['retention.ms=-1', 'retention.bytes=-1'])}`,
+    )
+  const known = described ?? [
+    { name: 'cleanup.policy', value: policy, isDefault: !topic.configs.has('cleanup.policy') },
+  ]
+  refuseDeletions(name, configs, known)
+  const actual = described && Object.fromEntries(described.map((config) => [config.name, config.value]))
   const differences = [
-    ...layoutDifferences(wanted, partitions),
+    ...layoutDifferences(wanted, topic.partitions),
     ...(actual === null ? [] : configDifferences(configs, actual)),
   ]
   if (differences.length === 0) return
-  const detail = `Topic ${name} exists already and stays as it is, although it has ${differences.join('; ')}.`
-  const retentionMs = maxAgeMs(actual ?? {})
-  const asksForRetention = 'retention.ms' in configs || configs['cleanup.policy'] === 'compact'
-  if (asksForRetention && retentionMs < maxAgeMs(configs))
-    context.environment.log.warn(RETENTION_DIFFERS_EVENT, {
-      topic: name,
-      retentionMs,
-      detail: `${detail} It deletes records sooner than you asked for. ${REMEDY}`,
-    })
-  else context.warnings.warn(TOPIC_DIFFERS_EVENT, name, `${detail} ${REMEDY}`)
+  const detail = `Topic ${name} exists already and stays as it is, although it has ${differences.join('; ')}. To change the topic, use "vltava topic alter".`
+  call.context.warnings.warn(TOPIC_DIFFERS_EVENT, name, detail)
+}
+
+function refuseDeletions(topic: string, wanted: Configs, existing: readonly ExistingConfig[]): void {
+  const deletions = unwantedDeletions(wanted, existing)
+  if (deletions.length === 0) return
+  const causes = deletions.map(({ name, value }) => `${name}=${value}`).join(' and ')
+  const changes = deletions.map(({ name, needed }) => `${name}=${needed}`)
+  throw new VltavaError(
+    'INVALID_CONFIG',
+    `Topic ${topic} exists already, and with ${causes} it deletes records that you asked to keep. Ask for its retention and cleanup policy, or run: ${alterCommand(topic, changes)}`,
+  )
+}
+
+function alterCommand(topic: string, changes: readonly string[]): string {
+  return `vltava topic alter ${operand(topic)} ${changes.map((change) => `--config ${change}`).join(' ')}`
 }
 
 function layoutDifferences(wanted: CreateTopicOptions, partitions: PartitionReplicas): readonly string[] {
@@ -98,9 +126,4 @@ function normalize(value: Configs[string]): string {
     .map((item) => (/^-?[\d.]+$/.test(item) ? String(Number(item)) : item))
     .sort()
     .join()
-}
-
-function maxAgeMs(configs: Configs): number {
-  const retentionMs = Number(configs['retention.ms'])
-  return configs['cleanup.policy'] !== 'compact' && retentionMs >= 0 ? retentionMs : Number.POSITIVE_INFINITY
 }

@@ -15,7 +15,7 @@ const CREATE_OPTIONS = {
   partitions: CREATE_TOPIC_OPTIONS.partitions,
   /** Replicas per partition, at most one per broker. Default: 3, or the number of brokers if there are fewer. */
   replicationFactor: CREATE_TOPIC_OPTIONS.replicationFactor,
-  /** How long records are kept, such as `'7d'` or `'forever'`. Sets `retention.ms`. Default: `'forever'` with `keyIndex` and no `queue`, else that config's default. */
+  /** How long records are kept, such as `'7d'` or `'forever'`. Sets `retention.ms`. Default: `'forever'`, unless the cluster has another default. */
   retention: orForever(durationOption({ min: 1, fallback: null })),
   /** How much data each partition keeps, such as `'10GiB'`. Sets `retention.bytes`. Default: no limit. */
   retentionSize: sizeOption({ min: 1, fallback: null }),
@@ -36,7 +36,7 @@ const CREATE_OPTIONS = {
   keyIndex: CREATE_TOPIC_OPTIONS.keyIndex,
   /** Other topic configs by their Kafka names, such as `{ 'min.insync.replicas': '2' }`. Default: none. */
   configs: CREATE_TOPIC_OPTIONS.configs,
-  /** Accepts an existing topic of this name, and leaves it as it is. Logs a warning if it differs from the other options. Default false. */
+  /** Accepts an existing topic of this name, and leaves it as it is. Fails with INVALID_CONFIG if it deletes records that the other options would keep. Default false. */
   ifNotExists: booleanOption(false),
   /** Timeout including retries. `'100ms'` to `'5m'`, default `'30s'`. */
   timeout: durationOption({ min: '100ms', max: '5m', fallback: '30s' }),
@@ -69,7 +69,7 @@ export function toCreateTopicOptions(name: string, given: TopicCreateOptions): C
       'INVALID_ARGUMENT',
       `create: another option already sets "${repeated}". Remove it from configs.`,
     )
-  // The policy `delete` also brings the default age limit, which would remove old keys although the caller set only a size limit.
+  // The policy `delete` also brings the cluster's default age limit, which would remove old keys although the caller set only a size limit.
   if (compact && deletes) derived['retention.ms'] ??= '-1'
   // Only a count that the caller has passed is compared with that of an existing topic.
   const layout = given.partitions === undefined ? {} : { partitions }

@@ -89,7 +89,12 @@ export class StreamExpiry {
     const due = this.#due
     // A misspelt name must not leave a topic for timers behind.
     await this.#store.topic.freshView(signal)
-    await due.create({ queue: true, ifNotExists: true, signal })
+    // Nobody needs a finished timer. An existing topic may have any retention, since that waits for the eraser.
+    const isNew = await client.admin.describeConfigs(due.name, { signal }).then(
+      () => false,
+      (thrown: unknown) => hasCode(thrown, 'UNKNOWN_TOPIC_OR_PARTITION'),
+    )
+    await due.create({ queue: true, ifNotExists: true, signal, ...(isNew && { retention: '7d' }) })
     const streams = client.topic(name, RAW)
     const scheduler = streams.consumeBatches(`${due.name}.scheduler`, (batch) => this.#scheduleNew(batch), {
       ...WORKER_OPTIONS,

@@ -26,9 +26,10 @@ export function topicSynonyms(
   defaults: TopicDefaults,
 ): readonly Synonym[] {
   const own = source === 'topic' ? [{ name, value, source }] : []
-  // An indexed topic has some defaults of its own.
-  if (defaultValue !== (effectiveDefault(defaults, name)?.value ?? String(topicSettingOf(name)?.default)))
-    return [...own, { name, value: defaultValue, source: 'default' }]
+  // An indexed topic has some defaults of its own, and so has a topic with the old default retention.
+  const inherited = source === 'topic' ? defaultValue : value
+  if (inherited !== (effectiveDefault(defaults, name)?.value ?? String(topicSettingOf(name)?.default)))
+    return [...own, { name, value: inherited, source: 'default' }]
   const [brokerName] = defaultNamesOf(name)
   const set = defaultValuesOf(defaults, name)
   const hasValue = set.length > 0 || (brokerName !== undefined && TOPIC_DEFAULTS[brokerName].hasBuiltInValue)

@@ -9,6 +9,7 @@ import { checkDeadLetterConfig } from '../../broker/groups/dead-letter-config.ts
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import { topicNamed } from '../../core/metadata/cluster-image.ts'
 import type { ConfigChange } from '../../core/metadata/decisions/decide-alter-configs.ts'
+import { expiresByOldDefault } from '../../core/metadata/settings/default-retention.ts'
 import { GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
 import { DYNAMIC_SETTING_NAMES } from '../../core/metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../core/metadata/settings/topic-configs.ts'
@@ -87,7 +88,12 @@ export async function handleAlterConfigs(
     // Reset every config that the request omits. The topic defaults are not among the alterable names, so add those that are set.
     const nodeId = entry.resourceName === '' ? null : Number(entry.resourceName)
     const set = resource === 'broker' ? broker.newestImage.brokerConfigs.get(nodeId) : undefined
+    // The old default retention is not listed as the topic's own config, so a client that repeats all of those does not mean to end it.
+    const { topics, topicIds } = broker.newestImage
+    const topic = resource === 'topic' ? topics.get(topicIds.get(entry.resourceName) ?? '') : undefined
+    const keepsRetention = topic !== undefined && expiresByOldDefault(topic.configs)
     for (const name of [...ALTERABLE_CONFIG_NAMES[resource], ...(set?.keys() ?? [])]) {
+      if (keepsRetention && name === 'retention.ms') continue
       if (!changes.some((change) => change.name === name)) changes.push({ name, value: null })
     }
     return forward(alterConfigs, { resource, name: entry.resourceName, changes, validateOnly })

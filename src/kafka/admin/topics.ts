@@ -2,6 +2,7 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type { Assignments } from '../../core/metadata/placement/manual-placement.ts'
+import { withDefaultRetention } from '../../core/metadata/settings/default-retention.ts'
 import { checkTopicConfigs } from '../../core/metadata/settings/topic-configs.ts'
 import { topicDefaultsOf } from '../../core/metadata/settings/topic-defaults.ts'
 import type {
@@ -52,11 +53,12 @@ export async function handleCreateTopics(
         validateOnly,
       })
       const defaults = topicDefaultsOf(broker.newestImage)
+      const overrides = withDefaultRetention({ name, overrides: checkTopicConfigs(configs) }, defaults)
       return {
         topicId: validateOnly ? NO_UUID : created?.topicId,
         numPartitions: partitions,
         replicationFactor: created?.replicationFactor,
-        configs: toKafkaConfigs('topic', topicConfigEntries(checkTopicConfigs(configs), defaults), defaults),
+        configs: toKafkaConfigs('topic', topicConfigEntries(overrides, defaults), defaults),
       }
     },
   )

@@ -11,11 +11,11 @@ import { requestTopicCreation } from '../../admin/create-topic.ts'
 import { Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { fetchMetadata, fetchTopic } from '../../cluster/routes.ts'
-import { toMs } from '../../common/unit-options.ts'
 
 const CONFIGS = {
-  // Longer than a topic's default, so that a dead letter outlasts a holiday.
-  'retention.ms': String(toMs('30d')),
+  // Nobody has processed these records, so the cluster's default limits must not delete them.
+  'retention.ms': '-1',
+  'retention.bytes': '-1',
   // Compaction would keep only the last failure of each key.
   'cleanup.policy': 'delete',
   // Any record of the source must fit, even after its limit is raised.

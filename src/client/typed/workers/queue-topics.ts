@@ -1,5 +1,4 @@
 // Prepares the topics of a queue worker, and warns about those whose retention can delete unfinished jobs.
-import { hasKeyIndex } from '../../../model/keys.ts'
 import { waitForQueuesCommand, waitsForQueues } from '../../../model/queues/queue-retention.ts'
 import { startCall } from '../../admin/admin-call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
@@ -29,9 +28,7 @@ async function warnIfJobsCanExpire(
     const configs = new Map(entries.map(({ name, value }) => [name, value]))
     if (error !== null || waitsForQueues(configs)) continue
     const isCompacted = configs.get('cleanup.policy')?.includes('compact')
-    // An indexed topic that keeps its records forever puts no job at risk. Following the advice would give it the default retention, which
-    // would delete the state of its keys.
-    if (hasKeyIndex(configs) && expiresRecords === false && !isCompacted) return
+    if (expiresRecords === false && !isCompacted) continue
     const detail = isCompacted
       ? 'Compaction of this topic deletes unfinished jobs. To keep them, use a topic that was created with { queue: true }.'
       : `The retention of this topic does not wait for unfinished jobs. Create such topics with { queue: true }, or run: ${waitForQueuesCommand(topic)}`

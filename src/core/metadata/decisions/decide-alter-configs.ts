@@ -15,6 +15,7 @@ import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-ima
 import { computeElr, type ElrState, minIsrOf } from '../eligible-replicas.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import { type PartitionChanged, unconditionalChangeRecord } from '../partition-change.ts'
+import { expiresByOldDefault, ownConfigs, withDefaultRetention } from '../settings/default-retention.ts'
 import {
   type ConfigMap,
   checkTopicConfigValue,
@@ -22,7 +23,7 @@ import {
   isTiered,
   toConfigList,
 } from '../settings/topic-configs.ts'
-import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
+import { configResolver, isSameConfigs, topicDefaultsOf } from '../settings/topic-defaults.ts'
 import { checkTopicRules } from '../settings/topic-rules.ts'
 import { deferKeyIndex } from './decide-key-check.ts'
 import {
@@ -54,24 +55,32 @@ export function decideAlterTopicConfigs(
   request: AlterTopicConfigs,
 ): Decision<MetadataChangeResponse> {
   const topic = topicNamed(context.image, checkExistingTopicName(request.topic))
-  const {
-    overrides,
-    eventualOverrides,
-    records: keyCheck,
-  } = deferKeyIndex(context, topic, {
+  const deferred = deferKeyIndex(context, topic, {
     requested: changedConfigs(topic.overrides, request.changes, checkTopicConfigValue),
     namesKeyIndex: request.changes.some(({ name }) => name === KEY_INDEX),
   })
-  const resolve = configResolver(topicDefaultsOf(context.image))
-  const eventual = { name: topic.name, overrides: eventualOverrides }
+  const keyCheck = deferred.records
+  const defaults = topicDefaultsOf(context.image)
+  const resolve = configResolver(defaults)
+  // A topic that has the old default keeps it through other changes, but no change gives it to a topic.
+  const takesDefaultRetention =
+    request.changes.some(({ name }) => name === 'retention.ms') ||
+    (!expiresByOldDefault(topic.configs) &&
+      expiresByOldDefault(resolve({ name: topic.name, overrides: deferred.overrides })))
+  const toStore = (overrides: ConfigMap): ConfigMap =>
+    takesDefaultRetention ? withDefaultRetention({ name: topic.name, overrides }, defaults) : overrides
+  const overrides = toStore(deferred.overrides)
+  const eventual = { name: topic.name, overrides: toStore(deferred.eventualOverrides) }
   checkTopicRules(context.image, {
     ...topic,
     before: topic,
     after: { ...eventual, configs: resolve(eventual) },
   })
   if (request.validateOnly) return decisionOf(context, [])
-  const detail = describeChanges(topic.overrides, overrides, 'the default')
-  if (detail === '') return decisionOf(context, keyCheck)
+  if (isSameConfigs(topic.overrides, overrides)) return decisionOf(context, keyCheck)
+  const detail =
+    describeChanges(ownConfigs(topic.overrides, defaults), ownConfigs(overrides, defaults), 'the default') ||
+    'retention.ms to no limit'
   const configs = resolve({ name: topic.name, overrides })
   const cause = causeOf(context, 'configs-changed', `an operator changed ${detail}`)
   return decisionOf(context, [

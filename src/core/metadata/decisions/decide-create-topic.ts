@@ -14,6 +14,7 @@ import { type BrokersExpectedToRegister, NO_BROKERS_EXPECTED } from '../placemen
 import type { Assignments } from '../placement/manual-placement.ts'
 import { chooseReplicas } from '../placement/place-new-partitions.ts'
 import { factorFromSetting } from '../replication-factor.ts'
+import { withDefaultRetention } from '../settings/default-retention.ts'
 import {
   type ConfigEntry,
   checkTopicConfigs,
@@ -65,8 +66,9 @@ export function decideCreateTopic(context: PlacementContext, request: CreateTopi
   checkTopicName(request.name)
   const decision = createWithoutNameCheck(context, request)
   const { name } = request
-  const overrides = checkTopicConfigs(request.configs)
-  const configs = configResolver(topicDefaultsOf(context.image))({ name, overrides })
+  const defaults = topicDefaultsOf(context.image)
+  const overrides = withDefaultRetention({ name, overrides: checkTopicConfigs(request.configs) }, defaults)
+  const configs = configResolver(defaults)({ name, overrides })
   checkTopicRules(context.image, { name, before: null, after: { overrides, configs } })
   return decision
 }
@@ -89,8 +91,8 @@ export function createWithoutNameCheck(
     )
   }
   const observersCount = request.observers ?? 0
-  const configs = checkTopicConfigs(request.configs)
   const defaults = defaultsForTopic(topicDefaultsOf(image), name)
+  const configs = withDefaultRetention({ name, overrides: checkTopicConfigs(request.configs) }, defaults)
   // A chosen factor is recorded as the owner's request. That of an internal topic is not: it comes from a broker setting, which stays in
   // force and may be raised later.
   const isChosen = (request.replicationFactor !== null || Boolean(assignments)) && !isCoordinatorTopic(name)

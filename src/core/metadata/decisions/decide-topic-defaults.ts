@@ -4,8 +4,14 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import { PARTITIONS_PER_DEFAULT_CHANGE_MAX } from '../../../model/limits.ts'
-import { isStandbyNode } from '../cluster-image.ts'
+import { isStandbyNode, type TopicImage } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
+import {
+  expiresByOldDefault,
+  hasRetentionDefault,
+  withDefaultRetention,
+  withoutPlaceholder,
+} from '../settings/default-retention.ts'
 import { canonicalValue } from '../settings/topic-config-values.ts'
 import { type ConfigEntry, type ConfigMap, toConfigList } from '../settings/topic-configs.ts'
 import {
@@ -38,17 +44,29 @@ export function recordsForNewDefaults(
   const resolve = configResolver(defaults)
   // Every partition record repeats the cause, so it is kept short.
   const cause = causeOf(context, 'configs-changed', 'a topic default changed')
+  const isRetentionToggled =
+    hasRetentionDefault(defaults) !== hasRetentionDefault(topicDefaultsOf(context.image))
+  const overridesOf = (topic: TopicImage): ConfigMap =>
+    isRetentionToggled || (!expiresByOldDefault(topic.configs) && expiresByOldDefault(resolve(topic)))
+      ? withDefaultRetention({ name: topic.name, overrides: withoutPlaceholder(topic.overrides) }, defaults)
+      : topic.overrides
   const changes: MetadataRecord[] = []
   for (const before of context.image.topics.values()) {
-    const configs = resolve(before)
-    if (isSameConfigs(configs, before.configs)) continue
+    const { topicId, name } = before
+    const overrides = overridesOf(before)
+    const configs = resolve({ name, overrides })
+    const isRewritten = !isSameConfigs(overrides, before.overrides)
+    if (!isRewritten && isSameConfigs(configs, before.configs)) continue
+    // The rules get the old overrides, because the topic's owner changes nothing.
     const after = { ...before, configs }
     checkTopicRules(context.image, { ...before, before, after })
+    if (isRewritten)
+      changes.push({ type: 'topic-configs-changed', topicId, configs: toConfigList(overrides), cause })
     changes.push(...reconfigurePartitions({ before, after, cause }))
     if (changes.length > PARTITIONS_PER_DEFAULT_CHANGE_MAX)
       throw new VltavaError(
         'INVALID_CONFIG',
-        `The new default changes the replication state of more than ${PARTITIONS_PER_DEFAULT_CHANGE_MAX} partitions at once. ` +
+        `The new default changes the state of more than ${PARTITIONS_PER_DEFAULT_CHANGE_MAX} partitions or topics at once. ` +
           'Set the new value on the largest topics first, then change the default, then delete those overrides.',
       )
   }

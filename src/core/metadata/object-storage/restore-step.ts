@@ -27,11 +27,11 @@ import {
   type ConfigMap,
   effectiveMinInsyncReplicas,
   isTiered,
-  TOPIC_SETTINGS,
   type TopicConfig,
   toConfigList,
   toConfigMap,
   topicConfigOf,
+  valueIfMissing,
 } from '../settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
 import { checkTopicRules } from '../settings/topic-rules.ts'
@@ -198,7 +198,7 @@ function restoredOverrides(
   image: ClusterImage,
   { name, overrides, inherited }: RestoredTopicPart,
 ): ConfigMap {
-  const builtIn = RETENTION_CONFIGS.map((config) => [config, String(TOPIC_SETTINGS[config].default)] as const)
+  const builtIn = RETENTION_CONFIGS.map((config) => [config, valueIfMissing(config)] as const)
   const before = new Map([...builtIn, ...inheritedConfigs(toConfigMap(inherited), toConfigMap(overrides))])
   const now = new Map([
     ...builtIn,

@@ -53,8 +53,8 @@ export const TOPIC_SETTINGS = {
     unit: 'ms',
     min: -1,
     max: NO_LIMIT,
-    default: 7 * DAY_MS,
-    doc: 'With `delete`: a segment is deleted when its latest record is older than this. -1 means no limit, and is the default with `key.index`, except for a queue.',
+    default: -1,
+    doc: 'With `delete`: a segment is deleted when its latest record is older than this. -1 means no limit. With `key.index`, only a queue takes the default of the cluster.',
   },
   'retention.bytes': {
     type: 'integer',
@@ -295,9 +295,14 @@ export function toConfigMap(configs: readonly ConfigEntry[]): ConfigMap {
   return new Map(configs.map(({ name, value }) => [name, value]))
 }
 
+/** The value of a config that a topic's stored configs lack. `default-retention.ts` explains why that of retention.ms is not its default. */
+export function valueIfMissing(name: TopicSettingName): string {
+  return String(name === 'retention.ms' ? 7 * DAY_MS : TOPIC_SETTINGS[name].default)
+}
+
 /** Parses a topic's already validated configs, filling in defaults. */
 export function topicConfigOf(configs: ConfigMap): TopicConfig {
-  const text = (name: TopicSettingName): string => configs.get(name) ?? String(TOPIC_SETTINGS[name].default)
+  const text = (name: TopicSettingName): string => configs.get(name) ?? valueIfMissing(name)
   const value = (name: TopicSettingName): number => Number(text(name))
   const limit = (name: TopicSettingName): number | null => limitOf(value(name))
   const timestampDifferenceMaxMs = limit('message.timestamp.difference.max.ms')
@@ -349,7 +354,7 @@ export function isUploadEnabled(configs: ConfigMap): boolean {
 export function localRetentionOf(configs: ConfigMap): Pick<TopicConfig, 'retentionMs' | 'retentionBytes'> {
   const limit = (name: 'retention.ms' | 'retention.bytes'): number | null => {
     const local = Number(configs.get(`local.${name}`) ?? AS_WHOLE_LOG)
-    return limitOf(local === AS_WHOLE_LOG ? Number(configs.get(name) ?? TOPIC_SETTINGS[name].default) : local)
+    return limitOf(local === AS_WHOLE_LOG ? Number(configs.get(name) ?? valueIfMissing(name)) : local)
   }
   return { retentionMs: limit('retention.ms'), retentionBytes: limit('retention.bytes') }
 }

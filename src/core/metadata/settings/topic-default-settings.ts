@@ -98,7 +98,12 @@ function defaultSettingOf(target: DefaultTarget, name: TopicDefaultName): TopicD
   const unit = name.endsWith('.hours') ? 'hours' : name.endsWith('.minutes') ? 'minutes' : null
   const scale = unit === null ? 1 : MS_PER_UNIT[unit]
   if (setting.type === 'integer' && unit !== null)
-    setting = { ...setting, unit, max: INT32_MAX, default: setting.default / scale }
+    setting = {
+      ...setting,
+      unit,
+      max: INT32_MAX,
+      default: setting.default === -1 ? -1 : setting.default / scale,
+    }
   return { target, setting, scale, hasBuiltInValue: name === names.at(-1) }
 }
 
