@@ -9,6 +9,8 @@ import { buildRelease, hasCommit, LAST_RELEASE } from './released-build.ts'
 
 const PRESENT = fileURLToPath(new URL('../..', import.meta.url))
 
+const WEEK_MS = 604_800_000
+
 const isThere = hasCommit(LAST_RELEASE)
 const WITHOUT = `; not run: commit ${LAST_RELEASE} is not in this clone, fetch its whole history`
 
@@ -82,6 +84,68 @@ describe.skipIf(!isThere)(`an upgrade from the last release${isThere ? '' : WITH
     }
     expect(cluster.endings).toEqual([])
     expect((await counters.get('restarts'))?.value).toBe(restarts)
+  }, 300_000)
+
+  it('the default retention -> old topics keep seven days and new ones everything, there and back', async () => {
+    const cluster = await MixedCluster.create('retention-and-back', 3)
+    onTestFinished(() => cluster.destroy())
+    await using client = createClient({ bootstrap: cluster.bootstrap, log: null })
+    const { admin } = client
+    const settings = ['log.retention.check.interval.ms=200']
+    for (const id of cluster.ids) cluster.start(id, old, settings)
+    for (const id of cluster.ids) await cluster.whenReady(id)
+
+    const expected = new Map<string, number>()
+    const expectRetentions = async (): Promise<void> => {
+      for (const bootstrap of cluster.bootstrap.split(',')) {
+        await using asker = createClient({ bootstrap, log: null })
+        for (const [name, retentionMs] of expected) {
+          const configs = await asker.admin.describeConfigs(name)
+          expect([name, Number(configs.find((one) => one.name === 'retention.ms')?.value)]).toEqual([
+            name,
+            retentionMs,
+          ])
+        }
+      }
+    }
+    const roll = async (release: string): Promise<void> => {
+      for (const id of cluster.ids) {
+        await cluster.stop(id)
+        cluster.start(id, release, settings)
+        await cluster.whenReady(id)
+        await until(
+          'healthy',
+          async () => (await admin.cluster.health()).status === 'healthy' || null,
+          STEP_WAIT,
+        )
+        await expectRetentions()
+      }
+    }
+    await admin.createTopic({ name: 'old' })
+    await admin.createTopic({ name: 'old-limited', configs: { 'retention.ms': '30d' } })
+    expected.set('old', WEEK_MS)
+    await roll(PRESENT)
+
+    await admin.createTopic({ name: 'new' })
+    await admin.alterConfigs({ topic: 'old-limited', delete: ['retention.ms'] })
+    expected.set('new', -1).set('old-limited', -1)
+    await roll(old)
+
+    // A change under the old release keeps what the new one has stored.
+    for (const topic of expected.keys()) await admin.alterConfigs({ topic, set: { 'segment.ms': '100' } })
+    const timestamp = new Date(Date.now() - 2 * WEEK_MS)
+    for (const name of ['new', 'old-limited', 'old'])
+      await client.topic(name, { value: json<number>() }).send(1, { timestamp })
+    const countOf = async (name: string): Promise<number> => {
+      let count = 0
+      for await (const _ of client.topic(name, { value: json<number>() }).records({ follow: false })) count++
+      return count
+    }
+    await until('retention of the old topic', async () => (await countOf('old')) === 0 || null, STEP_WAIT)
+    await roll(PRESENT)
+    expect([await countOf('new'), await countOf('old-limited')]).toEqual([1, 1])
+    expect((await admin.describeTopic('new')).configs).toEqual({ 'segment.ms': '100' })
+    expect(cluster.endings).toEqual([])
   }, 300_000)
 
   it('the last release was never finalized -> an upgraded broker waits for that, and says so', async () => {

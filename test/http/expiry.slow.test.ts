@@ -127,6 +127,9 @@ describe('erasure', () => {
         await sleep(40_000)
         expect(await history(stage, 's')).toBe('')
         expect((await client.read({ topic: 'expiry.t' })).records.length).toBeLessThan(30)
+        expect((await client.admin.describeTopic('expiry.t')).configs).toMatchObject({
+          'retention.ms': '604800000',
+        })
       }),
   )
 

@@ -90,7 +90,7 @@ export class StreamExpiry {
     // A misspelt name must not leave a topic for timers behind.
     await this.#store.topic.freshView(signal)
     // Nobody needs a finished timer. An existing topic may have any retention, since that waits for the eraser.
-    const isNew = await client.admin.describeConfigs(due.name, { signal }).then(
+    const isNew = await client.admin.describeTopic(due.name, { signal }).then(
       () => false,
       (thrown: unknown) => hasCode(thrown, 'UNKNOWN_TOPIC_OR_PARTITION'),
     )

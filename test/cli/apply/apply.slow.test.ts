@@ -133,9 +133,11 @@ describe('vltava apply', () => {
       isErrorTty: true,
       stdin: new PassThrough().end(answer),
     })
+    await vltava('config alter --all-brokers --set log.retention.ms=7d')
     expect(await vltava(`apply -f ${path} --prune configs`)).toEqual(
       ends(2, /records of topic orders permanently; add --yes/),
     )
+    await vltava('config alter --all-brokers --delete log.retention.ms')
     expect(await vltava(`apply -f ${path} --prune topics`)).toEqual(ends(2, /add --yes/))
     for (const answer of ['no\n', ''])
       expect(await vltava(`apply -f ${path} --prune topics`, answering(answer))).toEqual(ends(1, /not yes/))
@@ -151,6 +153,16 @@ describe('vltava apply', () => {
     expect(await apply(shorter, '--check')).toMatchObject({ code: 3 })
     expect(await apply(shorter, '--yes')).toMatchObject({ code: 0 })
     expect(await apply(shorter, '--check')).toMatchObject({ code: 0 })
+  })
+
+  it('a topic without a retention -> has no limit and no drift, and a limit for it is announced', async () => {
+    const file = 'topics: [{ name: plain }]'
+    await apply(file)
+    expect(await apply(file, '--check --prune configs')).toMatchObject({ code: 0 })
+    expect(await apply('topics: [{ name: plain, configs: { retention.ms: 30d } }]')).toEqual(
+      ends(2, /-1 \(default\) -> 30d\n.*older than 30d/s),
+    )
+    await vltava('topic delete plain --yes')
   })
 
   it('three runs at once -> all succeed, and the cluster matches', async () => {

@@ -47,6 +47,17 @@ describe('apply with topic defaults', () => {
     expect(diffText(plan)).toContain('retention.ms: 30d -> -1 (default)')
   })
 
+  it('a topic with the old default retention -> keeps it, and a change is compared with it', () => {
+    const actual = {
+      topics: [{ ...actualTopic('a'), oldDefaultRetention: '604800000' }],
+      fallbackTopicDefaults: settings({ 'log.retention.hours': '-1' }),
+    }
+    expect(planOf('topics: [{ name: a }]', actual, { prune: ['configs'] }).changes).toEqual([])
+    const plan = planOf('topics: [{ name: a, configs: { retention.ms: 30d } }]', actual)
+    expect(plan.changes.map(({ warnings }) => warnings)).toEqual([[]])
+    expect(diffText(plan)).toContain('retention.ms: 7d (default) -> 30d')
+  })
+
   it('a new topic without a replication factor -> gets default.replication.factor', () => {
     const { changes } = planOf('brokerSettings: { default.replication.factor: 1 }\ntopics: [{ name: new }]')
     expect(changes[1]).toMatchObject({ action: 'create-topic', replicationFactor: 1 })

@@ -73,7 +73,7 @@ describe('the planner', () => {
 
   it.each([
     [{ prune: ['topics'] }, '- topic b.c'],
-    [{ prune: ['configs'] }, '~ topic a\n    retention.ms: -1 -> 7d (default)'],
+    [{ prune: ['configs'] }, '~ topic a\n    retention.ms: -1 -> -1 (default)'],
     [{ prune: ['acls'] }, '- ACL allow User:z: read on topic a'],
     [{ prune: ['quotas'] }, '~ quotas of user z\n    producer_byte_rate: 1KiB -> (not set)'],
     [{ prune: ['broker-settings'] }, '~ broker settings\n    log.cleaner.backoff.ms: 1s -> (not set)'],

@@ -40,9 +40,9 @@ afterAll(() => cluster.stop())
 
 it.each([
   ['', ''],
-  [' -p 2 -c retention.ms=7d', ''],
+  [' -p 2 -c retention.ms=-1', ''],
   [' -p 6', 'although it has a partition count of 2 instead of 6. To change the topic'],
-  [' -c retention.ms=30d', 'It deletes records sooner than you asked for.'],
+  [' -c retention.ms=30d', 'although it has retention.ms "-1" instead of'],
 ])('topic create --if-not-exists%s -> succeeds, and warns of a difference', async (flags, warning) => {
   const { code, out, said } = await vltava(`topic create orders --if-not-exists${flags}`)
   const lines = said.trimEnd().split('\n')
@@ -54,13 +54,14 @@ it.each([
   expect(lines).toEqual(warning === '' ? [] : [expect.stringContaining(warning)])
 })
 
-it('topic create --if-not-exists without the permission to describe configs -> says that it could not compare them', async () => {
+it('topic create --if-not-exists without the permission to describe configs -> refuses what the metadata shows', async () => {
   await vltava('topic create brief -c retention.ms=1h')
   await admin.users.create({ name: 'writer', password: 'of-writer' })
   await vltava('acl add --allow-principal writer --operation create --operation describe --topic brief')
-  const { code, said } = await vltava('topic create brief --if-not-exists -c retention.ms=-1', {
-    user: 'writer',
-  })
+  const ask = (ms: string) =>
+    vltava(`topic create brief --if-not-exists -c retention.ms=${ms}`, { user: 'writer' })
+  expect(await ask('-1')).toMatchObject({ code: 1, said: expect.stringContaining('that you asked to keep') })
+  const { code, said } = await ask('1h')
   await vltava('topic delete brief --yes')
   expect([code, said]).toEqual([0, expect.stringContaining('could not be compared')])
 })

@@ -39,7 +39,7 @@ describe('state-can-expire', () => {
     ],
     ['a job with an id', (topic) => topic.send('1', { id: 'a' }), 0],
   ])('%s beside a queue -> warns only a reader of state, once', async (_, use, count) => {
-    const { topic, warnings } = await create({ keyIndex: true, queue: true })
+    const { topic, warnings } = await create({ keyIndex: true, queue: true, retention: '7d' })
     await use(topic)
     expect(warnings).toEqual(Array(count).fill('state-can-expire'))
   })
@@ -48,14 +48,14 @@ describe('state-can-expire', () => {
     [{ retention: '1d' }, 1],
     [{ retentionSize: '1GiB' }, 1],
     [{ compact: true }, 0],
-    [{ queue: true, retention: 'forever' }, 0],
+    [{ queue: true }, 0],
   ])('get with %o -> %i warnings', async (options, count) => {
     const { topic, warnings } = await create({ keyIndex: true, ...options })
     await topic.get('ada')
     expect(warnings).toHaveLength(count)
   })
 
-  it('the bare config, and a worker -> the state outlives the default retention, and nothing warns', async () => {
+  it('the bare config, and a worker -> the state is kept, and nothing warns', async () => {
     const { topic, warnings } = await create(BARE)
     topic.work('statements', () => {})
     await cluster.whenIdle()

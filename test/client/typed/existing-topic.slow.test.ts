@@ -3,31 +3,59 @@ import { createLog } from '../../../src/base/logger-adapter.ts'
 import { type TopicCreateOptions, text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 
-const CASES: readonly [existing: TopicCreateOptions | null, wanted: TopicCreateOptions, warns: boolean][] = [
-  [{}, { compact: true }, true],
-  [{}, { retention: '30d' }, true],
-  [{}, { retention: 'forever' }, true],
-  [{ compact: true, retention: '1d' }, { compact: true }, true],
-  [{}, { retention: '7d' }, false],
-  [{ retention: '1h' }, {}, false],
-  [{ retention: 'forever' }, { compact: true }, false],
-  [null, { compact: true }, false],
-  [null, { compact: true, retentionSize: '1GiB', configs: { 'retention.ms': '1d' } }, false],
+const CASES: readonly [
+  existing: TopicCreateOptions | null,
+  wanted: TopicCreateOptions,
+  remedy: string | null,
+][] = [
+  [{ retention: '7d' }, { compact: true }, 'retention.ms=-1'],
+  [{ retention: '7d' }, { retention: '30d' }, 'retention.ms=2592000000'],
+  [{ retentionSize: '1MiB' }, { retention: 'forever' }, 'retention.bytes=-1'],
+  [{ compact: true, retention: '1d' }, { retention: '1d' }, 'cleanup.policy=delete'],
+  [{ compact: true }, { retention: 'forever' }, 'cleanup.policy='],
+  [{}, { retention: 'forever' }, null],
+  [{ retention: '7d' }, { retention: '1d' }, null],
+  [{ retention: '1h' }, {}, null],
+  [{}, { compact: true }, null],
+  [null, { compact: true, retentionSize: '1GiB', configs: { 'retention.ms': '1d' } }, null],
 ]
 
-it('create with ifNotExists: warns only if the existing topic deletes records sooner', async () => {
+it('create with ifNotExists: the topic deletes what was asked for -> refused until the remedy is applied', async () => {
   await using cluster = await startCluster({ brokers: 1 })
-  const warned: unknown[] = []
-  const log = createLog((_, event, { topic }) => {
-    if (event === 'topic-retention-differs') warned.push(topic)
-  })
-  const client = cluster.client({ log })
-  for (const [i, [existing, wanted]] of CASES.entries()) {
+  const client = cluster.client({ log: null })
+  for (const [i, [existing, wanted, remedy]] of CASES.entries()) {
     const topic = client.topic(`case-${i}`, { value: text() })
     if (existing !== null) await topic.create(existing)
+    if (remedy !== null) {
+      const before = await client.admin.describeConfigs(topic.name)
+      await expect(topic.create({ ...wanted, ifNotExists: true })).rejects.toMatchObject({
+        code: 'INVALID_CONFIG',
+        message: expect.stringContaining(`vltava topic alter case-${i} --config ${remedy}`),
+      })
+      expect(await client.admin.describeConfigs(topic.name)).toEqual(before)
+      await client.admin.alterConfigs({ topic: topic.name, set: Object.fromEntries([remedy.split('=')]) })
+    }
     await topic.create({ ...wanted, ifNotExists: true })
   }
-  expect(warned).toEqual(CASES.flatMap(([, , warns], i) => (warns ? [`case-${i}`] : [])))
+})
+
+it('topics without options, and those of a worker -> keep their records for a year', async () => {
+  await using cluster = await startCluster({ brokers: 1 })
+  const client = cluster.client({ log: null })
+  const invoices = client.topic('invoices', { value: text() })
+  await invoices.create()
+  await invoices.send('first')
+  const worker = invoices.work('senders', () => Promise.reject(new Error('down')), { retry: { attempts: 1 } })
+  await worker.ready()
+  await cluster.whenIdle()
+  await worker.close()
+  await cluster.advanceTime('365d')
+  for (const name of ['invoices', 'dlq.invoices.senders']) {
+    const values: string[] = []
+    for await (const { value } of client.topic(name, { value: text() }).records({ follow: false }))
+      values.push(value)
+    expect(values).toEqual(['first'])
+  }
 })
 
 const DIFFERENCES: readonly [

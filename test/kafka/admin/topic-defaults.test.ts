@@ -100,7 +100,7 @@ describe('topic defaults', () => {
     await socket.call(createTopicsApi, 7, {
       topics: [{ name: 'own', numPartitions: 1, replicationFactor: 1, configs }],
     })
-    const hours = 'static:log.retention.hours=720 | default:log.retention.hours=168'
+    const hours = 'static:log.retention.hours=720 | default:log.retention.hours=-1'
     const defaults = `all-brokers:log.retention.ms=5000000 | ${hours}`
     expect(await described(TOPIC, 'own', 'retention.ms')).toEqual([
       `retention.ms=7 topic | topic:retention.ms=7 | ${defaults}`,

@@ -7,6 +7,7 @@ import { hasKeyIndex, KEY_INDEX, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../.
 import type { RemoteLog } from '../../../model/object-storage/remote-log.ts'
 import { WAIT_FOR_QUEUES, waitsForQueues } from '../../../model/queues/queue-retention.ts'
 import { isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
+import { withoutPlaceholder } from './default-retention.ts'
 import { RETENTION_CONFIGS } from './indexed-defaults.ts'
 import { COMPACTION_LAG } from './key-index-rules.ts'
 import { type ConfigMap, isTiered, localRetentionOf, topicConfigOf } from './topic-configs.ts'
@@ -41,7 +42,7 @@ const RULES: readonly TopicRule[] = [
     `Topic ${topic.name} cannot get a key index while it is tiered or has records in the object store. Copy it to a new indexed topic, or download a restored one first: vltava topic download ${operand(topic.name)}`,
   (topic) =>
     addsKeyIndex(topic) &&
-    RETENTION_CONFIGS.some((name) => topic.before!.overrides.has(name) && !topic.after.overrides.has(name)) &&
+    RETENTION_CONFIGS.some((name) => isOwn(topic.before!, name) && !isOwn(topic.after, name)) &&
     `The cluster's default retention could delete records of topic ${topic.name} while its keys are checked. Keep its retention configs until it has the key index.`,
   (topic) =>
     addsKeyIndex(topic) &&
@@ -154,6 +155,10 @@ function addsKeyIndex(topic: ProposedTopic): boolean {
 
 function turnsOff({ before, after }: ProposedTopic, isOn: (configs: ConfigMap) => boolean): boolean {
   return before !== null && isOn(before.configs) && !isOn(after.configs)
+}
+
+function isOwn({ overrides }: TopicConfigs, name: string): boolean {
+  return withoutPlaceholder(overrides).has(name)
 }
 
 function isCompacted({ configs }: TopicConfigs): boolean {

@@ -7,6 +7,7 @@ import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decid
 import type { MetadataRecord } from '../../../../src/core/metadata/metadata-records.ts'
 import { decideRestoreChange } from '../../../../src/core/metadata/object-storage/decide-restore.ts'
 import { inPlaceTopics } from '../../../../src/core/metadata/object-storage/in-place-history.ts'
+import { topicConfigOf } from '../../../../src/core/metadata/settings/topic-configs.ts'
 import { RESTORES_MAX } from '../../../../src/model/object-storage/restore-state.ts'
 import {
   apply,
@@ -74,6 +75,23 @@ describe('the steps of a restore', () => {
       'compression.type': 'lz4',
     })
     expect(image.groupConfigs.get('g')).toEqual(original.groupConfigs.get('g'))
+  })
+
+  it.each([
+    ['the old default', {}, 604_800_000],
+    ['no limit by default', { 'retention.ms': '-01' }, null],
+  ])('a topic with %s -> keeps that, whatever the default of the new cluster', (_, stored, retentionMs) => {
+    const original = apply(ONE_TOPIC, [
+      { type: 'topic-configs-changed', topicId: TOPIC, configs: configs(stored), cause: CAUSE },
+    ])
+    for (const defaults of [{}, { 'log.retention.ms': '1' }]) {
+      const target = apply(THREE, [
+        { type: 'static-topic-defaults-changed', configs: configs(defaults), cause: CAUSE },
+      ])
+      expect(topicConfigOf(restored(original, target).topics.get(TOPIC)!.configs).retentionMs).toBe(
+        retentionMs,
+      )
+    }
   })
 
   it.each([

@@ -79,12 +79,14 @@ describe('the topics of a worker', () => {
     const stage = await Stage.start({ settings: { login: 'required', authorizer: 'on' } })
     const { site } = stage
     const auth = { user: 'ann', password: 'a long enough password' }
-    await site.done(site.topic('plain').create())
+    await site.done(site.topic('plain').create({ retention: '7d' }))
+    await site.done(site.topic('unlimited').create())
     await site.done(site.admin.users.create({ name: auth.user, password: auth.password }))
     const reads = (
       [
         ['topic', 'jobs'],
         ['topic', 'plain'],
+        ['topic', 'unlimited'],
         ['group', 'a'],
       ] as const
     ).map(([resource, name]) => ({ resource, name, pattern: 'literal', operation: 'read' }) as const)
@@ -95,7 +97,7 @@ describe('the topics of a worker', () => {
     )
     const log = new RecordingLog()
     const { client } = site.virtual.cluster.client({ options: { auth, log } })
-    for (const topic of ['jobs', 'plain', 'plain'])
+    for (const topic of ['jobs', 'unlimited', 'plain', 'plain'])
       await site.done(
         client
           .topic(topic, { value: text() })

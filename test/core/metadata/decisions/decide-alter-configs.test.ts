@@ -69,8 +69,8 @@ function proposing(now: ClusterImage, seen: ClusterImage, isr: readonly number[]
 
 describe('alter configs of a topic', () => {
   it('set and delete -> what is named changes, the rest stays', () => {
-    const image = full({ 'retention.ms': '5', 'segment.bytes': '20000' })
-    const after = altered(image, { 'retention.ms': null, 'max.message.bytes': '4096' })
+    const image = full({ 'segment.ms': '5', 'segment.bytes': '20000' })
+    const after = altered(image, { 'segment.ms': null, 'max.message.bytes': '4096' })
     expect(configsOf(after)).toEqual({ 'segment.bytes': '20000', 'max.message.bytes': '4096' })
     expect(partition(after)).toBe(partition(image))
   })

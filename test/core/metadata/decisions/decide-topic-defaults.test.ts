@@ -71,7 +71,7 @@ describe('dynamic topic defaults', () => {
     }
     const after = decided(before, decideAlterTopicConfigs(contextOf(before), request))
     expect(configOf(after, OTHER).retentionMs).toBe(1_000)
-    expect(configOf(altered(after, { 'log.retention.ms': null }), OTHER).retentionMs).toBe(7 * DAY_MS)
+    expect(configOf(altered(after, { 'log.retention.ms': null }), OTHER).retentionMs).toBeNull()
   })
 
   it('a change -> brokers reconfigure only the topics that it affects', () => {
@@ -173,11 +173,11 @@ describe('static topic defaults', () => {
       1,
       false,
     ],
-    ['all lack it', [{}, {}, {}], 7, false],
+    ['all lack it', [{}, {}, {}], null, false],
     ['a newer release adds a name', [{ ...MONTH, 'log.later': 'x' }, MONTH, MONTH], 30, false],
   ])('30 days were agreed; %s', (_case, configured, days, isPending) => {
     const decision = reporting(adopted, ...configured)
-    expect(configOf(decided(adopted, decision)).retentionMs).toBe(days * DAY_MS)
+    expect(configOf(decided(adopted, decision)).retentionMs).toBe(days && days * DAY_MS)
     expect(decision.response).toHaveLength(isPending ? 1 : 0)
   })
 

@@ -93,7 +93,7 @@ describe('create a topic', () => {
     const image = clusterOf([1])
     const configs = [{ name: 'segment.bytes', value: '0065536' }]
     const next = decided(image, create(image, { configs }))
-    expect([...next.topics.values()][0]?.configs).toEqual(new Map([['segment.bytes', '65536']]))
+    expect([...next.topics.values()][0]?.configs.get('segment.bytes')).toBe('65536')
   })
 
   it('every broker that may take replicas has a rack -> each partition is in as many as it has replicas', () => {
