@@ -97,7 +97,7 @@ describeInChromium('console: overview, topics and login', (open) => {
       ['3600000', ['1 h', 'topic']],
       ['3h', ['3 h', 'topic']],
       ['No limit', ['no limit', 'topic']],
-      ['', ['7 d', 'default']],
+      ['', ['no limit', 'default']],
     ] as const) {
       await button(page, 'Change retention.ms').click()
       await submit(page, /^Value/, typed)

@@ -141,7 +141,9 @@ describe.skipIf(!isThere)(`an upgrade from the last release${isThere ? '' : WITH
       for await (const _ of client.topic(name, { value: json<number>() }).records({ follow: false })) count++
       return count
     }
-    await until('retention of the old topic', async () => (await countOf('old')) === 0 || null, STEP_WAIT)
+    const isExpired = async () =>
+      (await admin.describeTopic('old')).partitions[0]?.offsets?.logStartOffset === 1 || null
+    await until('retention of the old topic', isExpired, STEP_WAIT)
     await roll(PRESENT)
     expect([await countOf('new'), await countOf('old-limited')]).toEqual([1, 1])
     expect((await admin.describeTopic('new')).configs).toEqual({ 'segment.ms': '100' })

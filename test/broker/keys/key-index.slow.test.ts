@@ -147,7 +147,7 @@ describe('an indexed topic', () => {
     expect(found).toMatchObject([{ value: 'new' }, { value: 299 }, null])
   })
 
-  it('keyIndex without a retention -> no key expires, except in a queue', async () => {
+  it('keyIndex without a retention -> no key expires', async () => {
     const { run, client } = await start({ nodes: 1 })
     const retentions = []
     for (const [i, options] of [{}, { retention: '1s' as const }, { queue: true }].entries()) {
@@ -155,7 +155,7 @@ describe('an indexed topic', () => {
       const configs = await run(client.admin.describeConfigs(`t${i}`))
       retentions.push(configs.find(({ name }) => name === 'retention.ms')!.value)
     }
-    expect(retentions).toEqual(['-1', '1000', '604800000'])
+    expect(retentions).toEqual(['-1', '1000', '-1'])
   })
 
   it('KEY-06: a full disk fails an item for which its duplicate waits -> stored once, later', async () => {

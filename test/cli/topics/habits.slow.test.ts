@@ -60,7 +60,7 @@ it('topic create --if-not-exists without the permission to describe configs -> r
   await vltava('acl add --allow-principal writer --operation create --operation describe --topic brief')
   const ask = (ms: string) =>
     vltava(`topic create brief --if-not-exists -c retention.ms=${ms}`, { user: 'writer' })
-  expect(await ask('-1')).toMatchObject({ code: 1, said: expect.stringContaining('that you asked to keep') })
+  expect(await ask('-1')).toMatchObject({ code: 2, said: expect.stringContaining('that you asked to keep') })
   const { code, said } = await ask('1h')
   await vltava('topic delete brief --yes')
   expect([code, said]).toEqual([0, expect.stringContaining('could not be compared')])

@@ -30,7 +30,7 @@ describe('settings of a topic in use', () => {
 
   it('alter -> the open logs of all replicas have the new settings, and describe shows them', async () => {
     const client = await start(41, { 'segment.ms': '1000000' })
-    expect(await settingOf(client, 'retention.ms')).toMatchObject({ value: '604800000', isDefault: true })
+    expect(await settingOf(client, 'retention.ms')).toMatchObject({ value: '-1', isDefault: true })
     await client.admin.alterConfigs({
       topic: TOPIC,
       set: { 'retention.ms': '1234', 'cleanup.policy': 'compact,delete' },

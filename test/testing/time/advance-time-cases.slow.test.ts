@@ -56,7 +56,7 @@ describe('advanceTime: logs', () => {
   it('timestamps from the system clock -> refuses the advance that would delete them early', async () => {
     await using cluster = await startCluster({ brokers: 1 })
     const client = cluster.client()
-    const jobs = await createTopic(client)
+    const jobs = await createTopic(client, { retention: '7d' })
     await cluster.advanceTime('6d')
     await client.producer().send({ topic: 'jobs', value: 'foreign', timestampMs: Date.now() })
     await cluster.advanceTime('1h')

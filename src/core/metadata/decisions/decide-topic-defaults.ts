@@ -9,8 +9,8 @@ import type { MetadataRecord } from '../metadata-records.ts'
 import {
   expiresByOldDefault,
   hasRetentionDefault,
+  ownConfigs,
   withDefaultRetention,
-  withoutPlaceholder,
 } from '../settings/default-retention.ts'
 import { canonicalValue } from '../settings/topic-config-values.ts'
 import { type ConfigEntry, type ConfigMap, toConfigList } from '../settings/topic-configs.ts'
@@ -44,11 +44,14 @@ export function recordsForNewDefaults(
   const resolve = configResolver(defaults)
   // Every partition record repeats the cause, so it is kept short.
   const cause = causeOf(context, 'configs-changed', 'a topic default changed')
-  const isRetentionToggled =
-    hasRetentionDefault(defaults) !== hasRetentionDefault(topicDefaultsOf(context.image))
+  const oldDefaults = topicDefaultsOf(context.image)
+  const isRetentionToggled = hasRetentionDefault(defaults) !== hasRetentionDefault(oldDefaults)
   const overridesOf = (topic: TopicImage): ConfigMap =>
     isRetentionToggled || (!expiresByOldDefault(topic.configs) && expiresByOldDefault(resolve(topic)))
-      ? withDefaultRetention({ name: topic.name, overrides: withoutPlaceholder(topic.overrides) }, defaults)
+      ? withDefaultRetention(
+          { name: topic.name, overrides: ownConfigs(topic.overrides, oldDefaults) },
+          defaults,
+        )
       : topic.overrides
   const changes: MetadataRecord[] = []
   for (const before of context.image.topics.values()) {

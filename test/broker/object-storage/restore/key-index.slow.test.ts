@@ -18,7 +18,7 @@ describe('the restore of an indexed topic', () => {
     const site = await Site.start({ url: NEW, nodes: 3, after: old })
     const { warnings } = await site.restore({ from: OLD, download: false })
     expect(warnings.join()).toContain('A key index needs the whole log on disk')
-    expect([...topicNamed(site.image, 't').overrides]).toEqual([['key.index', 'true']])
+    expect((await site.done(site.admin.describeTopic('t'))).configs).toEqual({ 'key.index': 'true' })
     const topic = site.topic('t')
     const found = await site.done(
       Promise.all(['ada', 'committed', 'aborted', 'open', 'later'].map((key) => topic.get(key))),
@@ -89,7 +89,7 @@ it('an indexed topic, restored where the default retention is short -> it gets n
   const { old: site } = await backedUp()
   await site.done(site.admin.brokers.alterConfigs({ broker: null, set: { 'log.retention.ms': '1000' } }))
   await site.restore({ topic: 't', as: 'copy' })
-  expect(topicNamed(site.image, 'copy').configs.get('retention.ms')).toBe('-1')
+  expect(Number(topicNamed(site.image, 'copy').configs.get('retention.ms'))).toBe(-1)
 })
 
 it('topics in which a key may have been erased after the backup -> the restore warns of those, with the remedy', async () => {

@@ -12,7 +12,7 @@ import {
   topicConfigOf,
 } from '../../../../src/core/metadata/settings/topic-configs.ts'
 import { topicDefaultsOf } from '../../../../src/core/metadata/settings/topic-defaults.ts'
-import { apply, contextOf, decided, TOPIC, withTopic } from '../cluster-fixture.ts'
+import { apply, contextOf, decided, id128, TOPIC, withTopic } from '../cluster-fixture.ts'
 import { ALL, altering, brokers } from '../decisions/topic-defaults-fixtures.ts'
 
 type Step = (image: ClusterImage) => ClusterImage
@@ -58,7 +58,8 @@ const createdByOld =
     withTopic(image, [ALL], TOPIC, configs)
 const defaultByOld: Step = (image) => apply(image, altering(brokers, { 'log.retention.ms': '9' }).records)
 
-const after = (steps: readonly Step[]): ClusterImage => steps.reduce((image, step) => step(image), brokers)
+const imageAfter = (steps: readonly Step[]): ClusterImage =>
+  steps.reduce((image, step) => step(image), brokers)
 
 describe('the default retention', () => {
   it.each<[string, readonly Step[], number, string]>([
@@ -104,6 +105,12 @@ describe('the default retention', () => {
       -1,
       'topic',
     ],
+    [
+      'that default is replaced',
+      [created(), defaultByOld, clusterDefault(null), clusterDefault('8')],
+      -1,
+      'topic',
+    ],
     ['an old topic', [createdByOld()], WEEK_MS, 'default'],
     [
       'an old topic, after other changes',
@@ -136,7 +143,7 @@ describe('the default retention', () => {
       'default',
     ],
   ])('%s -> every release applies the retention that is described', (_, steps, retentionMs, source) => {
-    const image = after(steps)
+    const image = imageAfter(steps)
     const { overrides, configs } = topicNamed(image, NAME)
     expect(topicConfigOf(configs).retentionMs ?? -1).toBe(retentionMs)
     // This is how 0.6.0 reads the same metadata.
@@ -150,7 +157,7 @@ describe('the default retention', () => {
   })
 
   it('the stored value -> is valid, so that an export under 0.6.0 can be applied', () => {
-    const stored = topicNamed(after([created()]), NAME).overrides.get('retention.ms')!
+    const stored = topicNamed(imageAfter([created()]), NAME).overrides.get('retention.ms')!
     expect(checkTopicConfigValue('retention.ms', stored)).toBe('-1')
   })
 
@@ -158,7 +165,7 @@ describe('the default retention', () => {
     ['a new topic', created(), []],
     ['an old topic', createdByOld(), [{ name: 'retention.ms', value: String(WEEK_MS), isInherited: true }]],
   ])('the metadata of %s -> has no retention of its own', (_, step, configs) => {
-    const image = after([step])
+    const image = { ...imageAfter([step]), clusterId: id128('cluster') }
     const [topic] = describeCluster(
       { applied: image, newest: image },
       { topics: [NAME] } as never,
