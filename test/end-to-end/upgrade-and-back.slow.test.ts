@@ -142,7 +142,7 @@ describe.skipIf(!isThere)(`an upgrade from the last release${isThere ? '' : WITH
       return count
     }
     const isExpired = async () =>
-      (await admin.describeTopic('old')).partitions[0]?.offsets?.logStartOffset === 1 || null
+      (await admin.describeTopic('old')).partitions[0]?.logStartOffset === 1 || null
     await until('retention of the old topic', isExpired, STEP_WAIT)
     await roll(PRESENT)
     expect([await countOf('new'), await countOf('old-limited')]).toEqual([1, 1])

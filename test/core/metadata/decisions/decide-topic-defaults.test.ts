@@ -152,7 +152,7 @@ describe('static topic defaults', () => {
   }
   const adopted = decided(cluster, reporting(cluster, MONTH, MONTH, MONTH))
 
-  it.each<[string, (Configured | null)[], number, boolean]>([
+  it.each<[string, (Configured | null)[], number | null, boolean]>([
     ['all as before', [MONTH, MONTH, MONTH], 30, false],
     ['one lacks it', [{}, MONTH, MONTH], 30, true],
     ['two lack it, one is silent', [{}, {}, null], 30, true],
