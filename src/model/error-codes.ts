@@ -146,7 +146,12 @@ export const ERRORS = {
   NO_REASSIGNMENT_IN_PROGRESS: row(85, false, true, 'The replicas of the partition are not being moved.'),
   INVALID_RECORD: row(87, false, true, 'A record batch breaks a rule of the format.'),
   RESOURCE_NOT_FOUND: row(91, false, true, 'The user or its credential does not exist.'),
-  DUPLICATE_RESOURCE: row(92, false, true, 'The user exists already, or the request names it twice.'),
+  DUPLICATE_RESOURCE: row(
+    92,
+    false,
+    true,
+    'The user exists already or is named twice, or the id of a write is that of an erased record.',
+  ),
   UNACCEPTABLE_CREDENTIAL: row(93, false, true, 'The name or the credential of the user is not allowed.'),
   INVALID_UPDATE_VERSION: row(95, false, true, 'The partition epoch in the request is not the current one.'),
   SNAPSHOT_NOT_FOUND: row(98, true, true, 'The controller has a newer snapshot of the metadata.'),

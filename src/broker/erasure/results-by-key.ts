@@ -1,6 +1,6 @@
 // Finds what is left of an erased key in the results topics on this broker. A queue worker with the option `resultsByKey` stores the result
-// and the progress of each job under the job's own key, in a topic of the application. Erasing the key in the jobs' topic does not remove
-// those records, so the status of the erasure reports them as *copies*.
+// and the progress of each job under the job's own key, in a topic of the application. The LetterEraser removes those that name their job.
+// But workers up to release 0.6.0 stored progress that does not, so the status of the erasure reports what remains as *copies*.
 //
 // The broker does not know which topics hold results. So it looks the key up in the topics with a key index, and recognizes results by
 // their headers: JOB_HEADER is `result` or `progress`, and JOB_ID_HEADER names the job. ID_HEADER is the id under which a result was

@@ -20,7 +20,9 @@ import { type Permissions, UNRESTRICTED } from '../../security/acl/permissions.t
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import { ErasureLookup } from '../key-filter/erasure-lookup.ts'
 import { KeyFilter } from '../key-filter/key-filter.ts'
+import { unerased } from '../key-filter/unerased-log.ts'
 import { isStoreUnavailable, toConsumerWireError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import {
@@ -68,7 +70,7 @@ export type ConsumerPosition = Request['partitions'][number] & {
   readonly permissions?: Permissions
   /** Whether an offset beyond the high watermark waits, as in Kafka, instead of failing with OFFSET_NOT_AVAILABLE. */
   readonly awaitsCommit?: boolean
-  /** Whether the client drops markers and aborted batches itself and accepts offset gaps, as Kafka's do. No batch is rewritten. */
+  /** Whether the client drops markers and aborted batches itself and accepts offset gaps, as Kafka's do. */
   readonly isUnfiltered?: boolean
   /** Set by `ConsumerFetch.handle` if the request names keys. */
   readonly keyFilter?: KeyFilter
@@ -144,6 +146,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   readonly #counters: BrokerCounters
   readonly #environment: BrokerEnvironment
   readonly #scans = new ScanQueue()
+  readonly #erasures = new ErasureLookup()
   readonly #readBuffers: ReadBuffers | undefined
   readonly #filteredReads: FilteredReads
 
@@ -212,8 +215,9 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
       const { maxBytes, atLeastOneBatch } = limit
       const isolation = consumerBound(position.isolation)
       const request = { offset, isolation, maxBytes, atLeastOneBatch }
+      const source = unerased({ replica, partition, cpu: this.#environment.cpu, lookup: this.#erasures })
       const read =
-        position.isUnfiltered === true ? readSkippingEmptyBatches(replica, request) : replica.read(request)
+        position.isUnfiltered === true ? readSkippingEmptyBatches(source, request) : source.read(request)
       if (!(read instanceof Promise)) return this.#toData(replica, position, read)
       return read.then(
         (result) => this.#toData(replica!, position, result),

@@ -15,7 +15,9 @@ import type { MeteredResponse } from '../../io/net/quota-enforcer.ts'
 import { offsetAfter } from '../../io/storage/partition-log/read-ahead.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
+import { ErasureLookup } from '../key-filter/erasure-lookup.ts'
 import { KeyFilter } from '../key-filter/key-filter.ts'
+import { unerased } from '../key-filter/unerased-log.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import { HIDDEN_SCAN_MAX_BYTES, offsetOfLastRecords } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -24,6 +26,7 @@ import {
   consumerBound,
   hasOnlyRemoteFrom,
   type ReadRequest,
+  type Replica,
   requireRemoteReads,
 } from '../partition/replica-read.ts'
 import { findTimestamp } from '../partition/timestamp-search.ts'
@@ -45,15 +48,19 @@ export interface PointReadOptions extends ConsumerFetchOptions {
   readonly filteredReads: FilteredReads
 }
 
+interface PointReadServices extends PointReadOptions {
+  readonly erasures: ErasureLookup
+}
+
 /** Most point reads want only a few records, so the first read of the log is small. */
 const FIRST_READ_BYTES = 32 * 1024
 
 export class PointRead {
-  readonly #options: PointReadOptions
+  readonly #options: PointReadServices
   readonly #connectionReads = new ConnectionReads()
 
   constructor(options: PointReadOptions) {
-    this.#options = options
+    this.#options = { ...options, erasures: new ErasureLookup() }
   }
 
   async handle(
@@ -110,7 +117,7 @@ function pointReadPriority({ from, after }: Request): ReadPriority {
 async function readNow(
   partition: Partition,
   request: Request,
-  { environment: { cpu }, filteredReads }: PointReadOptions,
+  { environment: { cpu }, filteredReads, erasures }: PointReadServices,
 ): Promise<PointReadResponse> {
   const { replica, tokenCheckResults, divergence } = requireReadyReplica(partition, request)
   const { log, bounds, truncations } = replica
@@ -140,7 +147,8 @@ async function readNow(
       const payload = await filteredReads.read({ ...range, partition, replica, filter, waitsForStore })
       return { body: { ...body, firstOffset }, payload, scannedBytes: filter.scannedBytes }
     }
-    const page = await readBatches(replica, { ...request, firstOffset, endOffset, requireSameLog, cpu })
+    const source = unerased({ replica, partition, cpu, lookup: erasures })
+    const page = await readBatches(source, { ...request, firstOffset, endOffset, requireSameLog, cpu })
     requireSameLog()
     return { body: { ...body, firstOffset: page.firstOffset }, payload: page.payload }
   } catch (error) {
@@ -181,7 +189,7 @@ function resolveStartOffset(
  * count against `HIDDEN_SCAN_MAX_BYTES` instead.
  */
 async function readBatches(
-  replica: ReadableReplica,
+  replica: Replica,
   range: Pick<Request, 'from' | 'limit' | 'maxBytes' | 'isolation' | 'waitsForStore'> & {
     readonly firstOffset: Offset
     readonly endOffset: Offset

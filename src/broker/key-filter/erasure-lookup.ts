@@ -1,4 +1,4 @@
-// Erased records stay in the log until the cleaner removes them. Meanwhile a read by key must skip them, so this file finds the erasure
+// Erased records stay in the log until the cleaner removes them. Meanwhile a read must skip them, so this file finds the erasure
 // markers of the read's keys in the key index (ADR 100).
 //
 // It looks up to the log end, not the high watermark: a follower or a new leader may not know yet that an erasure was acknowledged. Such a
@@ -46,7 +46,9 @@ export class ErasureLookup {
     const { log, revision, coveredBelow } = index
     const erasures = new Map<string, Offset>()
     if (fromOffset >= index.unerasedFrom) return erasures
+    await index.findLastErasure().catch(asReadError)
     const startOffset = Math.max(fromOffset + 1, log.compaction.erasedBelow)
+    if (!index.mayHaveErasureFrom(startOffset)) return erasures
     const endOffset = Math.min(index.unerasedFrom + 1, log.logEndOffset)
     const indexed = { startOffset, endOffset: Math.min(endOffset, coveredBelow) }
     const latest = (key: Uint8Array | null): Promise<Offset | null> =>

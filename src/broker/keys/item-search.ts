@@ -62,6 +62,10 @@ export class ItemSearch {
     this.scope = (keyHash ?? this.#idHash).high
   }
 
+  get searchedBelow(): Offset {
+    return this.#searchedBelow
+  }
+
   /** Searches up to the end of the index. A repeated call searches only what is new, so a busy partition cannot starve it. */
   async advance(lookup: KeyLookup): Promise<void> {
     const source = this.#source
@@ -101,6 +105,7 @@ export class ItemSearch {
     if (newer !== null) this.latest = { ...newer, isUnstable: isTransactional(newer) }
     const sendHash = this.#sendHash()
     if (sendHash !== null) this.own ??= tail.latest(sendHash, range)
+    this.#searchedBelow = range.endOffset
     if (this.latest !== null && this.latest.offset < log.logStartOffset) this.latest = null
     if (this.original !== null && this.original.offset < log.logStartOffset) this.original = null
     return true

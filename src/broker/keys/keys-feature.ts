@@ -20,6 +20,7 @@ import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
 import { acceptLossCommand } from '../upkeep/record-loss.ts'
 import { handleAppend } from './append-flow.ts'
 import { handleErase } from './erase-flow.ts'
+import { whenReadersHaveMarkers } from './erasure-readers.ts'
 import { handleFindErasures } from './find-erasures.ts'
 import { GetHandler } from './get-flow.ts'
 import { withoutHiddenQueues } from './job-ids.ts'
@@ -64,9 +65,11 @@ export function keysFeature(
           permissions.may('describe', 'group', groupId),
         ),
       }))
-      router.handle(eraseKeys, async ({ body }) => ({
-        body: await parts.erasedJobs.afterErase(body, await handleErase(erasing, body)),
-      }))
+      router.handle(eraseKeys, async ({ body }) => {
+        const deadlineMs = environment.clock.monotonicMs() + body.timeoutMs
+        const response = await parts.erasedJobs.afterErase(body, await handleErase(erasing, body))
+        return { body: await whenReadersHaveMarkers(services, body, response, deadlineMs) }
+      })
       router.handle(eraseTimers, async ({ body }) => ({
         body: await parts.timers.eraseTimers({
           ...body,

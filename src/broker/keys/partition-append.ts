@@ -183,7 +183,7 @@ export class PartitionAppend {
     const original = search?.original ?? null
     const latest = search?.latest ?? null
     if (original !== null)
-      this.#respondOnceCommitted(item, original.offset + 1, () => this.#duplicate(item, original))
+      this.#respondOnceCommitted(item, original.offset + 1, () => this.#unerasedDuplicate(item, original))
     else if (latest?.isUnstable === true)
       this.#refuse([item], this.#services.lookup.transactionError(this.#role, latest))
     else if (this.#conditionHolds(request, latest)) this.#accepted.set(scopeOf(item), item)
@@ -205,7 +205,7 @@ export class PartitionAppend {
       }))
     else if (!jobIds.isFree(item) && !jobIds.hasOwnTimer(item))
       this.#respondOnceCommitted(item, original!.offset + 1, async () => ({
-        ...(await this.#duplicate(item, original!)),
+        ...(await this.#unerasedDuplicate(item, original!)),
         idleQueue: jobIds.idleQueueOf(item),
       }))
     else {
@@ -282,6 +282,24 @@ export class PartitionAppend {
       if (isOriginal(read, item)) return batchResult('duplicate', read.batch, 0)
     }
     return this.#conflict(endOffset, isReadable && this.#isIntactFrom(expectedOffset))
+  }
+
+  /**
+   * Refuses an item whose original is erased. As a duplicate, a new write would succeed and store nothing. Storing it would let the retry
+   * of the erased write bring its data back, and the id cannot tell the two apart.
+   */
+  async #unerasedDuplicate(item: Item, original: KeyEntry): Promise<ItemResult> {
+    const { index } = this.#source!
+    if (!mayBeNewWrite(item) || !index.mayHaveErasureFrom(original.offset + 1))
+      return this.#duplicate(item, original)
+    // An erasure that was acknowledged before this request lies in the log that the search has covered, even after a failover.
+    const range = { startOffset: original.offset + 1, endOffset: item.search!.searchedBelow }
+    const marker = await index.latestErasure(item.request.key, range)
+    if (marker === null) return this.#duplicate(item, original)
+    await this.#whenCommitted(marker + 1, this.#role.log.whenWritten(marker + 1))
+    const detail =
+      'The id is that of a record whose key has been erased, so this write is not stored. Use a new id for new data. The id is free again once the erasure is complete.'
+    return errorResult('refused', new VltavaError('DUPLICATE_RESOURCE', detail))
   }
 
   async #duplicate(item: Item, original: KeyEntry): Promise<ItemResult> {
@@ -384,6 +402,16 @@ export class PartitionAppend {
     const result = errorResult(outcome, thrown)
     for (const { position } of items) this.#results[position] = result
   }
+}
+
+/**
+ * Whether an item that has an original may still be a write of its own, which an erasure of its key can concern. These are not:
+ * - An item with a generated id, an erasure, the job of a due timer and the result of a job only ever repeat their original.
+ * - For a job whose id is free once it is finished, `JobIds` counts an erased original as finished.
+ */
+function mayBeNewWrite({ request: { key, isIdGenerated, job }, batch }: Item): boolean {
+  if (key === null || isIdGenerated || isJobBatch(batch)) return false
+  return job === undefined || (job.freeBelow === null && !job.isUntilFinished)
 }
 
 function scopeOf({ search }: Item): number {

@@ -263,8 +263,11 @@ export class Partition implements TopicPartition, Tickable {
     if (this.#isClosed) return
     const { image } = target
     this.#services.conflicts.onImage(this.key, image)
-    if (target.limits.keyPartition)
-      this.keyIndex ??= this.#services.keyIndexes.open(this.log, () => this.highWatermark)
+    if (target.limits.keyPartition && this.keyIndex === null) {
+      this.keyIndex = this.#services.keyIndexes.open(this.log, () => this.highWatermark)
+      // Only a topic with a key index takes erasures, and a leader is the first replica to get one.
+      if (this.leader !== null) this.keyIndex.assumeNoErasures()
+    }
     if (this.#isRoleUnchanged(image)) {
       this.#applyRemoteLog(target)
       this.#updateCurrentRole(target)

@@ -73,6 +73,8 @@ export interface ReadableFollowerOptions {
   readonly settings: Pick<BrokerSettings, 'replicaLagTimeMaxMs'>
   /** Whether this replica is in the ISR, an observer or a standby. Other followers serve no consumers. */
   readonly servesConsumers: boolean
+  /** Whether the topic has a key index, so that keys may have been erased while this replica was away. */
+  readonly mayHaveErasures?: boolean
   readonly remoteReads?: RemoteReads | undefined
 }
 
@@ -92,6 +94,8 @@ export class ReadableFollower implements ReadableReplica {
   #replicationFailingSinceMs: number | null = null
   #highWatermarkAtLastWake: Offset
   #wasServedAtLastWake = false
+  /** The leader's high watermark when this log first matched the leader's; null until then. */
+  #firstLeaderHighWatermark: Offset | null = null
 
   constructor(options: ReadableFollowerOptions) {
     this.#options = options
@@ -146,7 +150,7 @@ export class ReadableFollower implements ReadableReplica {
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }
     const lacksOffset = this.log.hasGap && offset < this.log.localLogStartOffset
-    if (!stateMachine.matchesLeader || this.#isTruncating || lacksOffset) {
+    if (!stateMachine.matchesLeader || this.#isTruncating || lacksOffset || this.#mayLackErasures()) {
       const detail = `This replica has yet to bring its log in line with the one of its leader, broker ${stateMachine.leaderId}.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }
@@ -209,6 +213,7 @@ export class ReadableFollower implements ReadableReplica {
   wakeConsumersIfChanged(): void {
     if (this.#hasRoleEnded) return
     const { stateMachine, highWatermarkWaiters } = this.#options
+    if (stateMachine.matchesLeader) this.#firstLeaderHighWatermark ??= stateMachine.leaderHighWatermark
     const previous = this.#highWatermarkAtLastWake
     // Keep consumer fetches parked during a truncation or an advance of the log start: they would only get a transient error.
     const highWatermark = this.#isTruncating ? previous : this.highWatermark
@@ -228,6 +233,13 @@ export class ReadableFollower implements ReadableReplica {
   /** Whether records are about to be removed from either end of the log. */
   get #isTruncating(): boolean {
     return this.#awaitsLogStartAdvance || this.#options.stateMachine.isTruncating
+  }
+
+  /** Whether this log has yet to get the records that were committed before this role began. An erasure marker may be among them. */
+  #mayLackErasures(): boolean {
+    const { mayHaveErasures, stateMachine, log } = this.#options
+    const committedBelow = this.#firstLeaderHighWatermark ?? stateMachine.leaderHighWatermark
+    return mayHaveErasures === true && log.logEndOffset < committedBelow
   }
 
   /** Whether the leader has sent nothing, or replication has kept failing, for longer than `replicaLagTimeMaxMs`. */

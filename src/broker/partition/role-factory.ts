@@ -152,6 +152,7 @@ export function createFollowerRole(
     peers,
     remoteReads,
     servesConsumers: servesConsumers(target, nodeId),
+    mayHaveErasures: Boolean(target.limits.keyPartition),
     savesGivenUpTail: !holdsOnlyProgress(target.limits),
     createStartLoader: () => host.remote?.createStartLoader() ?? null,
   })

@@ -11,8 +11,8 @@ import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import { HIDDEN_READ_MAX_BYTES, ScanQueue } from '../partition/hidden-offsets.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { type JobRecord, type JobScan, type ScannedJobs, scanJobRecords } from './job-records.ts'
+import { queueLog } from './share-log-reader.ts'
 import { type JobsContext, viewSharePartition } from './share-partition-view.ts'
-import { UnerasedLog } from './unerased-log.ts'
 
 /** Each request holds a decoded state of up to a few megabytes. Further ones get SERVER_BUSY, which clients retry. */
 const REQUESTS_IN_FLIGHT_MAX = 32
@@ -112,7 +112,7 @@ export class JobInspector {
 
   scan(role: LeaderRole, scan: JobScan): Promise<ScannedJobs> {
     const { cpu } = this.#context.environment
-    const log = new UnerasedLog(this.#context, role)
+    const log = queueLog(this.#context, role)
     return this.read(role, (waitsForStore) => scanJobRecords(log, cpu, { ...scan, waitsForStore }))
   }
 

@@ -5,12 +5,13 @@ import { countWhile } from '../../base/count-while.ts'
 import { type ReadBatch, toReadBatches } from '../../core/queues/read-batch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import { partitionKey } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import { retainedBytes } from '../fetch/response-memory-reservation.ts'
+import { UnerasedLog, type UnerasedRead } from '../key-filter/unerased-log.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { consumerBound } from '../partition/replica-read.ts'
-import { UnerasedLog, type UnerasedRead } from './unerased-log.ts'
 
 const READ_MAX_BYTES = 256 * 1024
 /** The cached reads of one partition: one for new records, and the others for redeliveries and dead letters. */
@@ -103,7 +104,7 @@ export class ShareLogReader {
 
   constructor(options: ShareLogReaderOptions) {
     this.#options = options
-    this.#log = new UnerasedLog(options, options.role)
+    this.#log = queueLog(options, options.role)
   }
 
   /**
@@ -214,4 +215,16 @@ function findBatch(batches: readonly ReadBatch[], offset: Offset): ReadBatch | n
   const index = countWhile(batches.length, (i) => batches[i]!.lastOffset < offset)
   const batch = batches[index]
   return batch !== undefined && batch.baseOffset <= offset ? batch : null
+}
+
+/** A leader's log as its queues see it. */
+export function queueLog(
+  { environment: { cpu }, registry }: Pick<BrokerContext, 'environment' | 'registry'>,
+  role: LeaderRole,
+): UnerasedLog {
+  return new UnerasedLog({
+    replica: role,
+    partition: registry.find(partitionKey(role.topicId, role.partition)),
+    cpu,
+  })
 }

@@ -1,4 +1,4 @@
-// When a key is erased, the copies of its records in other topics must go too: dead letters and their replays, both called letters here
+// When a key is erased, the copies of its records in other topics must go too: dead letters, their replays and job results, all called letters here
 // (ADR 117). Each replica finds out whether it has letters, asks the leaders of their source partitions which ones are erased, and rewrites
 // its segments without those. A log with objects in the store is not rewritten.
 //

@@ -1,5 +1,5 @@
-// Finds the erased letters in one replica. A letter is a dead letter or its replay: a copy of a record from another partition, its source.
-// When that record's key is erased, the letter must go too (ADR 117).
+// Finds the erased letters in one replica. A letter is a dead letter, its replay or a job's result: a copy of a record from another
+// partition, its source. When that record's key is erased, the letter must go too (ADR 117).
 //
 // This file scans the log, asks the sources about each letter, and remembers the erased ones until the LetterEraser has removed them. It
 // scans again when a source has a new erasure marker. All of this is in memory, and a restart checks the letters again.
@@ -181,9 +181,10 @@ export class LetterLog {
         const origin = due.get(record.offset)?.origin
         return (
           origin !== undefined &&
-          sourcesOfLetter(this.#log, { ...this.#topic(), hasKeyIndex: false }, record).some(
-            (one) => originOf(one) === origin,
-          )
+          // The topic may have got its key index since the letter was found.
+          [false, true]
+            .flatMap((hasKeyIndex) => sourcesOfLetter(this.#log, { ...this.#topic(), hasKeyIndex }, record))
+            .some(({ source }) => originOf(source) === origin)
         )
       },
       done: () => {

@@ -56,7 +56,8 @@ export class LetterSources {
     const target = this.#indexedPartition(group)
     if (target === null) return []
     // The search is a generator without I/O. It yields each request for the source's leader, and is resumed with the response.
-    const search = searchErased(group)
+    const copies = group.copies.filter(({ source }) => (source.topicId ?? target.topicId) === target.topicId)
+    const search = searchErased({ ...group, copies })
     let step = search.next()
     while (!step.done) {
       const response = await this.#request(target, step.value)

@@ -1,5 +1,8 @@
 // Reads the letters in a replica's own segments, including those of aborted and open transactions, so that erased ones can be removed. A
-// letter is a dead letter or its replay: a copy of another record, with headers that name that source.
+// letter is a dead letter or its replay: a copy of another record, with headers that name that source. The result and the progress of a job
+// name the job in the same way, and count as letters too.
+
+import type { RecordCopy } from '../../formats/protocol/keys/erasure-queries.ts'
 import { isControl, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { forEachBatch } from '../../formats/record/batch-reader.ts'
 import { decompressStoredBatch } from '../../formats/record/batch-validation.ts'
@@ -9,6 +12,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
 import { type CopySource, parseCopySources } from '../../model/queues/dead-letter-format.ts'
+import { parseResultSource } from '../../model/queues/result-source.ts'
 import { hasWorkerTopicPrefix, isInternalTopicName } from '../../model/topic-name.ts'
 
 /** Read or decompressed in one step: a few milliseconds of work. */
@@ -25,7 +29,7 @@ export interface StoredLetter {
   readonly offset: Offset
   /** The offset after its batch. */
   readonly batchEndOffset: Offset
-  /** The key, shortened to one byte more than the longest key that can be erased. */
+  /** The key of the source, shortened to one byte more than the longest key that can be erased. */
   readonly key: Uint8Array | null
   readonly source: CopySource
 }
@@ -76,8 +80,10 @@ export async function readLetters(
       if (isControl(batch, 0) || decompressed instanceof VltavaError) return
       chunk.sizeBytes += decompressed?.length ?? 0
       for (const cursor = new RecordCursor(batch, decompressed); cursor.next(); ) {
-        for (const source of cursor.offset < offset ? [] : sourcesOfLetter(log, topic, cursor)) {
-          const key = cursor.key()?.subarray(0, LOOKUP_KEY_MAX_BYTES + 1)
+        for (const { source, key: whole } of cursor.offset < offset
+          ? []
+          : sourcesOfLetter(log, topic, cursor)) {
+          const key = whole?.subarray(0, LOOKUP_KEY_MAX_BYTES + 1)
           const place = { offset: cursor.offset, batchEndOffset: chunk.nextOffset }
           chunk.letters.push({ ...place, key: key === undefined ? null : new Uint8Array(key), source })
         }
@@ -87,13 +93,17 @@ export async function readLetters(
   return chunk
 }
 
-export function sourcesOfLetter(log: PartitionLog, topic: LetterTopic, record: RecordCursor): CopySource[] {
-  return record.headersCount === 0
-    ? []
-    : parseCopySources(
-        { topic: topic.name, headers: record.headers(log.files.segments.context.cpu) },
-        !topic.hasKeyIndex,
-      )
+export function sourcesOfLetter(log: PartitionLog, topic: LetterTopic, record: RecordCursor): RecordCopy[] {
+  if (record.headersCount === 0) return []
+  const stored = {
+    topic: topic.name,
+    key: record.key(),
+    headers: record.headers(log.files.segments.context.cpu),
+  }
+  const letters = parseCopySources(stored, !topic.hasKeyIndex).map((source) => ({ key: stored.key, source }))
+  // Workers store results only in a topic with a key index.
+  const job = topic.hasKeyIndex ? parseResultSource(stored) : null
+  return job === null ? letters : [...letters, job]
 }
 
 /**

@@ -21,8 +21,10 @@ import type { PartitionIndex } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
 import { parseCopySources } from '../../model/queues/dead-letter-format.ts'
+import { parseResultSource } from '../../model/queues/result-source.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import type { Call } from '../cluster/call.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
 import { ClusterView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import { ATTEMPT_TIMEOUT_MS, fetchMetadata, toBroker, toLeader } from '../cluster/routes.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -61,6 +63,33 @@ export async function findErasedCopies(
   const copies = records.flatMap((record): Copy[] =>
     [record, ...parseCopySources(record)].map((source) => ({ record, key: record.key, source })),
   )
+  return await findErased(call, copies, lookUp)
+}
+
+/**
+ * Whether the record is the result or the progress of an erased job. If it lacks the job's key, only the brokers find that out.
+ * Throws as `findErasedCopies` does.
+ */
+export async function isErasedResult(call: Call, record: ConsumerRecord): Promise<boolean> {
+  const job = parseResultSource(record)
+  return Boolean(job?.key) && (await findErased(call, [{ ...job!, record }], lookUpTopic)).size > 0
+}
+
+/** Whether the topic may have a key index, as far as the client's metadata says. */
+export function mayHaveErasures({ metadata }: ClientContext, name: string): boolean {
+  const topic = metadata.view.topic(name)
+  return topic === null || hasKeyIndex(topic.allConfigs)
+}
+
+/** For a caller that uses the topic, and so keeps its metadata fresh. */
+export const lookUpTopic: TopicLookup = async (call, name) =>
+  call.view.topic(name) ?? (await fetchTopicIfVisible(call, name))
+
+async function findErased(
+  call: Call,
+  copies: readonly Copy[],
+  lookUp: TopicLookup,
+): Promise<ReadonlySet<ConsumerRecord>> {
   const names = new Set(copies.filter(mayBeErased).map(({ source }) => source.topic))
   const indexed = new Map<string, TopicView>()
   await forEachConcurrently([...names], REQUESTS_IN_FLIGHT_MAX, async (name) => {
@@ -126,7 +155,7 @@ async function queryLeader(
     const cause = toVltavaError(thrown)
     if (NOTHING_TO_FIND.has(cause.code)) return null
     if (cause.code === 'ABORTED' || cause.code === 'CLOSED') throw cause
-    const detail = `Partition ${partition} of "${topic.name}" must confirm that the records of dead letters are not erased. ${cause.message}`
+    const detail = `Partition ${partition} of "${topic.name}" must confirm that the records of dead letters or results are not erased. ${cause.message}`
     throw new VltavaError(cause.code, detail, { cause, definite: true })
   }
 }

@@ -19,6 +19,10 @@ export class StandbyProgress {
     return standby
   }
 
+  get all(): Iterable<FollowerProgress> {
+    return this.#standbys?.values() ?? []
+  }
+
   /** Call before the leader's log grows, so that each standby that has the whole log counts as caught up until now. */
   beforeLeaderAppend(leader: LeaderLogEnd): void {
     if (this.#standbys === null) return

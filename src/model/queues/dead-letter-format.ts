@@ -57,7 +57,13 @@ export interface DeadLetterInfo {
 }
 
 /** A record whose erasure also erases a copy. */
-export type CopySource = Pick<DeadLetterInfo, 'topic' | 'partition' | 'offset' | 'timestampMs' | 'omitted'>
+export type CopySource = Pick<
+  DeadLetterInfo,
+  'topic' | 'partition' | 'offset' | 'timestampMs' | 'omitted'
+> & {
+  /** If set, only this topic can tell whether the record is erased, and no later one with the same name. */
+  readonly topicId?: string
+}
 
 /** The default dead-letter topic of a worker. Two workers whose names coincide share it. */
 export function deadLetterTopicName(topic: string, group: string): string {

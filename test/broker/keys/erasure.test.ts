@@ -29,6 +29,7 @@ describe('erase', () => {
       ])
       expect(await valuesOf(topic, ['ada', 'lz4'])).toEqual(['lz4', 'new'])
       expect(await valuesOf(withTombstones, ['ada'])).toEqual([null, 'new'])
+      expect(await valuesOf(topic)).toEqual(['lz4', 'committed', 'new'])
       await cluster.advanceTime('11h')
       expect(await topic.erasureStatus('ada')).toEqual({
         ...{ complete: false, partition: 0, offset: receipt.offset },

@@ -1,4 +1,4 @@
-// Erases keys while others write them, and checks the rule ERASURE: no read by key returns a record whose erasure was acknowledged,
+// Erases keys while others write them, and checks the rule ERASURE: no read, by key or of the whole partition, returns a record whose erasure was acknowledged,
 // and no file has one whose erasure is reported as complete. SAME-AS-SCAN and the model check that nothing else goes.
 import type { ReadFrom } from '../../../src/client/reads/replica-choice.ts'
 import type { Offset } from '../../../src/model/ids.ts'
@@ -8,10 +8,11 @@ import { filesContaining } from '../../io/storage/file-search.ts'
 import { demand } from '../invariants/violation.ts'
 import { nodesOf, sleep } from '../run/operator.ts'
 import { REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
-import { type KeyContext, openTopic, pauseMs, randomKey, type TextTopic } from './key-context.ts'
+import { decodeText, type KeyContext, openTopic, pauseMs, randomKey, type TextTopic } from './key-context.ts'
 import { ACCOUNTS } from './key-plan.ts'
 
 const STEP_EVERY_MS = 300
+const PLAIN_READ_RECORDS = 100
 
 export class KeyEraser {
   readonly #context: KeyContext
@@ -60,15 +61,25 @@ export class KeyEraser {
 
   async #checkRead(key: string, readFrom: ReadFrom): Promise<void> {
     const { offset, token } = this.#erased.get(key)!
-    const { records, brokerId } = await this.#process.client.read({
-      ...{ topic: ACCOUNTS, partition: this.#context.partitionOf(ACCOUNTS, key), keys: [key], readFrom },
-      ...{ from: 'beginning', after: token, isolation: 'read_uncommitted', timeoutMs: 1_000 },
-    })
-    demand(
-      records.every((record) => record.offset >= offset),
-      'ERASURE',
-      () => `node ${brokerId} returned ${key} at ${records[0]!.offset}, which was erased at ${offset}`,
-    )
+    const partition = this.#context.partitionOf(ACCOUNTS, key)
+    // The plain read takes the latest records, because the cleaner has soon removed the older erased ones.
+    for (const range of [
+      { keys: [key], from: 'beginning' },
+      { from: { last: PLAIN_READ_RECORDS } },
+    ] as const) {
+      const { records, brokerId } = await this.#process.client.read({
+        ...{ topic: ACCOUNTS, partition, readFrom, ...range },
+        ...{ after: token, isolation: 'read_uncommitted', timeoutMs: 1_000 },
+      })
+      const erased = records.find(
+        (record) => record.offset < offset && record.key !== null && decodeText(record.key) === key,
+      )
+      demand(
+        erased === undefined,
+        'ERASURE',
+        () => `node ${brokerId} returned ${key} at ${erased!.offset}, which was erased at ${offset}`,
+      )
+    }
   }
 
   /** @returns why a replica is pending, or null */

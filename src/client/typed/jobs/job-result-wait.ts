@@ -20,6 +20,7 @@ import { type OptionsInput, type ResolvedOptions, resolveOptions } from '../../c
 import { toMs } from '../../common/unit-options.ts'
 import { describeThrown } from '../../groups/failure-reason.ts'
 import { isOutage } from '../../groups/worker-startup.ts'
+import { isErasedResult } from '../../keys/erased-copies.ts'
 import { isDelayedPart, toJobId } from './delayed-receipt.ts'
 import { describeResultsTopic, ID_KIND_HEADER, type JobIdentity, jobKey } from './job-result-format.ts'
 import { RESULT_KEY_OPTIONS, RESULT_OPTIONS, requireJob, requireReceiptOf } from './job-result-options.ts'
@@ -96,7 +97,7 @@ export async function waitForResult(request: JobRequest): Promise<unknown> {
   const { value } = await runWait(request, options, 'result', async (wait) => {
     await poll(wait, (call) => describeResultsTopic(call, options.results.name))
     const job = await identifyJob(wait, named)
-    const read = createResultReader(wait, jobKey(wait.queue, job), options)
+    const read = createResultReader(wait, job, options)
     const found = await Promise.race([followKey(wait, read), resultAtEnd(wait, job, read)])
     if (found.idKind === 'until-finished') warnIfHidden(wait, await untilIdIsFree(wait, job))
     // Release 0.5.0 stored no such mark in a result. The caller's receipt then shows whether the job has an id, because only the
@@ -161,7 +162,7 @@ export async function waitForJob(
     const address =
       first.receipt ?? ('offset' in named && typeof named.timestampMs === 'number' ? named : null)
     if (address === null) throw noResultError(first)
-    const read = createResultReader(wait, jobKey(wait.queue, await identifyJob(wait, address)), options)
+    const read = createResultReader(wait, await identifyJob(wait, address), options)
     const untilFinished = (options?: PollOptions): Promise<JobStatus> =>
       untilStatus(wait, address, ({ state }) => !isUnfinished(state), options)
     const last = isUnfinished(first.state)
@@ -234,18 +235,24 @@ async function runWait<T extends object>(
 }
 
 function createResultReader(
-  { client, signal }: JobWait,
-  key: string,
+  { client, signal, queue, call }: JobWait,
+  job: JobIdentity,
   { results, onProgress }: ResolvedOptions<typeof RESULT_OPTIONS>,
 ): ReadResult {
   const { log } = client.context.environment
+  const key = jobKey(queue, job)
   const report = async (value: unknown): Promise<unknown> => await onProgress?.(value)
   // Workers store results without transactions, so an open transaction of another writer must not hide a result.
   const consumer = { isolation: 'read_uncommitted', autoOffsetReset: 'earliest' } as const
   let reportedOffset = -1
   return async ({ follow }) => {
     const records = results.records({ keys: [key], from: 'beginning', follow, signal, consumer })
-    for await (const { value, offset, headers } of records) {
+    let isChecked = false
+    for await (const { value, offset, headers, raw } of records) {
+      // The brokers remove the result of an erased job only a little later.
+      if (!isChecked && (await isErasedResult(call.renewed(client.context.settings.requestTimeoutMs), raw)))
+        throw unavailableError(job, 'Its key was erased.')
+      isChecked = true
       if (headers[JOB_HEADER] === 'result') return { value, idKind: headers[ID_KIND_HEADER] }
       if (offset <= reportedOffset) continue
       reportedOffset = offset

@@ -4,6 +4,7 @@ import { mayBeUnawaited } from '../../../base/async/maybe-async.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { ID_HEADER, JOB_HEADER, JOB_ID_HEADER } from '../../../model/keys.ts'
 import { SEND_ID_HEADER } from '../../../model/queues/jobs.ts'
+import { jobKeyHeader, RESULT_KEY_HEADER } from '../../../model/queues/result-source.ts'
 import { startCall } from '../../admin/admin-call.ts'
 import { queryPermissions } from '../../admin/permissions.ts'
 import { jobName } from '../../admin/queues/job-text.ts'
@@ -12,6 +13,7 @@ import { retryDelayMs } from '../../cluster/retry.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import { nextRetryState, type RetryState } from '../../groups/group-context.ts'
 import { PermanentError } from '../../groups/permanent-error.ts'
+import { mayHaveErasures } from '../../keys/erased-copies.ts'
 import { type Delivery, RETURN } from '../../queues/delivery.ts'
 import {
   describeResultsTopic,
@@ -94,7 +96,9 @@ export class ResultWriter {
     // A replayed dead letter names its original topic, but not that topic's id, so look the id up.
     const origin = source === delivery.record ? null : context.metadata.view.topic(source.topic)
     const key = jobKey(group, { ...source, topicId: (origin ?? delivery.lock.partition).topicId })
-    const destinations: Destination[] = [{ key, resultId: RESULT_ID, headers: {} }]
+    // Only a topic with a key index can have erasures, so other results need not reveal the key of their job.
+    const link = mayHaveErasures(context, source.topic) ? jobKeyHeader(source.key) : {}
+    const destinations: Destination[] = [{ key, resultId: RESULT_ID, headers: link }]
     let hasReturned = false
     const progress = (value: unknown): Promise<void> =>
       hasReturned || delivery.status !== 'open'
@@ -108,7 +112,11 @@ export class ResultWriter {
       if (resultsByKey && record.key !== null) {
         if (typeof record.key !== 'string')
           throw new PermanentError('The option resultsByKey needs a topic whose keys are text.')
-        const headers = { [JOB_ID_HEADER]: record.headers[ID_HEADER] ?? jobName(source) }
+        const headers = {
+          ...link,
+          [RESULT_KEY_HEADER]: key,
+          [JOB_ID_HEADER]: record.headers[ID_HEADER] ?? jobName(source),
+        }
         destinations.push({ key: record.key, resultId: key, headers })
       }
       const idKind = idKindOf(source)

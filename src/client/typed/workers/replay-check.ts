@@ -3,20 +3,15 @@
 // been erased. It asks before each attempt, because the erasure may come between two attempts.
 import type { MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
-import { hasKeyIndex } from '../../../model/keys.ts'
 import { parseCopySources } from '../../../model/queues/dead-letter-format.ts'
 import { Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import type { WorkerHandlerContext } from '../../groups/run-options.ts'
-import { fetchTopicIfVisible, findErasedCopies, type TopicLookup } from '../../keys/erased-copies.ts'
+import { findErasedCopies, lookUpTopic, mayHaveErasures } from '../../keys/erased-copies.ts'
 
 /** After this time the records are postponed, which frees their slots. */
 const CHECK_TIMEOUT_MS = 10_000
-
-/** A worker keeps the metadata of its topics fresh. */
-const lookUpTopic: TopicLookup = async (call, name) =>
-  call.view.topic(name) ?? (await fetchTopicIfVisible(call, name))
 
 export interface ErasureScope {
   readonly context: ClientContext
@@ -29,10 +24,7 @@ export function mayBeErased(
   { context, sourceTopic }: ErasureScope,
   records: readonly ConsumerRecord[],
 ): boolean {
-  const mayHaveMarkers = (name: string): boolean => {
-    const topic = context.metadata.view.topic(name)
-    return topic === null || hasKeyIndex(topic.allConfigs)
-  }
+  const mayHaveMarkers = (name: string): boolean => mayHaveErasures(context, name)
   // The worker may read a dead-letter topic, whose records are erased in another one.
   if (records.some((record) => parseCopySources(record).some(({ topic }) => mayHaveMarkers(topic))))
     return true

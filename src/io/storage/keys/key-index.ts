@@ -72,6 +72,8 @@ export class KeyIndex implements AppendListener {
   #queued: Append[] = []
   /** False while the index is being loaded or rebuilt. */
   #hasKeptUp: boolean
+  /** The offset of the log's last erasure marker, or -1 if it has none; null until `findLastErasure` has looked, or a marker is appended. */
+  #lastErasure: Offset | null = null
 
   constructor(options: KeyIndexOptions) {
     this.log = options.log
@@ -159,7 +161,10 @@ export class KeyIndex implements AppendListener {
   onAppend(append: Append): void {
     const { bytes } = append
     for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at))
-      if (isErasureMarker(bytes, at)) this.unerasedFrom = baseOffsetOf(bytes, at)
+      if (isErasureMarker(bytes, at)) {
+        this.unerasedFrom = baseOffsetOf(bytes, at)
+        this.#lastErasure = this.unerasedFrom
+      }
     const wasCurrent = this.coveredBelow >= append.baseOffset
     this.#hasKeptUp ||= wasCurrent
     try {
@@ -180,6 +185,7 @@ export class KeyIndex implements AppendListener {
   onTruncate(endOffset: Offset): void {
     this.unchangedBelow = Math.min(this.unchangedBelow, endOffset)
     this.unerasedFrom = Math.min(this.unerasedFrom, endOffset)
+    this.#lastErasure = null
     this.#queued = this.#queued.filter((append) => append.endOffset <= endOffset)
     this.#dropFrom(endOffset)
   }
@@ -257,6 +263,27 @@ export class KeyIndex implements AppendListener {
     if (!this.isOpen) throw this.loadingError()
     const hash = key === null ? ANY_ERASURE : erasureHash(this.hasher.ofKey(sliceOf(key)))
     return (await this.latest(hash, range))?.offset ?? null
+  }
+
+  /** Whether the log may have an erasure marker from this offset on. It needs no lookup, and holds even while the index is behind. */
+  mayHaveErasureFrom(offset: Offset): boolean {
+    return offset <= (this.#lastErasure ?? this.unerasedFrom)
+  }
+
+  /**
+   * Makes `mayHaveErasureFrom` exact, once the index covers the log that it has found at its start. Until then, any of those records may be
+   * a marker. Throws as `latest` does.
+   */
+  async findLastErasure(): Promise<void> {
+    const { revision, unerasedFrom: endOffset } = this
+    if (this.#lastErasure !== null || this.coveredBelow < endOffset) return
+    const offset = await this.latestErasure(null, { startOffset: this.log.logStartOffset, endOffset })
+    if (revision === this.#revision) this.#lastErasure ??= offset ?? -1
+  }
+
+  /** Call if the log cannot have a marker yet, so that no read waits while the index is built. */
+  assumeNoErasures(): void {
+    this.#lastErasure ??= -1
   }
 
   /** The offsets of the first erasure markers in the range, ascending. Otherwise like `latest`. */

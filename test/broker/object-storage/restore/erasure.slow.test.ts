@@ -26,7 +26,7 @@ it.each(['pending', 'complete'])(
       (await site.done(toArray(topic.records({ keys, follow: false })))).some(
         ({ value }) => value === 'secret',
       )
-    expect([await hasSecret(['ada']), await hasSecret()]).toEqual([false, state === 'pending'])
+    expect([await hasSecret(['ada']), await hasSecret()]).toEqual([false, false])
     await passDay(site)
     expect(await site.done(topic.erasureStatus('ada'))).toMatchObject({ complete: true })
     expect(await hasSecret()).toBe(false)
