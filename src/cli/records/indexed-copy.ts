@@ -37,9 +37,9 @@ export async function* partitionedByKey(input: Input, onFirstId: () => void): In
 }
 
 /**
- * Passes the input through, but throws at an erasure's marker if the copy already has records of that key. A finished erasure leaves no
- * record of the key before its marker, so those records were still waiting to be erased in the source. The copy does not repeat the
- * erasure, because the marker is recognized by a header, which whoever may write to the source can forge.
+ * Passes the input through, but throws at an erasure's marker if the copy already has records of that key. They were read from the source
+ * before the key was erased there. The copy does not repeat the erasure,
+ * because the marker is recognized by a header, which whoever may write to the source can forge.
  */
 export async function* refusingPendingErasures(
   input: Input,
@@ -55,7 +55,7 @@ export async function* refusingPendingErasures(
       if (key !== null && (await hasRecords(key)))
         throw new VltavaError(
           'POLICY_VIOLATION',
-          `Line ${line} is the erasure of a key whose records the copy already has. Delete the copy, and repeat it once "vltava erase --status" reports that erasure as complete.`,
+          `Line ${line} is the erasure of a key whose records the copy already has. The key was erased while the source was being read. Delete the copy, and make it again.`,
         )
     }
     yield records.slice(start)

@@ -57,18 +57,23 @@ const WRITES: readonly [string, Write, string | null][] = [
 describe.each(['memory', 'files'])('an erasure and a write with one id, with the index in %s', (place) => {
   const settle = (stage: Stage) => (place === 'files' ? stage.fillTail() : null)
 
-  it.each(WRITES)('%s, then the erasure -> it erases, and each repeat is a duplicate', async (_, write) => {
-    const stage = await start()
-    const { topic } = stage
-    await write(stage)
-    await settle(stage)
-    const { offset, duplicate } = await topic.erase('ada', { id })
-    expect([duplicate, await historyOf(topic)]).toEqual([false, [null]])
-    await settle(stage)
-    expect(await topic.erase('ada', { id })).toMatchObject({ offset, duplicate: true })
-    expect(await topic.append('ada', ['again'], { id })).toMatchObject({ offset: 0, duplicate: true })
-    expect(await historyOf(topic)).toEqual([null])
-  })
+  it.each(WRITES)(
+    '%s, then the erasure -> it erases once, and the id of the write is refused',
+    async (_, write) => {
+      const stage = await start()
+      const { topic } = stage
+      await write(stage)
+      await settle(stage)
+      const { offset, duplicate } = await topic.erase('ada', { id })
+      expect([duplicate, await historyOf(topic)]).toEqual([false, [null]])
+      await settle(stage)
+      expect(await topic.erase('ada', { id })).toMatchObject({ offset, duplicate: true })
+      await expect(topic.append('ada', ['again'], { id })).rejects.toMatchObject({
+        code: 'DUPLICATE_RESOURCE',
+      })
+      expect(await historyOf(topic)).toEqual([null])
+    },
+  )
 
   it.each(WRITES)('the erasure, then %s -> it is stored once', async (_, write, value) => {
     const stage = await start()
@@ -94,15 +99,23 @@ describe('an erasure and a write with one id', () => {
     expect(await topic.erase('ada', { id })).toMatchObject({ offset: 0, duplicate: true })
   })
 
+  it('an Idempotency-Key of an erased record -> 409', async () => {
+    const { topic, handler } = await start()
+    await topic.append('ada', ['secret'], { id })
+    await topic.erase('ada')
+    const request = { method: 'POST', body: 'v', headers: { 'idempotency-key': id } }
+    const response = await handler(new Request('http://localhost/v1/topics/t/records?key=ada', request))
+    expect(response.status).toBe(409)
+  })
+
   it('two of each arrive at once, from four clients -> one of each is stored', async () => {
     const { cluster, topic } = await start()
     const topics = [0, 1, 2, 3].map(() => cluster.client().topic('t', { value: text() }))
     await Promise.all(topics.map((one) => one.get('ada')))
     const receipts = await Promise.all(
-      topics.map((one, i) => (i % 2 === 0 ? one.append('ada', ['v'], { id }) : one.erase('ada', { id }))),
+      topics.map((one, i) => (i < 2 ? one.append('ada', ['v'], { id }) : one.erase('ada', { id }))),
     )
-    const [write, erasure, ...repeats] = receipts.map(({ offset }) => offset)
-    expect([new Set([write, erasure]), repeats]).toEqual([new Set([0, 1]), [write, erasure]])
+    expect(receipts.map(({ offset }) => offset)).toEqual([0, 0, 1, 1])
     expect(await topic.append('bob', ['v'])).toMatchObject({ offset: 2 })
   })
 })

@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { ErasureLookup } from '../../../src/broker/key-filter/erasure-lookup.ts'
 import { toArray } from '../../client/typed/stage.ts'
 import { start, valuesOf } from './erasure-stage.ts'
 
@@ -32,7 +33,7 @@ describe('erase', () => {
     await topic.erase('ada')
     await cluster.advanceTime('4m')
     expect(await topic.erasureStatus('bob')).toMatchObject({ complete: true })
-    expect(await topic.append('ada', ['secret'], { id: 'once' })).toMatchObject({ duplicate: true })
+    await expect(topic.append('ada', ['secret'], { id: 'once' })).rejects.toThrow('has been erased')
     await cluster.advanceTime('12m')
     expect(await valuesOf(topic)).toEqual([])
   })
@@ -61,6 +62,22 @@ describe('erase', () => {
     expect(await valuesOf(topic, ['ada'])).toEqual(['plain', 'committed'])
   })
 
+  it('a restart -> plain reads still skip the erased records, and need one lookup in all if there are none', async () => {
+    const { cluster, client, topic } = await start()
+    const plain = client.topic('plain', { value: text() })
+    await plain.create({ partitions: 1, keyIndex: true })
+    for (const one of [topic, plain]) await one.sendAll(['ada', 'bob'].map((key) => ({ key, value: key })))
+    await topic.erase('ada')
+    await cluster.restart(1)
+    expect(await valuesOf(topic)).toEqual(['bob'])
+    await plain.get('ada')
+    await valuesOf(plain)
+    const lookups = vi.spyOn(ErasureLookup.prototype, 'find')
+    onTestFinished(() => lookups.mockRestore())
+    expect(await valuesOf(plain)).toEqual(['ada', 'bob'])
+    expect(lookups).not.toHaveBeenCalled()
+  })
+
   it('workers without tombstones skip the marker, and a table drops the key', async () => {
     const { cluster, topic } = await start()
     await topic.append('ada', ['a'])
@@ -73,8 +90,7 @@ describe('erase', () => {
     await using _group = topic.consume('g', ({ value }) => void seen.push(value), options)
     await using _queue = topic.work('q', ({ value }) => void seen.push(value), options)
     await cluster.whenIdle()
-    // Only the consumer group still gets the erased record.
-    expect(seen.toSorted((a, b) => String(a).localeCompare(String(b)))).toEqual(['a', 'b', 'b'])
+    expect(seen.toSorted((a, b) => String(a).localeCompare(String(b)))).toEqual(['b', 'b'])
   })
 
   it('a batch worker -> one call across the gaps, and its offset passes a marker at the end', async () => {

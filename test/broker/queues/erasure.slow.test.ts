@@ -121,34 +121,44 @@ describe('erasureStatus', () => {
     expect(await places()).toEqual([])
   })
 
-  it.each(['result', 'progress'])(
-    'a %s under the erased key -> names its topic until the key is erased there',
-    async (kind) => {
-      const { cluster, client, jobs, places } = await start()
-      const [results, accounts] = ['results', 'accounts'].map((name) => client.topic(name, { value: text() }))
-      for (const topic of [results!, accounts!]) await topic.create({ keyIndex: true })
-      await accounts!.append('ada', ['not derived from a job'])
-      const worker = jobs.work(
-        'q',
-        async ({ progress }) => {
-          if (kind === 'result') return 'done'
-          await progress('half')
-          throw new PermanentError('no')
-        },
-        { results: results!, resultsByKey: true },
-      )
-      await worker.ready()
-      await jobs.send('secret', { key: 'ada', id: 'job' })
-      await cluster.whenIdle()
-      await jobs.erase('ada')
-      await cluster.advanceTime('1d')
-      expect(await places()).toEqual([['results', 'other-file']])
-      await results!.erase('ada')
-      expect(await places()).toEqual([['results', 'scheduled']])
-      await cluster.advanceTime('1d')
-      await jobs.send('of a later job', { key: 'ada' })
-      await cluster.whenIdle()
-      expect(await places()).toEqual([])
-    },
-  )
+  it('a result arrives after the erasure of its job -> the status waits until it is removed', async () => {
+    const { cluster, client, jobs, places, filesWith } = await start()
+    const results = client.topic('results', { value: text() })
+    await results.create({ keyIndex: true })
+    const keys: string[] = []
+    for (const key of ['ada', 'bob'])
+      keys.push(await jobs.resultKey(await jobs.send('v', { key }), { queue: 'q' }))
+    await jobs.erase('ada')
+    await cluster.advanceTime('1d')
+    const remove = vi.spyOn(LogCompaction.prototype, 'remove').mockResolvedValue(null)
+    onTestFinished(() => remove.mockRestore())
+    // These results lack the key of their job, like those of release 0.6.0.
+    const options = { id: 'result', headers: { 'vltava-job': 'result' } }
+    await results.append(keys[0]!, ['secret'], options)
+    await results.append(keys[1]!, ['kept'], options)
+    const ofEarlierTopic = keys[0]!.replace(/[\w-]+(?=\/\d+$)/, 'other-id')
+    await results.append(ofEarlierTopic, ['kept'], options)
+    expect(await places()).toEqual([['results', 'scheduled']])
+    remove.mockRestore()
+    await cluster.advanceTime('1d')
+    expect([await places(), filesWith('secret')]).toEqual([[], []])
+    for (const key of [keys[1]!, ofEarlierTopic])
+      expect(await results.get(key)).toMatchObject({ value: 'kept' })
+  })
+
+  it('progress under the erased key does not name its job -> names its topic until the key is erased there', async () => {
+    const { cluster, client, jobs, places } = await start()
+    const [results, accounts] = ['results', 'accounts'].map((name) => client.topic(name, { value: text() }))
+    for (const topic of [results!, accounts!]) await topic.create({ keyIndex: true })
+    await accounts!.append('ada', ['not derived from a job'])
+    await jobs.send('secret', { key: 'ada', id: 'job' })
+    await results!.append('ada', ['half'], { headers: { 'vltava-job': 'progress', 'vltava-job-id': 'job' } })
+    await jobs.erase('ada')
+    await cluster.advanceTime('1d')
+    expect(await places()).toEqual([['results', 'other-file']])
+    await results!.erase('ada')
+    expect(await places()).toEqual([['results', 'scheduled']])
+    await cluster.advanceTime('1d')
+    expect(await places()).toEqual([])
+  })
 })

@@ -68,7 +68,7 @@ describe('an erased dead letter', () => {
     for (const key of ['ada', 'bob']) await writeLetter(null, await topic.send(key, { key }))
     await topic.erase('ada')
     expect(await client.deadLetters.replay({ ...G, toSource: true })).toMatchObject({ count: 1 })
-    expect((await storedIn('t')).slice(2)).toEqual(['bob'])
+    expect(await storedIn('t')).toEqual(['bob', 'bob'])
   })
 
   it('erased between the check and the copy to the source -> only the others commit', async () => {
@@ -83,7 +83,7 @@ describe('an erased dead letter', () => {
     }
     next.push(eraseAfterCheck)
     expect(await client.deadLetters.replay({ ...G, toSource: true })).toMatchObject({ count: 1 })
-    expect((await storedIn('t')).slice(2)).toEqual(['value of bob'])
+    expect(await storedIn('t')).toEqual(['value of bob', 'value of bob'])
     expect(await client.deadLetters.describe(G)).toMatchObject({ pending: 0 })
   })
 

@@ -1,7 +1,7 @@
 import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
-import { createClient } from '../../../src/client/node.ts'
+import { createClient, text } from '../../../src/client/node.ts'
 import { emptyBatch } from '../../../src/formats/record/empty-batch.ts'
 import { offsetAfter } from '../../../src/io/storage/partition-log/read-ahead.ts'
 import { KAFKA_ERRORS } from '../../../src/kafka/serving/kafka-errors.ts'
@@ -172,4 +172,15 @@ it('kafkajs: the log ends in empty batches -> it commits the end offset, and get
   })
   await vi.waitUntil(() => committed === '5', POLLING)
   expect(offsets).toEqual(['0'])
+})
+
+it('a Kafka fetch of an erased key -> gets only the other records and the marker', async () => {
+  const topic = client.topic('erased', { value: text() })
+  await topic.create({ partitions: 1, keyIndex: true })
+  await topic.append('ada', ['secret'])
+  await topic.sendAll(['ada', 'bob'].map((key) => ({ key, value: key })))
+  await topic.erase('ada')
+  const offsetsFrom = async (partitionMaxBytes: number) =>
+    offsetsIn(await fetch(kafka, 'erased', { fetchOffset: 0, partitionMaxBytes }, { maxWaitMs: 0 }))
+  expect([await offsetsFrom(1), await offsetsFrom(2 ** 20)]).toEqual([[2], [2, 3]])
 })
