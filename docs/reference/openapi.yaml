@@ -107,6 +107,7 @@ paths:
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
         "408": { $ref: "#/components/responses/BodyTimedOut" }
+        "409": { $ref: "#/components/responses/ErasedId" }
         "412": { $ref: "#/components/responses/ConditionFailed" }
         "413": { $ref: "#/components/responses/TooLarge" }
         "415": { $ref: "#/components/responses/UnsupportedEncoding" }
@@ -183,6 +184,7 @@ paths:
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
         "408": { $ref: "#/components/responses/BodyTimedOut" }
+        "409": { $ref: "#/components/responses/ErasedId" }
         "412": { $ref: "#/components/responses/ConditionFailed" }
         "413": { $ref: "#/components/responses/TooLarge" }
         "415": { $ref: "#/components/responses/UnsupportedEncoding" }
@@ -205,6 +207,7 @@ paths:
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
         "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "409": { $ref: "#/components/responses/ErasedId" }
         "412": { $ref: "#/components/responses/ConditionFailed" }
         "500": { $ref: "#/components/responses/Failed" }
         "501": { $ref: "#/components/responses/NotImplemented" }
@@ -641,6 +644,14 @@ components:
             properties:
               code: { enum: [OFFSET_GONE] }
               definite: { const: true }
+    ErasedId:
+      description: The Idempotency-Key is that of an erased record.
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Error"
+            properties:
+              code: { enum: [DUPLICATE_RESOURCE] }
     ConditionFailed:
       description: The condition does not hold.
       content:

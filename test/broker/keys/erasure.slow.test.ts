@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ErasureLookup } from '../../../src/broker/key-filter/erasure-lookup.ts'
+import { text } from '../../../src/index.ts'
 import { toArray } from '../../client/typed/stage.ts'
 import { start, valuesOf } from './erasure-stage.ts'
 
@@ -68,6 +69,7 @@ describe('erase', () => {
     await plain.create({ partitions: 1, keyIndex: true })
     for (const one of [topic, plain]) await one.sendAll(['ada', 'bob'].map((key) => ({ key, value: key })))
     await topic.erase('ada')
+    await cluster.losePower(1)
     await cluster.restart(1)
     expect(await valuesOf(topic)).toEqual(['bob'])
     await plain.get('ada')
