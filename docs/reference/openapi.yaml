@@ -107,7 +107,7 @@ paths:
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
         "408": { $ref: "#/components/responses/BodyTimedOut" }
-        "409": { $ref: "#/components/responses/ErasedId" }
+        "409": { $ref: "#/components/responses/Conflict" }
         "412": { $ref: "#/components/responses/ConditionFailed" }
         "413": { $ref: "#/components/responses/TooLarge" }
         "415": { $ref: "#/components/responses/UnsupportedEncoding" }
@@ -184,7 +184,7 @@ paths:
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
         "408": { $ref: "#/components/responses/BodyTimedOut" }
-        "409": { $ref: "#/components/responses/ErasedId" }
+        "409": { $ref: "#/components/responses/Conflict" }
         "412": { $ref: "#/components/responses/ConditionFailed" }
         "413": { $ref: "#/components/responses/TooLarge" }
         "415": { $ref: "#/components/responses/UnsupportedEncoding" }
@@ -207,7 +207,7 @@ paths:
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
         "405": { $ref: "#/components/responses/MethodNotAllowed" }
-        "409": { $ref: "#/components/responses/ErasedId" }
+        "409": { $ref: "#/components/responses/Conflict" }
         "412": { $ref: "#/components/responses/ConditionFailed" }
         "500": { $ref: "#/components/responses/Failed" }
         "501": { $ref: "#/components/responses/NotImplemented" }
@@ -617,7 +617,7 @@ components:
               code: { enum: [BODY_TIMED_OUT] }
               definite: { const: true }
     Conflict:
-      description: The request contradicts the state of the stream, or the key holds no stream.
+      description: The request contradicts the state of the stream, the key holds no stream, or the Idempotency-Key is that of an erased record.
       headers:
         Stream-Next-Offset: { $ref: "#/components/headers/StreamNextOffsetOptional" }
         Stream-Closed: { $ref: "#/components/headers/StreamClosed" }
@@ -632,7 +632,15 @@ components:
             properties:
               code:
                 {
-                  enum: [STREAM_CONFLICT, STREAM_CLOSED, SEQUENCE_CONFLICT, TOO_MANY_PRODUCERS, NOT_A_STREAM],
+                  enum:
+                    [
+                      STREAM_CONFLICT,
+                      STREAM_CLOSED,
+                      SEQUENCE_CONFLICT,
+                      TOO_MANY_PRODUCERS,
+                      NOT_A_STREAM,
+                      DUPLICATE_RESOURCE,
+                    ],
                 }
               definite: { const: true }
     Gone:
@@ -644,14 +652,6 @@ components:
             properties:
               code: { enum: [OFFSET_GONE] }
               definite: { const: true }
-    ErasedId:
-      description: The Idempotency-Key is that of an erased record.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-            properties:
-              code: { enum: [DUPLICATE_RESOURCE] }
     ConditionFailed:
       description: The condition does not hold.
       content:

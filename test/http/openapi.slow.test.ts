@@ -250,6 +250,14 @@ describe('the OpenAPI file', () => {
       await call(204, 'DELETE orders/keys/k', sent({ 'if-match': '*', 'idempotency-key': `after ${write}` }))
     }
     await call(204, 'DELETE orders/keys/absent', sent({ 'if-none-match': '*' }))
+    await call(200, 'PUT orders/keys/erased', sent({ 'idempotency-key': 'once' }))
+    await client.topic('orders', { value: text() }).erase('erased')
+    for (const write of [
+      'POST orders/records?key=erased',
+      'PUT orders/keys/erased',
+      'DELETE orders/keys/erased',
+    ])
+      await call(409, write, sent({ 'idempotency-key': 'once' }))
     await call(200, 'PUT orders/keys/kept')
     await call(405, 'DELETE orders/keys/kept', {
       via: handlerWith({ topics: [client.topic('orders', { value: text() })] }),
