@@ -158,12 +158,14 @@ it('erase -> the key is gone at once, and --status names the broker that still h
   expect((await vltava('erase plain gone')).text).toContain('needs a key index')
 })
 
-it('a copy during a pending erasure -> fails instead of bringing the records back unnoticed', async () => {
+it('a key is erased during a copy -> the copy fails instead of bringing the records back unnoticed', async () => {
   for (const name of ['erased', 'early', 'late'])
     await vltava(`topic create ${name} --partitions 1 --key-index`)
   await vltava('produce erased -k ada secret')
+  const before = await vltava('consume erased --json --exit-at-end')
   await vltava('erase erased ada')
-  const { out } = await vltava('consume erased --json --exit-at-end')
+  const after = await vltava('consume erased --json --exit-at-end')
+  const out = `${before.out.trim()}\n${after.out}`
   const early = await vltava('produce early --input json --keep-ids', out)
   expect(early).toMatchObject({ code: 1, text: expect.stringContaining('Line 2 is the erasure') })
   expect(

@@ -137,6 +137,15 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     )
   }
 
+  /** The observers and standbys that are alive, but lack records below `endOffset`. They serve consumers although no commit waits for them. */
+  observersBehind(endOffset: Offset): readonly NodeId[] {
+    const { followerLiveness } = this.#options
+    return [...this.stateMachine.describeReplicas(), ...this.stateMachine.standbys.all]
+      .filter(({ isObserver, logEndOffset }) => isObserver && logEndOffset < endOffset)
+      .map(({ replicaId }) => replicaId)
+      .filter((replicaId) => followerLiveness.silentMs(replicaId) <= followerLiveness.silenceUntilDownMs)
+  }
+
   checkPosition({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | DivergingEpoch | null {
     return this.stateMachine.checkRead(fetchOffset, lastFetchedEpoch)
   }

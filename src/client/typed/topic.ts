@@ -366,7 +366,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   }
 
   /**
-   * Permanently erases all records that a key has so far. Reads by key stop returning them at once, and their bytes leave the
+   * Permanently erases all records that a key has so far. Reads stop returning them at once, and their bytes leave the
    * brokers within `log.cleaner.erase.max.lag.ms`, a day by default. It needs a key index, and the `delete` permission.
    * @returns the receipt of the marker that stays in the log, which is a tombstone with the key
    * @throws VltavaError KEY_INDEX_REQUIRED, TOPIC_AUTHORIZATION_FAILED,
