@@ -406,3 +406,6 @@ export const FAULT_TOLERANT_COUNT = 3
  * that of a local fsync.
  */
 export const DISTANT_BROKER_MIN_MS = 8
+
+/** The arrival marks of one log. They fit into a kilobyte of a fetch response, and still date a record to about 3% of the log's time span. */
+export const ARRIVAL_MARKS_MAX = 64

@@ -261,10 +261,16 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     return fetchOffset < bounds.logEndOffset ? null : { ...position, fetchOffset, isFirstFetchInEpoch: false }
   }
 
-  /** A follower also throttles itself, and cannot know that commits have begun to wait for it. */
-  toResponse(data: PartitionData, { role, replicaId }: FollowerPosition): PartitionResponse {
-    const response = toPartitionResponse(data)
-    const isOutsideIsr = role !== null && !role.stateMachine.isr.isr.includes(replicaId)
+  toResponse(data: PartitionData, position: FollowerPosition): PartitionResponse {
+    const { role, replicaId, fetchOffset, isFirstFetchInEpoch } = position
+    let response = toPartitionResponse(data)
+    if (role === null) return response
+    const isOutsideIsr = !role.stateMachine.isr.isr.includes(replicaId)
+    // A follower that is in sync got the marks below its fetch offset with their records.
+    const { marks } = role.log.arrivals
+    if (marks.length > 0 && (isOutsideIsr || isFirstFetchInEpoch || marks.at(-1)!.offset >= fetchOffset))
+      response = { ...response, arrivals: marks }
+    // A follower also throttles itself, and cannot know that commits have begun to wait for it.
     return isOutsideIsr && role.stateMachine.awaitsFollower(replicaId)
       ? { ...response, isAwaited: true }
       : response

@@ -497,6 +497,7 @@ export class ReplicaFetcher {
       if (matched === null) continue
       const { key, fetchState } = matched
       const { role } = fetchState
+      if (response.arrivals !== undefined) role.onLeaderArrivals(response.arrivals)
       if (response.isAwaited) this.#awaited.add(key)
       else if (this.#awaited.size > 0) this.#awaited.delete(key)
       const batches = start === end ? NO_BYTES : payload.subarray(start, end)

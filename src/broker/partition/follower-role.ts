@@ -4,6 +4,7 @@
 // FollowerLogChanges.
 
 import { AssertionError } from '../../base/assert.ts'
+import type { ArrivalMark } from '../../core/log/arrival-marks.ts'
 import type {
   FetchRequest,
   FetchResponse,
@@ -170,6 +171,10 @@ export class FollowerRole implements TopicPartition, WriteListener {
   /** Called after an fsync. Returns the offset to report to the leader, or null if it must not be reported yet. */
   flushed(flushedOffset: Offset): Offset | null {
     return this.stateMachine.flushed(Math.min(flushedOffset, this.stateMachine.logEndOffset))
+  }
+
+  onLeaderArrivals(marks: readonly ArrivalMark[]): void {
+    if (!this.replica.hasEnded) this.log.arrivals.copyFromLeader(marks)
   }
 
   onLeaderHighWatermark(update: { readonly leaderEpoch: LeaderEpoch; readonly highWatermark: Offset }): void {

@@ -248,7 +248,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   ): LeaderAppendResult {
     this.#requireEnoughReplicas(acks)
     const { cpu, clock } = this.#options.environment
-    if (usesLogAppendTime(this.#limits)) stampLogAppendTime(batches, Math.floor(clock.wallMs()), cpu)
+    const arrivalMs = Math.floor(clock.wallMs())
+    if (usesLogAppendTime(this.#limits)) stampLogAppendTime(batches, arrivalMs, cpu)
     // The mode tells the log what the response waits for: the write ('ack-on-write') or the fsync (the other two). With 'replicate-first',
     // followers can also fetch a batch while its write is in flight. A leader that is alone in the ISR does not use that mode. If
     // flush.messages were raised meanwhile, the commit would need no fsync, and would include a batch that is not written yet.
@@ -257,6 +258,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return this.log.appendAsLeader(batches, this.leaderEpoch, {
       isPipelined,
       transactionVersion,
+      arrivalMs,
       mode: awaitsFlush ? modeForAll : 'ack-on-write',
     })
   }

@@ -49,7 +49,7 @@ export function searchOvertakenError(): VltavaError {
 
 /**
  * Finds the record with the largest timestamp. It is a binary search over time, because the largest timestamp of a segment may belong to a
- * deleted or uncommitted record.
+ * deleted or uncommitted record, or to a transaction's marker.
  */
 export async function findMaxTimestamp(
   replica: Replica,
@@ -62,14 +62,13 @@ export async function findMaxTimestamp(
     ? await requireRemoteReads(replica).maxTimestamp(log, { ...search, endOffset })
     : -1
   let newest: TimestampAndOffset | null = null
-  for (let lowMs = Math.max(0, remoteMaxMs), highMs = Number.MAX_SAFE_INTEGER; lowMs <= highMs; ) {
-    const timestampMs = lowMs + Math.floor((highMs - lowMs) / 2)
+  for (let lowMs = 0, highMs = Number.MAX_SAFE_INTEGER; lowMs <= highMs; ) {
+    const isFirst = lowMs <= remoteMaxMs && remoteMaxMs <= highMs
+    const timestampMs = isFirst ? remoteMaxMs : lowMs + Math.floor((highMs - lowMs) / 2)
     const found = await findTimestamp(replica, { ...search, timestampMs })
     if (found === null) highMs = timestampMs - 1
     else lowMs = Math.max(timestampMs, found.timestampMs) + 1
     newest = found ?? newest
   }
-  // Retention has deleted the remote record with the largest timestamp.
-  if (newest === null && remoteMaxMs >= 0) throw new VltavaError('OFFSET_NOT_AVAILABLE')
   return newest
 }

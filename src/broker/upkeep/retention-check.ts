@@ -3,11 +3,15 @@
 // without a leader deletes nothing.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { PeriodicTask, TaskScope } from '../../base/async/task-scope.ts'
+import type { Clock } from '../../base/clock.ts'
 import {
   isExpired,
+  lacksAge,
   planRetention,
   type RetentionClockReading,
   type RetentionPlan,
+  type TimedRetentionLimits,
+  wallTimeAt,
 } from '../../core/log/retention-plan.ts'
 import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -16,6 +20,7 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ClockCheck } from './clock-check.ts'
+import { OverdueRecords } from './overdue-records.ts'
 
 /** What limits the retention of a topic with `retention.wait.for.queues`. A failed request means that nothing may be deleted. */
 export interface QueueRetentionLimit {
@@ -43,6 +48,7 @@ export interface RetentionCheckOptions {
 
 export class RetentionCheck {
   readonly #options: RetentionCheckOptions
+  readonly #overdueRecords = new OverdueRecords()
   #task: PeriodicTask | null = null
 
   constructor(options: RetentionCheckOptions) {
@@ -89,6 +95,11 @@ export class RetentionCheck {
         await partition.log.rollIfOld()
         if (this.#options.isHeld?.() !== true) await this.#applyRetention(partition, time)
       })
+      // This comes last, because it can fail on a full disk, where retention must still work.
+      await this.#runAndLogFailure(partition, run, async () => {
+        await markUndatedSegments(partition, time, this.#options.environment.clock)
+        await partition.log.saveArrivals()
+      })
     }
   }
 
@@ -99,18 +110,26 @@ export class RetentionCheck {
     if (leader === null || !cleanupDeletes || (retentionMs === null && retentionBytes === null)) return
     const { requestTieredRetention, queueRetention } = this.#options
     if (requestTieredRetention?.(partition)) return
+    const currentLimits = (): TimedRetentionLimits => ({
+      retentionMs,
+      retentionBytes,
+      time,
+      arrivals: log.arrivals.marks,
+    })
     const segments = await log.retentionStats.list({
       sizes: retentionBytes !== null,
-      needsNext: (segment) => isExpired(segment, { retentionMs, time }),
+      needsNext: (segment) => isExpired(segment, currentLimits()),
     })
     if (partition.leader !== leader) return
     const { deletableBelow } = leader
     const { logStartOffset } = log
-    const limits = { retentionMs, retentionBytes, time }
+    // Take the marks after the segments, which may have got old records in the meantime.
+    const limits = currentLimits()
     // The plan is a new log start offset. It stays at or below `deletableBelow`, which normally keeps open transactions in the log.
     const plan =
       planRetention({ segments, logStartOffset, deletableBelow }, limits) ??
-      (await planForFullFollower(leader))
+      (await planForFullFollower(leader)) ??
+      (await this.#overdueRecords.plan(leader, limits))
     if (plan === null) return
     const offset = settings.retentionWaitsForQueues
       ? await queueRetention().deletableBelow(leader, plan.logStartOffset)
@@ -136,6 +155,26 @@ export class RetentionCheck {
       this.#options.environment.log.warn('retention-failed', { topicId, partition: index, error })
     }
   }
+}
+
+/**
+ * Marks the end of a leader's log if a segment has no usable time, so that its age survives restarts and copies. It looks at the oldest
+ * segment, the active one, and the one with the last mark, which is where the last timestamp in the future went.
+ */
+async function markUndatedSegments(
+  partition: Partition,
+  time: RetentionClockReading,
+  clock: Clock,
+): Promise<void> {
+  const { log, leader } = partition
+  const { cleanupDeletes, retentionMs } = log.settings
+  if (leader === null || !cleanupDeletes || (retentionMs === null && log.remoteRange === null)) return
+  const timeAt = log.arrivals.marks.at(-1)?.offset
+  const segments = await log.retentionStats.list({ sizes: false, needsNext: () => false, timeAt })
+  const wallMs = wallTimeAt(time, clock.monotonicMs())
+  if (wallMs === null || partition.leader !== leader) return
+  if (segments.some((segment) => lacksAge(segment, log.arrivals.marks, wallMs)))
+    log.arrivals.markEnd(log, wallMs)
 }
 
 /**

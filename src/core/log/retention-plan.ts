@@ -1,6 +1,7 @@
 // Decides which segments retention deletes, by age and by size: whole segments only, oldest first, and only below the last
-// stable offset. Without a trusted timestamp, a segment's age counts from when this process first saw it.
+// stable offset. Without a trusted clock, a segment's age counts from when this process first saw it.
 import type { Offset } from '../../model/ids.ts'
+import { type ArrivalMark, earliestArrivalMs, isPlausibleTime, markAfter } from './arrival-marks.ts'
 
 export interface SegmentRetentionInfo {
   readonly baseOffset: Offset
@@ -23,6 +24,14 @@ export interface RetentionClockReading {
   readonly isTrusted: boolean
 }
 
+interface Arrivals {
+  readonly arrivals?: readonly ArrivalMark[]
+  /** The object store keeps the records, so those with an old timestamp need not stay for the retention after their arrival. */
+  readonly deletesOnlyCopies?: boolean
+}
+
+export type TimedRetentionLimits = RetentionLimits & Arrivals & { readonly time: RetentionClockReading }
+
 /**
  * Extrapolates the wall time to a later monotonic time, ignoring clock jumps since; null if the clock was not trusted. Rounded
  * down, because the state files store only integers.
@@ -41,31 +50,52 @@ export interface RetentionPlan {
   readonly sizeBytes: number
 }
 
-/** A record timestamp further ahead of the broker's clock than this is not trusted. */
-export const TIMESTAMP_AHEAD_MAX_MS = 60 * 60 * 1000
+/**
+ * The wall time from which the age of records counts: their newest timestamp or their arrival, whichever is later. If that is missing or in
+ * the future, the next arrival mark stands in for it. Returns null if there is none yet.
+ */
+export function agesFromMs(
+  { endOffset, maxTimestampMs }: { readonly endOffset: Offset; readonly maxTimestampMs: number },
+  { arrivals = [], deletesOnlyCopies = false }: Arrivals,
+  wallMs: number,
+): number | null {
+  const newestMs = Math.max(maxTimestampMs, deletesOnlyCopies ? -1 : earliestArrivalMs(arrivals, endOffset))
+  if (maxTimestampMs >= 0 && isPlausibleTime(newestMs, wallMs)) return newestMs
+  const mark = markAfter(arrivals, endOffset, wallMs)
+  if (mark === undefined) return null
+  return isPlausibleTime(maxTimestampMs, wallMs) ? Math.max(mark.timeMs, maxTimestampMs) : mark.timeMs
+}
+
+/** Whether a segment needs an arrival mark after it, without which each restart would begin its age anew. */
+export function lacksAge(
+  { baseOffset, endOffset, maxTimestampMs }: SegmentRetentionInfo,
+  arrivals: readonly ArrivalMark[],
+  wallMs: number,
+): boolean {
+  if (maxTimestampMs === null || baseOffset === endOffset) return false
+  return agesFromMs({ endOffset, maxTimestampMs }, { arrivals }, wallMs) === null
+}
 
 /**
- * Whether a segment's newest record is older than `retention.ms`. If that timestamp is missing or untrusted (a wrong broker or
- * producer clock), the age counts from `knownSinceMs`. So nothing is deleted too early, and a timestamp in the year 2100 does not
- * keep a segment forever.
+ * Whether all records of a segment are older than `retention.ms`. If the clock is not trusted, or nothing tells their time, the age counts
+ * from `knownSinceMs`, so that nothing is deleted too early.
  */
 export function isExpired(
   segment: SegmentRetentionInfo,
-  { retentionMs, time }: { readonly retentionMs: number | null; readonly time: RetentionClockReading },
+  limits: Omit<TimedRetentionLimits, 'retentionBytes'>,
 ): boolean {
+  const { retentionMs, time } = limits
   const { maxTimestampMs, baseOffset, endOffset } = segment
   if (retentionMs === null || maxTimestampMs === null || baseOffset === endOffset) return false
-  const isTimestampTrusted =
-    time.isTrusted && maxTimestampMs >= 0 && maxTimestampMs <= time.wallMs + TIMESTAMP_AHEAD_MAX_MS
-  const ageMs = isTimestampTrusted ? time.wallMs - maxTimestampMs : time.monotonicMs - segment.knownSinceMs
-  return ageMs > retentionMs
+  const fromMs = time.isTrusted ? agesFromMs({ endOffset, maxTimestampMs }, limits, time.wallMs) : null
+  return (fromMs === null ? time.monotonicMs - segment.knownSinceMs : time.wallMs - fromMs) > retentionMs
 }
 
 /** Why retention deletes the oldest segment or object of a log, which has `leftBytes` after it; null if it stays. */
 export function retentionCause(
   oldest: SegmentRetentionInfo,
   leftBytes: number,
-  limits: RetentionLimits & { readonly time: RetentionClockReading },
+  limits: TimedRetentionLimits,
 ): RetentionCause | null {
   if (isExpired(oldest, limits)) return 'retention.ms'
   return limits.retentionBytes !== null && leftBytes >= limits.retentionBytes ? 'retention.bytes' : null
@@ -82,7 +112,7 @@ export function planRetention(
     /** The last stable offset, unless that waits for the repair of corrupt records. */
     readonly deletableBelow: Offset
   },
-  limits: RetentionLimits & { readonly time: RetentionClockReading },
+  limits: TimedRetentionLimits,
 ): RetentionPlan | null {
   const { segments, deletableBelow, logStartOffset } = log
   let leftBytes = segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)

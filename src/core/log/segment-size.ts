@@ -1,4 +1,4 @@
-// Chooses the size at which a log rolls to a new segment, which can be less than `segment.bytes`.
+// Chooses the size and the age at which a log rolls to a new segment, which can be less than `segment.bytes` and `segment.ms`.
 // Retention frees only whole segments, and retention by size never deletes the newest one. With segments of 1 GiB, a log could fill a small
 // disk and stay there, far above its size limit (JOB-04). So a log that depends on retention to free space gets segments in proportion to
 // its disk.
@@ -12,6 +12,10 @@ const SEGMENTS_PER_DISK = 1_024
 const SEGMENTS_PER_RETENTION = 16
 /** A segment is not reduced below this size, because each roll costs several fsyncs. */
 const ROLL_MIN_BYTES = 256 * 1024
+/** The first record of a segment outlives `retention.ms` by the time that the segment spans, which is that retention divided by this. */
+const SPANS_PER_RETENTION = 10
+/** A tiny retention must not make a segment of each batch. */
+const SPAN_MIN_MS = 60_000
 
 interface SegmentSizeSettings {
   readonly segmentBytes: number
@@ -34,4 +38,18 @@ export function segmentRollBytes(settings: SegmentSizeSettings, diskBytes: numbe
     segmentBytes,
     Math.max(ROLL_MIN_BYTES, diskBytes / SEGMENTS_PER_DISK, retainedBytes / SEGMENTS_PER_RETENTION),
   )
+}
+
+/** The longest time that a segment should span under this retention. */
+export function segmentSpanMs(retentionMs: number): number {
+  return Math.max(SPAN_MIN_MS, retentionMs / SPANS_PER_RETENTION)
+}
+
+/** Returns the age at which the active segment rolls. It is not reduced for a queue, whose backlog would have ever more segments. */
+export function segmentRollMs(
+  settings: SegmentSizeSettings & { readonly segmentMs: number; readonly retentionMs: number | null },
+): number {
+  const { segmentMs, cleanupDeletes, retentionMs, retentionWaitsForQueues } = settings
+  if (!cleanupDeletes || retentionMs === null || retentionWaitsForQueues) return segmentMs
+  return Math.min(segmentMs, segmentSpanMs(retentionMs))
 }

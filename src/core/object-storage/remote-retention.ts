@@ -6,8 +6,8 @@ import type { RemoteRange } from '../../model/object-storage/remote-log.ts'
 import {
   type RetentionCause,
   type RetentionClockReading,
-  type RetentionLimits,
   retentionCause,
+  type TimedRetentionLimits,
   wallTimeAt,
 } from '../log/retention-plan.ts'
 import type { ManifestEntry } from './manifest.ts'
@@ -46,7 +46,7 @@ export function updateKnownObjects(
 export function objectRetentionCause(
   object: ManifestEntry,
   log: { readonly leftBytes: number; readonly known: KnownObjects },
-  limits: RetentionLimits & { readonly time: RetentionClockReading },
+  limits: TimedRetentionLimits,
 ): RetentionCause | null {
   const { isTrusted, wallMs, monotonicMs } = limits.time
   // If the timestamps of its records cannot be trusted, the object's age counts from `knownSinceMs`. That is the earlier of two times: when

@@ -19,7 +19,11 @@ import {
   partitionIndexSchema,
   topicIdSchema,
 } from '../../model/id-schemas.ts'
-import { FETCH_RESPONSE_MAX_BYTES, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import {
+  ARRIVAL_MARKS_MAX,
+  FETCH_RESPONSE_MAX_BYTES,
+  PARTITIONS_PER_REQUEST_MAX,
+} from '../../model/limits.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 import {
@@ -102,6 +106,13 @@ export const replicaFetch = defineApi({
         ...continuesAtField,
         /** The follower is outside the ISR, but about to join, so commits wait for it. It must not throttle its next fetch. */
         isAwaited: optional(boolean()),
+        /** The leader's log ended at each offset at that time. Sent if the follower may lack one. It stores them before it appends. */
+        arrivals: optional(
+          list(
+            struct({ offset: offsetSchema, timeMs: integer(0, Number.MAX_SAFE_INTEGER) }),
+            ARRIVAL_MARKS_MAX,
+          ),
+        ),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

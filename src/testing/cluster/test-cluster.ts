@@ -294,7 +294,7 @@ export class TestCluster {
    * Concurrent calls run one after another.
    * @param duration milliseconds, or a duration such as `'1h'`; at most `'3650d'`
    * @throws VltavaError INVALID_ARGUMENT for an invalid argument, after 2,000 due times, or if only a minority of the nodes runs;
-   * INVALID_TIMESTAMP if retention would delete records too early; REQUEST_TIMED_OUT if the cluster stays busy; CLOSED after
+   * REQUEST_TIMED_OUT if the cluster stays busy; CLOSED after
    * `stop`. The time may then have moved part of the way.
    * @example
    * ```ts

@@ -8,7 +8,7 @@ import { warnOnConsole } from '../../io/platform/web/web-console.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ClusterSurvey } from './cluster-survey.ts'
 import { IdleWait, type IdleWaitOptions, nextDueInMs } from './idle-wait.ts'
-import { LogAges } from './log-ages.ts'
+import { nextCompactionAtMs } from './log-ages.ts'
 import { finishShortBacklogs } from './rate-wait.ts'
 import {
   ADVANCE_TIME_OPTIONS,
@@ -32,12 +32,10 @@ export type TimeAdvancerOptions = Pick<IdleWaitOptions, 'time' | 'brokers' | 'ti
 
 export class TimeAdvancer {
   readonly #options: TimeAdvancerOptions
-  readonly #logAges: LogAges
   #lastAdvance: Promise<void> = Promise.resolve()
 
   constructor(options: TimeAdvancerOptions) {
     this.#options = options
-    this.#logAges = new LogAges(options.time)
   }
 
   async advance(duration: Duration, options: AdvanceTimeOptions): Promise<void> {
@@ -69,7 +67,6 @@ export class TimeAdvancer {
   async #advance(ms: number, idle: IdleWait, isJump: boolean): Promise<void> {
     const { time } = this.#options
     await idle.wait()
-    this.#logAges.checkTimestamps(this.#survey(), ms)
     let cleanedAtMs = await this.#cleanUp(idle)
     for (let leftMs = ms, steps = 0; leftMs > 0; steps++) {
       if (steps === STEPS_MAX)
@@ -78,13 +75,12 @@ export class TimeAdvancer {
           `advanceTime: stopped at ${STEPS_MAX} due times, with ${leftMs} ms left. A job may be retrying or rescheduling itself without end. Advance by less, or pass { jump: true }.`,
         )
       const dueInMs = nextDueInMs(await idle.wait())
-      const compactionInMs = this.#logAges.nextCompactionAtMs(this.#survey(), cleanedAtMs) - time.wallMs()
+      const compactionInMs = nextCompactionAtMs(this.#survey(), cleanedAtMs) - time.wallMs()
       const stepMs = isJump ? leftMs : Math.max(0, Math.ceil(Math.min(leftMs, dueInMs, compactionInMs)))
       time.skip(stepMs)
       leftMs -= stepMs
       if (leftMs === 0 || stepMs >= compactionInMs) cleanedAtMs = await this.#cleanUp(idle)
     }
-    this.#logAges.onAdvanced(this.#survey())
   }
 
   /** Runs retention and compaction now, and resolves with the wall time up to which they have been applied. */

@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import { TIMESTAMP_AHEAD_MAX_MS } from '../../../src/core/log/arrival-marks.ts'
 import {
   isExpired,
   planRetention,
   type RetentionClockReading,
   type RetentionLimits,
   type SegmentRetentionInfo,
-  TIMESTAMP_AHEAD_MAX_MS,
   wallTimeAt,
 } from '../../../src/core/log/retention-plan.ts'
 

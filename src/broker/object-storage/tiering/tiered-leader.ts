@@ -17,6 +17,7 @@ import type { Offset } from '../../../model/ids.ts'
 import { RETENTION_OBJECTS_MAX } from '../../../model/object-storage/upload-limits.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import type { Partition } from '../../partition/partition.ts'
+import { OverdueRecords } from '../../upkeep/overdue-records.ts'
 import type { QueueRetentionLimit } from '../../upkeep/retention-check.ts'
 import { RemoteLogRepair } from './remote-log-repair.ts'
 import { type RemoteLogServices, RemoteLogWriter } from './remote-log-writer.ts'
@@ -62,6 +63,7 @@ export class TieredLeader {
   readonly #backlog: UploadBacklog
   /** Since when this leader has known the objects to exist, by the monotonic clock. Retention takes that into account. */
   #knownObjects: KnownObjects | null = null
+  readonly #overdueRecords = new OverdueRecords()
   #isRetentionDue = false
   #checkedAtMs = Number.NEGATIVE_INFINITY
   #step: Promise<void> | null = null
@@ -213,11 +215,9 @@ export class TieredLeader {
     const known = updateKnownObjects(this.#knownObjects, range, environment.clock.monotonicMs())
     this.#knownObjects = known
     const dataObjects = range.manifest === null ? [] : reader.dataObjects(this.#writer.objects, range)
-    const plan = await planTieredRetention(
-      this.role,
-      { range, dataObjects, known },
-      { retentionMs, retentionBytes, time },
-    )
+    const limits = { retentionMs, retentionBytes, time }
+    const wholeParts = await planTieredRetention(this.role, { range, dataObjects, known }, limits)
+    const plan = wholeParts ?? (await this.#overdueRecords.plan(this.role, limits))
     if (plan === null) return
     const offset = retentionWaitsForQueues
       ? await queueRetention.deletableBelow(this.role, plan.logStartOffset)
@@ -237,7 +237,7 @@ export class TieredLeader {
     await this.#writer.advanceStart(offset)
     const deleted = isHeld ? { logStartOffset: offset, cause: plan.cause } : plan
     environment.log.info('log-retention', { topicId, partition, ...deleted })
-    this.#isRetentionDue ||= !isHeld && plan.objects === RETENTION_OBJECTS_MAX
+    this.#isRetentionDue ||= !isHeld && wholeParts?.objects === RETENTION_OBJECTS_MAX
   }
 
   #report(

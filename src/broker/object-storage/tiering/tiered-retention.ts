@@ -8,6 +8,7 @@ import {
   type RetentionClockReading,
   type RetentionLimits,
   type SegmentRetentionInfo,
+  type TimedRetentionLimits,
 } from '../../../core/log/retention-plan.ts'
 import type { ManifestEntry } from '../../../core/object-storage/manifest.ts'
 import { type KnownObjects, objectRetentionCause } from '../../../core/object-storage/remote-retention.ts'
@@ -47,6 +48,7 @@ export async function planTieredRetention(
   limits: TimedLimits,
 ): Promise<TieredRetentionPlan | null> {
   const { log } = role
+  const withArrivals = (): TimedRetentionLimits => ({ ...limits, arrivals: log.arrivals.marks })
   let leftBytes = range.sizeBytes
   if (limits.retentionBytes !== null)
     leftBytes += await log.retentionStats.bytesFrom(range.endOffset, { isExact: true })
@@ -54,13 +56,17 @@ export async function planTieredRetention(
   let objects = 0
   for await (const object of dataObjects) {
     leftBytes -= object.sizeBytes
-    const cause = objectRetentionCause(object, { leftBytes, known }, limits)
+    const cause = objectRetentionCause(object, { leftBytes, known }, withArrivals())
     if (cause === null || objects === RETENTION_OBJECTS_MAX) return plan
     plan = { logStartOffset: object.endOffset, cause, objects: ++objects }
   }
-  const segments = await segmentsAfter(log, range.endOffset, limits)
+  const segments = await segmentsAfter(log, range.endOffset, withArrivals())
   const { deletableBelow } = role
-  const local = planRetention({ segments, logStartOffset: log.logStartOffset, deletableBelow }, limits)
+  // Take the marks anew, because the segments may have got old records in the meantime.
+  const local = planRetention(
+    { segments, logStartOffset: log.logStartOffset, deletableBelow },
+    withArrivals(),
+  )
   return local === null ? plan : { logStartOffset: local.logStartOffset, cause: local.cause, objects }
 }
 
@@ -68,7 +74,11 @@ export async function planTieredRetention(
  * The offset below which `local.retention.*` lets a replica delete its segments; null if all stay. It never passes `localDeletableBelow`,
  * up to which the objects can stand in for the local records.
  */
-export async function planLocalRetention(partition: Partition, limits: TimedLimits): Promise<Offset | null> {
+export async function planLocalRetention(
+  partition: Partition,
+  localLimits: TimedLimits,
+): Promise<Offset | null> {
+  const limits = { ...localLimits, arrivals: partition.log.arrivals.marks, deletesOnlyCopies: true }
   const segments = await segmentsAfter(partition.log, 0, limits)
   const { log, remote } = partition
   const deletableBelow = remote?.localDeletableBelow ?? 0
@@ -90,7 +100,7 @@ export async function endOfFirstSegments(log: PartitionLog, sizeBytes: number): 
 async function segmentsAfter(
   log: PartitionLog,
   offset: Offset,
-  limits: TimedLimits,
+  limits: TimedRetentionLimits,
 ): Promise<SegmentRetentionInfo[]> {
   const segments = await log.retentionStats.list({
     sizes: limits.retentionBytes !== null,

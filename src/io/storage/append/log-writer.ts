@@ -10,6 +10,7 @@ import { AssertionError, assert } from '../../../base/assert.ts'
 import { concatBytes } from '../../../base/bytes.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { isError } from '../../../base/type-checks.ts'
+import { segmentRollMs } from '../../../core/log/segment-size.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../../model/ids.ts'
 import type { DiskSpaceLimit, ReserveUser } from '../files/disk-space-monitor.ts'
@@ -19,6 +20,7 @@ import type { Journal } from '../journal/journal.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import type { TailCache } from '../segment/tail-cache.ts'
 import { type Append, type AppendMode, AppendQueue, type CoalescedAppends } from './append-queue.ts'
+import type { ArrivalsFile } from './arrivals-file.ts'
 import { hasOnlyMarkers } from './batch-checks.ts'
 import type { Flusher } from './flusher.ts'
 import { JournalAppender } from './journal-appender.ts'
@@ -41,6 +43,7 @@ export interface LogComponents {
 }
 
 interface LogWriterOptions extends LogComponents {
+  readonly arrivals: ArrivalsFile
   readonly journal: Journal | null
   /** The partition key in UTF-8. */
   readonly encodedKey: Uint8Array
@@ -157,7 +160,7 @@ export class LogWriter {
 
   /**
    * Appends at `endOffsetWithQueued`, and resolves once that is written. If it fails, so do all appends behind it. The append must queue if
-   * earlier work is queued, or if a leader epoch, the transactions flag or a new segment must be written first.
+   * earlier work is queued, or if a leader epoch, an arrival mark, the transactions flag or a new segment must be written first.
    * @param mode what the caller waits for. With `replicate-first`, a journaled batch may be readable before it is written.
    */
   append(append: Append, mode: AppendMode): Promise<void> {
@@ -172,6 +175,7 @@ export class LogWriter {
       (this.#isDraining && !(this.#isTaskConcurrent && this.#queue.isEmpty)) ||
       newEpochs.length > 0 ||
       !this.#options.epochs.isSaved ||
+      !this.#options.arrivals.isSaved ||
       this.#options.transactionsFlag.mustSetBefore(bytes) ||
       this.#roller.mustRollBefore(bytes.length, endOffset, this.#settings)
     if (!mustQueue && this.journalAppender.accepts(bytes.length, isAckedOnWrite)) {
@@ -238,13 +242,14 @@ export class LogWriter {
   }
 
   /**
-   * Rolls the active segment if it is older than `segment.ms`, or overdue for compaction. Appends check only the former, so that a
+   * Rolls the active segment if it is older than `segmentRollMs`, or overdue for compaction. Appends check only the former, so that a
    * tiny `max.compaction.lag.ms` does not create a segment per batch. Call inside `runBetweenWrites`.
    */
   async rollIfOld(): Promise<void> {
     await this.#roller.loadActiveSegmentAge()
-    const { segmentMs, cleanupCompacts, maxCompactionLagMs } = this.#settings
-    const maxAgeMs = cleanupCompacts ? Math.min(segmentMs, maxCompactionLagMs ?? segmentMs) : segmentMs
+    const { cleanupCompacts, maxCompactionLagMs } = this.#settings
+    const rollMs = segmentRollMs(this.#settings)
+    const maxAgeMs = cleanupCompacts ? Math.min(rollMs, maxCompactionLagMs ?? rollMs) : rollMs
     if (this.#roller.isOlderThan(maxAgeMs)) await this.roll()
   }
 
@@ -280,13 +285,15 @@ export class LogWriter {
 
   /** New leader epochs are made durable before their batches are written (KIP-101). */
   async #writeCoalescedAppends(group: CoalescedAppends): Promise<void> {
-    const { failure, epochs, diskSpace, localLog, transactionsFlag } = this.#options
+    const { failure, epochs, arrivals, diskSpace, localLog, transactionsFlag } = this.#options
     const { appends, sizeBytes, baseOffset, endOffset } = group
     try {
       failure.throwIfFailed()
       if (appends.some(({ bytes }) => transactionsFlag.mustSetBefore(bytes))) await transactionsFlag.set()
       for (const { newEpochs } of appends) if (newEpochs.length > 0) await epochs.assign(newEpochs)
       if (!epochs.isSaved) await epochs.save()
+      // A transaction's marker needs no arrival mark, and must not fail because a full disk has no room for one.
+      if (!arrivals.isSaved && !appends.every(({ bytes }) => hasOnlyMarkers(bytes))) await arrivals.save()
       if (this.#roller.mustRollBefore(sizeBytes, endOffset, this.#settings))
         await this.#roller.roll(baseOffset)
       if (!failure.hasFailed && this.journalAppender.accepts(sizeBytes, group.isAckedOnWrite)) {

@@ -1,6 +1,6 @@
 // Finds offsets by timestamp, for ListOffsets. Skipped batches are verified too, because a corrupt timestamp could hide the match.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { baseOffsetOf, baseTimestampOf } from '../../../formats/record/batch-format.ts'
+import { baseOffsetOf, baseTimestampOf, isControl } from '../../../formats/record/batch-format.ts'
 import { decompressStoredBatch } from '../../../formats/record/batch-validation.ts'
 import { RecordCursor } from '../../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -126,7 +126,7 @@ async function scanFrom(
       if (!hasValidCrc(batch, cpu)) return { corruption: WRONG_CHECKSUM }
       if (batch.nextOffset > endOffset) return 'stop'
       if (batch.maxTimestampMs < timestampMs || batch.nextOffset <= startOffset) return undefined
-      // The matching records of this batch may all be below the log start offset.
+      // The matching records of this batch may all be below the log start offset, or removed by compaction.
       found = firstMatchingRecord(batch.bytes.subarray(batch.at, batch.at + batch.sizeBytes), search, cpu)
       return found === null ? undefined : 'stop'
     },
@@ -135,11 +135,13 @@ async function scanFrom(
   return { found, end, corruption: end.position < endPosition ? corruption : 'the file ends' }
 }
 
+/** A transaction's marker is no record. It has the time of the commit, which says nothing about the records after it. */
 export function firstMatchingRecord(
   bytes: Uint8Array,
   search: BoundedTimestampSearch,
   cpu: ChecksumsAndCodecs,
 ): TimestampAndOffset | null {
+  if (isControl(bytes, 0)) return null
   const decompressed = decompressStoredBatch(bytes, cpu)
   if (!(decompressed instanceof VltavaError)) {
     const cursor = new RecordCursor(bytes, decompressed)
@@ -148,7 +150,7 @@ export function firstMatchingRecord(
         return { offset: cursor.offset, timestampMs: cursor.timestampMs }
       }
     }
-    if (baseOffsetOf(bytes, 0) < search.startOffset) return null
+    return null
   }
   const offset = Math.max(baseOffsetOf(bytes, 0), search.startOffset)
   return { offset, timestampMs: baseTimestampOf(bytes, 0) }

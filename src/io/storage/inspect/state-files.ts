@@ -1,6 +1,7 @@
 // Reads and validates the JSON state files of data directories and logs, for `log dump` and `log verify`.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Offset } from '../../../model/ids.ts'
+import { ARRIVALS_FILE, ARRIVALS_VERSION, decodeArrivals } from '../append/arrivals-file.ts'
 import { decodeEpochs } from '../append/leader-epochs-file.ts'
 import { decodeProducers, PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
 import { DIRECTORY_FORMAT_VERSION } from '../directory/meta-file.ts'
@@ -121,6 +122,16 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       isVital: false,
       adviceIfCorrupt: 'The epochs are found again in the batches at the next start; nothing to do.',
       isValid: (data) => decodeEpochs(data) !== null,
+    },
+  ],
+  [
+    ARRIVALS_FILE,
+    {
+      format: ARRIVALS_FILE,
+      version: ARRIVALS_VERSION,
+      isVital: false,
+      adviceIfCorrupt: 'Retention counts the age of all records from the next start; nothing to do.',
+      isValid: (data) => decodeArrivals(data) !== null,
     },
   ],
   [

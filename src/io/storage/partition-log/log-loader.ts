@@ -8,6 +8,7 @@ import type { Log } from '../../../base/log.ts'
 import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'
 import { wholeLogStart } from '../../../core/log/remote-part.ts'
 import type { Offset } from '../../../model/ids.ts'
+import { ARRIVALS_FILE, ARRIVALS_VERSION, ArrivalsFile } from '../append/arrivals-file.ts'
 import { decodeEpochs, encodeEpochs, LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import { LogProducers } from '../append/log-producers.ts'
 import { PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
@@ -140,6 +141,7 @@ class LogLoader {
       const loaded = {
         localLog,
         epochs,
+        arrivals: await this.#readArrivals(names),
         producers,
         compactionState,
         startOffset,
@@ -227,6 +229,13 @@ class LogLoader {
     return names.includes(COMPACTION_FILE)
       ? CompactionState.load(file, this.#log)
       : CompactionState.neverCompacted(file)
+  }
+
+  async #readArrivals(names: readonly string[]): Promise<ArrivalsFile> {
+    const file = this.#atomicFile(ARRIVALS_FILE, ARRIVALS_VERSION)
+    return names.includes(ARRIVALS_FILE)
+      ? ArrivalsFile.load(file, this.#log, this.#environment.clock.wallMs())
+      : new ArrivalsFile(file)
   }
 
   #createLocalLog(names: readonly string[]): LocalLog {

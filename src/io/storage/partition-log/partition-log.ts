@@ -28,6 +28,7 @@ import {
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import type { TransactionVersion } from '../../../model/transactions/transaction.ts'
 import type { Append, AppendMode, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
+import type { ArrivalsFile } from '../append/arrivals-file.ts'
 import { assignOffsetsAndEpoch, checkContiguous } from '../append/batch-checks.ts'
 import { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
@@ -84,11 +85,14 @@ interface LeaderAppendOptions {
   /** Selects the rules for a marker's epoch and for the first sequence of a transaction. Default 1. */
   readonly transactionVersion?: TransactionVersion | undefined
   readonly mode?: AppendMode
+  /** The leader's wall time. Retention counts from it if the timestamps are far from it. */
+  readonly arrivalMs?: number
 }
 
 interface LoadedLog {
   readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
+  readonly arrivals: ArrivalsFile
   readonly producers: LogProducers
   readonly compactionState: CompactionState
   readonly startOffset: Offset
@@ -107,6 +111,7 @@ export class PartitionLog {
   readonly transactions: LogTransactions
   readonly compaction: LogCompaction
   readonly retentionStats: SegmentRetentionStats
+  readonly arrivals: ArrivalsFile
   /** Tracks the corrupt ranges of this log, and whether its last records may be lost. */
   readonly health: LogCorruptionTracker
   readonly repair: LogRepair
@@ -136,11 +141,11 @@ export class PartitionLog {
     const { failure, clock, tailCacheBudget } = environment
     const { topicId, partition, observer = {}, journal = null } = options
     const { localLog, epochs, producers, compactionState, startOffset, recoveryTruncation } = loaded
-    const { localLog: segments, corruption: corruptionAtStartup } = loaded
+    const { localLog: segments, corruption: corruptionAtStartup, arrivals } = loaded
     const derived = producers.snapshotManager
     const tailCache = new TailCache(tailCacheBudget)
     const flusher = new Flusher({ localLog, journal, failure, clock, observer })
-    const writerComponents = { localLog, epochs, derived, tailCache, flusher, failure, producers }
+    const writerComponents = { localLog, epochs, derived, tailCache, flusher, failure, producers, arrivals }
     const writer = createWriter(environment, options, writerComponents)
     const { logStart: checkpoint, remoteRange = null } = options
     const trimmerOptions = { localLog, epochs, derived, writer, checkpoint, startOffset, remoteRange }
@@ -181,6 +186,7 @@ export class PartitionLog {
     this.producers = producers
     this.compaction = new LogCompaction(components)
     this.retentionStats = new SegmentRetentionStats(localLog, clock)
+    this.arrivals = arrivals
     this.health = corruptionTracker
     this.repair = new LogRepair(components)
     this.files = components
@@ -310,7 +316,7 @@ export class PartitionLog {
   appendAsLeader(
     batches: Uint8Array,
     leaderEpoch: LeaderEpoch,
-    { isPipelined = false, mode = 'ack-on-write', transactionVersion }: LeaderAppendOptions = {},
+    { isPipelined = false, mode = 'ack-on-write', transactionVersion, arrivalMs }: LeaderAppendOptions = {},
   ): LeaderAppendResult {
     const original = this.producers.state.check(batches, isPipelined, transactionVersion)
     if (original !== null) return this.#duplicateResult(original)
@@ -318,6 +324,7 @@ export class PartitionLog {
     const { endOffsetWithQueued, latestEpochWithQueued } = this.#writer
     if (!(leaderEpoch >= latestEpochWithQueued && leaderEpoch >= 0))
       throw new AssertionError(`leader epoch ${leaderEpoch} after ${latestEpochWithQueued}`)
+    if (arrivalMs !== undefined) this.arrivals.beforeLeaderAppend(this, batches, arrivalMs)
     const endOffset = assignOffsetsAndEpoch(batches, { baseOffset: endOffsetWithQueued, leaderEpoch })
     const newEpochs =
       leaderEpoch > latestEpochWithQueued ? [{ epoch: leaderEpoch, startOffset: endOffsetWithQueued }] : []
@@ -461,6 +468,11 @@ export class PartitionLog {
     return this.#runBetweenWrites(() => this.#writer.rollIfOld())
   }
 
+  /** Stores the arrival marks that no append has stored. */
+  async saveArrivals(): Promise<void> {
+    if (!this.arrivals.isSaved) await this.#runBetweenWrites(() => this.arrivals.save())
+  }
+
   /** Rolls the active segment if it has the offset, so that compaction can reach it. */
   sealOffset(offset: Offset): Promise<void> {
     return this.#runBetweenWrites(async () => {
@@ -504,6 +516,8 @@ export class PartitionLog {
         if (options.flush) {
           await this.#flushBeforeClose()
           await this.#localLog.writeIndexes()
+          // A full disk must not fail the stop. The leader sends or makes these marks again.
+          await this.arrivals.save().catch(() => {})
         }
       } finally {
         await this.#localLog.discardWriteBuffer()
@@ -589,10 +603,11 @@ export class PartitionLog {
 function createWriter(
   { clock, cpu }: LogEnvironment,
   options: PartitionLogOptions,
-  components: LogComponents & { readonly producers: LogProducers },
+  components: LogComponents & { readonly producers: LogProducers; readonly arrivals: ArrivalsFile },
 ): LogWriter {
-  const { localLog, epochs, derived, tailCache, flusher, failure, producers } = components
+  const { localLog, epochs, derived, tailCache, flusher, failure, producers, arrivals } = components
   return new LogWriter({
+    arrivals,
     localLog,
     epochs,
     derived,

@@ -49,16 +49,19 @@ export class SegmentRetentionStats {
   /**
    * Lists the segments in offset order.
    * @param options `sizes`: whether sizes are needed. `needsNext`: whether the timestamp of the segment after this one is needed
-   * too; once it returns false, later timestamps may be null.
+   * too; once it returns false, later timestamps may be null, except that of the segment with the offset `timeAt`.
    */
   async list(options: {
     readonly sizes: boolean
     readonly needsNext: (segment: SegmentRetentionInfo) => boolean
+    readonly timeAt?: Offset | undefined
   }): Promise<SegmentRetentionInfo[]> {
     const listed: SegmentRetentionInfo[] = []
+    const chosen = options.timeAt === undefined ? undefined : this.#segments.floor(options.timeAt)
     let wantsTime = true
     for (const segment of [...this.#segments.all]) {
-      const info = await this.#loadRetentionInfo(segment, { size: options.sizes, time: wantsTime })
+      const time = wantsTime || segment === chosen
+      const info = await this.#loadRetentionInfo(segment, { size: options.sizes, time })
       listed.push(info)
       wantsTime &&= options.needsNext(info)
     }

@@ -186,12 +186,45 @@ function readReplicaFetchResponsePartitionsItemDiverging(reader: MsgpackReader):
   return value
 }
 
+type ReplicaFetchResponsePartitionsItemArrivalsItem = NonNullable<ReplicaFetchResponsePartitionsItemArrivals[number]>
+function writeReplicaFetchResponsePartitionsItemArrivalsItem(writer: MsgpackWriter, value: ReplicaFetchResponsePartitionsItemArrivalsItem): void {
+  writer.arrayLength(2)
+  writer.integer(value.offset)
+  writer.integer(value.timeMs)
+}
+function readReplicaFetchResponsePartitionsItemArrivalsItem(reader: MsgpackReader): ReplicaFetchResponsePartitionsItemArrivalsItem {
+  const length = reader.arrayLength(2, Infinity)
+  const value: ReplicaFetchResponsePartitionsItemArrivalsItem = {
+    offset: reader.integer(0, 9007199254740991),
+    timeMs: reader.integer(0, 9007199254740991),
+  }
+  if (length > 2) reader.skip(length - 2)
+  return value
+}
+
+type ReplicaFetchResponsePartitionsItemArrivals = NonNullable<ReplicaFetchResponsePartitionsItem['arrivals']>
+function writeReplicaFetchResponsePartitionsItemArrivals(writer: MsgpackWriter, value: ReplicaFetchResponsePartitionsItemArrivals): void {
+  writer.arrayLength(value.length)
+  for (let i = 0; i < value.length; i++) {
+    const item = value[i] as ReplicaFetchResponsePartitionsItemArrivals[number]
+    writeReplicaFetchResponsePartitionsItemArrivalsItem(writer, item)
+  }
+}
+function readReplicaFetchResponsePartitionsItemArrivals(reader: MsgpackReader): ReplicaFetchResponsePartitionsItemArrivals {
+  const length = reader.arrayLength(0, 64)
+  if (length === 0) return []
+  const items: ReplicaFetchResponsePartitionsItemArrivals[number][] = [readReplicaFetchResponsePartitionsItemArrivalsItem(reader)]
+  while (items.length < length) items.push(readReplicaFetchResponsePartitionsItemArrivalsItem(reader))
+  return items
+}
+
 type ReplicaFetchResponsePartitionsItem = NonNullable<ReplicaFetchResponsePartitions[number]>
 function writeReplicaFetchResponsePartitionsItem(writer: MsgpackWriter, value: ReplicaFetchResponsePartitionsItem): void {
   let length = 6
   if (value.removedBelow !== 0) length = 7
   if (value.continuesAt !== undefined) length = 8
   if (value.isAwaited !== undefined) length = 9
+  if (value.arrivals !== undefined) length = 10
   writer.arrayLength(length)
   if (value.error === null) writer.nil()
   else writeReplicaFetchResponsePartitionsItemError(writer, value.error)
@@ -209,6 +242,9 @@ function writeReplicaFetchResponsePartitionsItem(writer: MsgpackWriter, value: R
   if (length === 8) return
   if (value.isAwaited === undefined) writer.nil()
   else writer.boolean(value.isAwaited)
+  if (length === 9) return
+  if (value.arrivals === undefined) writer.nil()
+  else writeReplicaFetchResponsePartitionsItemArrivals(writer, value.arrivals)
 }
 function readReplicaFetchResponsePartitionsItem(reader: MsgpackReader): ReplicaFetchResponsePartitionsItem {
   const length = reader.arrayLength(6, Infinity)
@@ -222,8 +258,9 @@ function readReplicaFetchResponsePartitionsItem(reader: MsgpackReader): ReplicaF
     removedBelow: length <= 6 ? 0 : reader.integer(0, 9007199254740991),
     continuesAt: length <= 7 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
     isAwaited: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
+    arrivals: length <= 9 ? undefined : reader.takeNil() ? undefined : readReplicaFetchResponsePartitionsItemArrivals(reader),
   }
-  if (length > 9) reader.skip(length - 9)
+  if (length > 10) reader.skip(length - 10)
   return value
 }
 
