@@ -261,15 +261,12 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     return fetchOffset < bounds.logEndOffset ? null : { ...position, fetchOffset, isFirstFetchInEpoch: false }
   }
 
-  toResponse(data: PartitionData, position: FollowerPosition): PartitionResponse {
-    const { role, replicaId, fetchOffset, isFirstFetchInEpoch } = position
+  toResponse(data: PartitionData, { role, replicaId }: FollowerPosition): PartitionResponse {
     let response = toPartitionResponse(data)
     if (role === null) return response
     const isOutsideIsr = !role.stateMachine.isr.isr.includes(replicaId)
-    // A follower that is in sync got the marks below its fetch offset with their records.
     const { marks } = role.log.arrivals
-    if (marks.length > 0 && (isOutsideIsr || isFirstFetchInEpoch || marks.at(-1)!.offset >= fetchOffset))
-      response = { ...response, arrivals: marks }
+    if (marks.length > 0 && (isOutsideIsr || data.needsArrivals)) response = { ...response, arrivals: marks }
     // A follower also throttles itself, and cannot know that commits have begun to wait for it.
     return isOutsideIsr && role.stateMachine.awaitsFollower(replicaId)
       ? { ...response, isAwaited: true }
@@ -343,7 +340,11 @@ function readResult(position: FollowerPosition, role: LeaderRole, read: ReadResu
   // Respond at once if the follower must advance its log start offset, because DeleteRecords waits for that.
   const mustDelete = position.request.logStartOffset < read.bounds.logStartOffset
   const { compactedBelow, removedBelow } = role.log.compaction
-  const data = dataResult(read, compactedBelow, mustDelete || position.isFirstFetchInEpoch)
+  let data = dataResult(read, compactedBelow, mustDelete || position.isFirstFetchInEpoch)
+  // A follower that is in sync got the arrival marks below its fetch offset with their records.
+  const lastMark = role.log.arrivals.marks.at(-1)
+  if (lastMark !== undefined && (position.isFirstFetchInEpoch || lastMark.offset >= position.fetchOffset))
+    data = { ...data, needsArrivals: true }
   // Compaction may have removed tombstones and transaction markers below `removedBelow`. A follower that fetches from there is told so,
   // because it must copy the log again if it still has records that needed them.
   return position.fetchOffset < removedBelow ? { ...data, removedBelow } : data

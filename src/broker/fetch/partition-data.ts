@@ -17,6 +17,8 @@ export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly compactedBelow: Offset
   /** Compaction may have removed tombstones and markers below this offset. Set only for a follower that fetches below it. */
   readonly removedBelow?: Offset
+  /** Set for a follower that may lack some of the log's arrival marks. */
+  readonly needsArrivals?: true
   /** Whether the fetch must complete now, even with fewer than `minBytes`. */
   readonly mustCompleteNow: boolean
   /** The size of the batches in the log, if `batches` is a smaller view of them. It counts for `minBytes` and `maxBytes`. */

@@ -3,6 +3,7 @@
 import type { TimestampAndOffset } from '../../io/storage/append/timestamp-lookup.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { RemoteSearch } from '../object-storage/reads/remote-reads.ts'
+import { HIDDEN_SCAN_MAX_BYTES, scanHiddenOffsets } from './hidden-offsets.ts'
 import { hasOnlyRemoteFrom, type Replica, requireRemoteReads } from './replica-read.ts'
 
 /** A search begins again if retention has overtaken it. */
@@ -41,6 +42,35 @@ export async function findTimestamp(
     }
   }
   throw searchOvertakenError()
+}
+
+/** Like `findTimestamp`, but passes over aborted records. A reader that began at one would next get records from before the time. */
+export async function findCommittedTimestamp(
+  replica: Replica,
+  search: RemoteSearch & { readonly timestampMs: number },
+): Promise<TimestampAndOffset | null> {
+  const { endOffset } = search
+  const scan = {
+    isolation: 'lastStableOffset',
+    endOffset,
+    maxBytes: HIDDEN_SCAN_MAX_BYTES,
+    maxBytesWithRecord: 1,
+    waitsForStore: true,
+  } as const
+  for (let startOffset = 0; startOffset < endOffset; ) {
+    const found = await findTimestamp(replica, { ...search, startOffset })
+    if (found === null) break
+    const { runEndOffset } = await scanHiddenOffsets(replica, { ...scan, fromOffset: found.offset }).catch(
+      (thrown: unknown) => {
+        throw thrown instanceof VltavaError && replica.log.logStartOffset > found.offset
+          ? searchOvertakenError()
+          : thrown
+      },
+    )
+    if (runEndOffset === found.offset) return found
+    startOffset = runEndOffset
+  }
+  return null
 }
 
 export function searchOvertakenError(): VltavaError {

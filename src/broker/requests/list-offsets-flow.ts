@@ -23,6 +23,7 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { recoveredEndOffset } from '../partition/recovered-end.ts'
 import { blockingTransaction, type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
 import {
+  findCommittedTimestamp,
   findMaxTimestamp,
   findTimestamp,
   SEARCH_ATTEMPTS_MAX,
@@ -198,11 +199,12 @@ async function lookUpOffset(
   const isCertain = role.highWatermark >= stateMachine.leaderEpochStartOffset
   if (spec.type !== 'timestamp' && !isCertain) throw offsetNotAvailableError(role)
   if (spec.type === 'latest') return { offset: role.bounds[bound], timestampMs: -1 }
+  const find = bound === 'lastStableOffset' ? findCommittedTimestamp : findTimestamp
   for (let attempt = 0; attempt < SEARCH_ATTEMPTS_MAX; attempt++) {
     const { logStartOffset } = log
     const search = { endOffset: role.bounds[bound], timeoutMs }
     const found = await (spec.type === 'timestamp'
-      ? findTimestamp(role, { ...search, timestampMs: spec.timestampMs })
+      ? find(role, { ...search, timestampMs: spec.timestampMs })
       : findMaxTimestamp(role, search))
     if (found === null && !isCertain) throw offsetNotAvailableError(role)
     // If retention deleted the match during the search, a record beyond the searched range may have taken its place.

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { segmentRollBytes } from '../../../src/core/log/segment-size.ts'
+import { segmentRollBytes, segmentRollMs } from '../../../src/core/log/segment-size.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/append/log-settings.ts'
 
 const MIB = 2 ** 20
@@ -17,4 +17,15 @@ it.each([
   [{ retentionWaitsForQueues: true }, 10 * GIB, 10 * MIB],
 ])('JOB-04: %o on a disk of %s bytes -> segments roll at %i', (settings, diskBytes, expected) => {
   expect(segmentRollBytes({ ...LOG_SETTINGS_DEFAULT, ...settings }, diskBytes)).toBe(expected)
+})
+
+it.each([
+  [{ retentionMs: null }, 5_000_000],
+  [{ retentionMs: 1e9 }, 5_000_000],
+  [{ retentionMs: 1_000_000 }, 100_000],
+  [{ retentionMs: 1 }, 60_000],
+  [{ retentionMs: 1_000_000, cleanupDeletes: false }, 5_000_000],
+  [{ retentionMs: 1_000_000, retentionWaitsForQueues: true }, 5_000_000],
+])('%o and a segment.ms of 5,000 s -> segments roll after %i ms', (settings, expected) => {
+  expect(segmentRollMs({ ...LOG_SETTINGS_DEFAULT, segmentMs: 5_000_000, ...settings })).toBe(expected)
 })

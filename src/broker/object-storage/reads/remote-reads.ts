@@ -60,6 +60,7 @@ export interface RemoteBatches {
 }
 
 export interface RemoteSearch {
+  readonly startOffset?: Offset
   readonly endOffset: Offset
   readonly timeoutMs?: number | undefined
 }

@@ -17,11 +17,13 @@ export interface TimestampAndOffset {
 
 export interface TimestampSearch {
   readonly timestampMs: number
+  /** Records below it are ignored. Default: the log start offset. */
+  readonly startOffset?: Offset
   /** The exclusive upper bound of the search; a batch that extends beyond it is ignored. */
   readonly endOffset: Offset
 }
 
-/** `startOffset` is the log start offset: records below it are ignored, even if their segment or batch still exists. */
+/** `startOffset` is at least the log start offset, because the segment or batch of a deleted record may still exist. */
 type BoundedTimestampSearch = TimestampSearch & { readonly startOffset: Offset }
 
 /** The part of LogCorruptionTracker that a lookup uses. */
@@ -30,6 +32,12 @@ interface CorruptionTracker {
   throwIfCorrupt(offset: Offset): void
   verifySegment(segment: LogSegment): Promise<unknown>
 }
+
+/**
+ * For a sealed segment, a time that a search has shown none of its records to reach. A time index counts transaction markers too, so it
+ * cannot rule out a segment of old records that were committed recently, and each search would read all of it again.
+ */
+export type KnownMisses = WeakMap<LogSegment, { readonly timestampMs: number; readonly generation: number }>
 
 interface SegmentSearch extends BoundedTimestampSearch {
   readonly cpu: ChecksumsAndCodecs
@@ -53,13 +61,21 @@ export async function findTimestamp(
   segments: LogSegments,
   search: BoundedTimestampSearch,
   tracker: CorruptionTracker,
+  misses: KnownMisses,
 ): Promise<TimestampAndOffset | null> {
+  const { timestampMs } = search
+  const { generation } = segments
   for (const segment of [...segments.all]) {
     if (segment.baseOffset >= search.endOffset) return null
     const endOffset = Math.min(search.endOffset, segment.endOffset)
     if (endOffset <= search.startOffset) continue
+    const miss = misses.get(segment)
+    if (miss?.generation === generation && miss.timestampMs <= timestampMs) continue
+    const isWhole =
+      !segment.isActive && search.startOffset <= segment.baseOffset && endOffset === segment.endOffset
     const found = await findInSegment(segment, { ...search, endOffset, cpu: segments.context.cpu }, tracker)
     if (found !== null) return found
+    if (isWhole) misses.set(segment, { timestampMs, generation })
   }
   return null
 }

@@ -4,7 +4,12 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, TopicPartition } from '../../../model/ids.ts'
 import type { LogWriter } from '../append/log-writer.ts'
-import { findTimestamp, type TimestampAndOffset, type TimestampSearch } from '../append/timestamp-lookup.ts'
+import {
+  findTimestamp,
+  type KnownMisses,
+  type TimestampAndOffset,
+  type TimestampSearch,
+} from '../append/timestamp-lookup.ts'
 import { storageError } from '../files/storage-failure.ts'
 import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 import { SegmentRemovedError } from '../segment/pooled-file.ts'
@@ -31,6 +36,7 @@ export class LogReader {
   readonly #options: LogReaderOptions
   /** Created by the first large file read, which most logs never have. */
   #readAhead: ReadAhead | null = null
+  readonly #timestampMisses: KnownMisses = new WeakMap()
 
   constructor(options: LogReaderOptions) {
     this.#options = options
@@ -47,8 +53,9 @@ export class LogReader {
     const found = this.#retryIfSegmentsChange(search.endOffset, (endOffset) =>
       findTimestamp(
         segments,
-        { ...search, endOffset, startOffset: trimmer.firstReadableOffset },
+        { ...search, endOffset, startOffset: Math.max(search.startOffset ?? 0, trimmer.firstReadableOffset) },
         corruptionTracker,
+        this.#timestampMisses,
       ),
     )
     if (!trimmer.isInGap(trimmer.startOffset - 1)) return found

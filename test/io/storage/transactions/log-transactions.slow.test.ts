@@ -82,14 +82,6 @@ describe('appends', () => {
     expect(() => log.appendAsLeader(data(3), 1)).toThrow(expect.objectContaining({ code: 'DISK_FULL' }))
   })
 
-  it('a lookup by time -> may find a marker, as in Kafka', async () => {
-    const log = await logOf([data(1), commit(1, { timestampMs: 5_000 })])
-    expect(await log.offsetForTimestamp({ timestampMs: 2_000, endOffset: 2 })).toEqual({
-      offset: 1,
-      timestampMs: 5_000,
-    })
-  })
-
   it('no transaction -> no new file, and no new field in the snapshot', async () => {
     const disk = memoryDisk()
     await logOf([batchOf({ text: 'a', producer: [1, 0, 0] })], disk)
