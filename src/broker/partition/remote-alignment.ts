@@ -53,7 +53,10 @@ export class RemoteAlignment {
 
   /** Resolves to whether the replica can lead now. If not, its log is loaded from the store in the background. */
   async prepareToLead(): Promise<boolean> {
-    const { log, remoteLog, onPrepared } = this.#options
+    const { environment, log, remoteLog, onPrepared } = this.#options
+    // Restored records arrive now. By their timestamps, retention might delete them as soon as they are back.
+    if (remoteLog().source !== null && log.arrivals.marks.length === 0)
+      log.arrivals.markAllAsNew(environment.clock.wallMs())
     if (leaderPreparation(remoteLog(), log) !== null) {
       this.#startTask('prepare-to-lead', () => this.#loadLog(), onPrepared)
       return false

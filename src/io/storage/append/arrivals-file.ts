@@ -37,7 +37,7 @@ export class ArrivalsFile {
     if (marks !== null) return new ArrivalsFile(file, marks)
     log.warn('checkpoint-damaged', { path: file.path })
     const arrivals = new ArrivalsFile(file)
-    arrivals.#marks = [{ offset: 0, timeMs: Math.floor(wallMs) }]
+    arrivals.markAllAsNew(wallMs)
     return arrivals
   }
 
@@ -65,6 +65,10 @@ export class ArrivalsFile {
   markEnd(log: MarkedLog, wallMs: number): void {
     const mark = { offset: log.endOffsetWithQueued, timeMs: Math.floor(wallMs) }
     this.#marks = withMark(this.#marks, mark, log.logStartOffset)
+  }
+
+  markAllAsNew(wallMs: number): void {
+    this.#marks = [{ offset: 0, timeMs: Math.floor(wallMs) }]
   }
 
   copyFromLeader(marks: readonly ArrivalMark[]): void {

@@ -395,15 +395,18 @@ describe('the restore of a topic', () => {
     await site.virtual.until(() => site.bucket(OLD).keys(`${site.image.clusterId}/logs/`).length === 0)
   })
 
-  it('a backup that is older than retention.ms -> a warning, unless a config keeps the records', async () => {
-    const site = await Site.start({ url: OLD })
-    await site.fill('brief', { 'retention.ms': '5000' })
-    await site.backUp()
-    await site.virtual.pass(6_000)
-    const kept = await site.restore({ topic: 'brief', as: 'kept', configs: { 'retention.ms': '-1' } })
-    const lost = await site.restore({ topic: 'brief', as: 'lost' })
-    expect([kept.warnings, lost.warnings]).toEqual([[], [expect.stringContaining('retention.ms=-1')]])
-    await site.virtual.pass(3_000)
-    expect([(await site.read('kept')).length, (await site.read('lost')).length]).toEqual([12, 0])
-  })
+  it.each([false, true])(
+    'a backup that is older than retention.ms, in place: %s -> the records stay for that long',
+    async (inPlace) => {
+      const site = await Site.start({ url: OLD })
+      await site.fill('brief', { 'retention.ms': '10000' })
+      await site.backUp()
+      await site.virtual.pass(11_000)
+      await site.restore({ topic: 'brief', as: 'copy', inPlace })
+      await site.virtual.pass(3_000)
+      expect(await site.read('copy')).toHaveLength(12)
+      await site.virtual.pass(10_000)
+      expect(await site.read('copy')).toEqual([])
+    },
+  )
 })
