@@ -396,13 +396,13 @@ describe('the restore of a topic', () => {
   })
 
   it.each([false, true])(
-    'a backup that is older than retention.ms, in place: %s -> the records stay for that long',
-    async (inPlace) => {
+    'a backup that is older than retention.ms, download: %s -> the records stay for that long',
+    async (download) => {
       const site = await Site.start({ url: OLD })
       await site.fill('brief', { 'retention.ms': '10000' })
       await site.backUp()
       await site.virtual.pass(11_000)
-      await site.restore({ topic: 'brief', as: 'copy', inPlace })
+      await site.restore({ topic: 'brief', as: 'copy', download })
       await site.virtual.pass(3_000)
       expect(await site.read('copy')).toHaveLength(12)
       await site.virtual.pass(10_000)
