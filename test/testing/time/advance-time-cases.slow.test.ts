@@ -53,16 +53,15 @@ describe('advanceTime: logs', () => {
     expect(await storedValues(events)).toEqual([])
   })
 
-  it('timestamps from the system clock -> refuses the advance that would delete them early', async () => {
+  it('timestamps from the system clock -> the records stay for the retention after their arrival', async () => {
     await using cluster = await startCluster({ brokers: 1 })
     const client = cluster.client()
     const jobs = await createTopic(client, { retention: '7d' })
     await cluster.advanceTime('6d')
     await client.producer().send({ topic: 'jobs', value: 'foreign', timestampMs: Date.now() })
-    await cluster.advanceTime('1h')
-    await expect(cluster.advanceTime('1d')).rejects.toMatchObject({ code: 'INVALID_TIMESTAMP' })
+    await cluster.advanceTime('6d')
     expect(await storedValues(jobs)).toEqual(['foreign'])
-    await cluster.advanceTime('7d')
+    await cluster.advanceTime('2d')
     expect(await storedValues(jobs)).toEqual([])
   })
 })

@@ -14,7 +14,6 @@ import {
   isTiered,
   toConfigList,
   toConfigMap,
-  topicConfigOf,
 } from '../../../core/metadata/settings/topic-configs.ts'
 import { isSameConfigs } from '../../../core/metadata/settings/topic-defaults.ts'
 import { topicRefusals } from '../../../core/metadata/settings/topic-rules.ts'
@@ -132,7 +131,7 @@ export async function beginRestore(
       pin: request.pin ? newPinName(context, restoreId) : null,
       warnings: [
         ...gapWarnings(image, contents, { ...options, isNamed, omissions: manifest.omissions }),
-        ...warningsOf(image, contents, { ...options, ageMs: startedAtMs - cutAtMs, inPlace }),
+        ...warningsOf(image, contents, { ...options, inPlace }),
         ...progress.warnings,
       ],
       status: 'creating',
@@ -292,15 +291,9 @@ async function checkBrokers(
 function warningsOf(
   image: ClusterImage,
   contents: BackupContents,
-  options: PlanOptions & Pick<StartRequest, 'inPlace'> & { readonly ageMs: number },
+  options: PlanOptions & Pick<StartRequest, 'inPlace'>,
 ): string[] {
   const topics = selectedTopics(contents, options).filter(({ name }) => !isCoordinatorTopic(name))
-  const expired = topics.filter(({ configs }) => {
-    const { cleanupDeletes, retentionMs } = topicConfigOf(
-      new Map([...configs, ...toConfigMap(options.configs)]),
-    )
-    return cleanupDeletes && retentionMs !== null && retentionMs < options.ageMs
-  })
   // Only a topic with a key index has erasures. The original, if it is still here, may have got its index after the backup.
   const erasable = topics
     .filter(
@@ -320,10 +313,6 @@ function warningsOf(
     [
       'Dead letters and retries of keys that were erased after the backup began come back. Before you replay any, repeat those erasures in the source topic. That reaches only a topic with its original name. Otherwise delete this topic once you have taken what you need',
       topics.flatMap(({ name }) => (options.topic !== null && isCopyOfErasable(name) ? options.topic : [])),
-    ],
-    [
-      'The backup is older than retention.ms, so the records will be deleted, unless you restore with --config retention.ms=-1',
-      expired,
     ],
     [
       'This cluster has no remote.storage.url, so these topics are downloaded in full and are no longer tiered',

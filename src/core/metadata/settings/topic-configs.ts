@@ -54,7 +54,7 @@ export const TOPIC_SETTINGS = {
     min: -1,
     max: NO_LIMIT,
     default: -1,
-    doc: 'With `delete`: a segment is deleted when its latest record is older than this. -1 means no limit. With `key.index`, only a queue takes the default of the cluster.',
+    doc: 'With `delete`: records are deleted this long after their timestamp or their arrival, whichever is later. -1 means no limit. With `key.index`, only a queue takes the default of the cluster.',
   },
   'retention.bytes': {
     type: 'integer',
