@@ -20,12 +20,12 @@ import {
   refusingPendingErasures,
 } from './records/indexed-copy.ts'
 import { argumentWarnings, jsonRecordsWarning, parseHeader } from './records/input-mistakes.ts'
-import { isLfDelimiter, withLineEndWarning } from './records/line-ends.ts'
+import { withLfLineEnds } from './records/line-ends.ts'
 import { ProduceRun } from './records/produce-run.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
 import { INPUT_FORMAT_ADVICE, PRODUCE_SPELLINGS, RECORD_SPELLINGS } from './records/record-spellings.ts'
 import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
-import { crlfToLf, detectBom, looksLikeUtf16, stripBom } from './terminal/bom-text.ts'
+import { detectBom, looksLikeUtf16, stripBom } from './terminal/bom-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { CONNECTION_SPELLINGS } from './terminal/common-spellings.ts'
 import { describeArguments, examples } from './terminal/help-text.ts'
@@ -50,7 +50,6 @@ interface ProduceOptions extends CommonOptions, DelayFlags, AppendFlags {
   readonly P?: boolean
   readonly file?: string
   readonly input?: string
-  readonly stripCr?: boolean
   readonly acks: string
   readonly compression: string
   readonly key?: string
@@ -75,9 +74,8 @@ export function addProduceCommand(command: Command, terminal: Terminal, run: Run
     .option('-f, --file <file>', 'read this file instead of standard input')
     .option(
       '--input <form>',
-      'the input format: bytes sends lines unchanged; text also removes a byte-order mark and converts UTF-16 to UTF-8; json reads records as "consume --json" prints them, one per line or in an array (default: text with --file, otherwise bytes)',
+      'the input format: lines end with LF or CRLF unless it is bytes, which keeps every carriage return; text also removes a byte-order mark and converts UTF-16 to UTF-8; json reads records as "consume --json" prints them, one per line or in an array (default: text with --file, otherwise lines that are not decoded)',
     )
-    .option('--strip-cr', 'remove the carriage return of each Windows line end (CRLF) in the input')
     .option(
       '--acks <level>',
       'the acknowledgement level: all waits until every in-sync replica has the record on disk, 1 until the leader has written it, and 0 does not wait',
@@ -163,8 +161,6 @@ function parseProduceOptions(options: ProduceOptions): ParsedOptions {
   if (options.key !== undefined && options.keySeparator !== undefined)
     throw new UsageError('--key gives all records one key and --key-separator each its own; use one of them')
   const delimiter = parseDelimiter(options.delimiter, '--delimiter')
-  if (options.stripCr === true && Buffer.from(delimiter).includes('\r\n'))
-    throw new UsageError('--strip-cr removes the \\r that --delimiter looks for; use one of them')
   const acks = parseAcks(options.acks)
   if (acks === 0 && options.printToken === true)
     throw new UsageError('--print-token needs acknowledgements; use --acks 1 or all')
@@ -322,14 +318,11 @@ async function* readInput(
     { keepsBom: !isText, hasForm: options.input !== undefined },
     terminal,
   )
-  const readLines: StreamReader = (bytes) => {
-    if (options.stripCr === true) return read(crlfToLf(bytes))
-    // Do not warn about CRLF line endings in JSON, where CR is whitespace, or with --input bytes, which keeps CR on purpose.
-    const warns = isLfDelimiter(delimiter) && options.input !== 'json' && options.input !== 'bytes'
-    return read(warns ? withLineEndWarning(bytes, (text) => printToStderr(terminal, text)) : bytes)
-  }
+  // In JSON, a carriage return is whitespace.
+  const hasLines = options.input !== 'json' && options.input !== 'bytes'
+  const readLines: StreamReader = (bytes) => read(hasLines ? withLfLineEnds(bytes, delimiter) : bytes)
   try {
-    yield* isText ? readText(watched, { read: readLines, delimiter }, terminal) : readLines(watched)
+    yield* isText ? readText(watched, readLines, terminal) : readLines(watched)
   } finally {
     // Reading can stop before the end of the input, and an open pipe would keep the process alive.
     input.destroy()
@@ -340,13 +333,13 @@ type StreamReader = (input: AsyncIterable<Uint8Array>) => ReturnType<RecordReade
 
 async function* readText(
   input: AsyncIterable<Uint8Array>,
-  { read, delimiter }: { readonly read: StreamReader; readonly delimiter: Uint8Array },
+  read: StreamReader,
   terminal: Terminal,
 ): ReturnType<RecordReader> {
   const problems: VltavaError[] = []
   yield* read(
     stripBom(input, {
-      convertCrlf: delimiter.length === 1 && delimiter[0] === 0x0a,
+      convertCrlf: false,
       onBom: (bom) => {
         if (bom !== 'UTF-8') printToStderr(terminal, `The text is ${bom}; its records are stored as UTF-8.`)
       },

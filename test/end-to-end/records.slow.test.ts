@@ -111,23 +111,14 @@ describe('produce and consume', () => {
     expect((await vltava(['produce', 'windows', '--file', unmarked])).err).toContain('looks like UTF-16')
   })
 
-  it('CRLF -> kept with a warning, from a file or a pipe; --strip-cr removes it, so that a tombstone is one', async () => {
+  it('CRLF from a file or a pipe -> ends a line, so that a tombstone is one; --input bytes keeps it', async () => {
     await vltava(['topic', 'create', 'crlf'])
     const text = 'a:3\r\na:\r\n'
     const produce = ['produce', 'crlf', '-K', ':', '-Z']
     const file = ['--file', fileOf('crlf', Buffer.from(text))]
-    const warned: boolean[] = []
-    for (const more of [file, [], ['--input', 'bytes'], [...file, '--strip-cr'], ['--strip-cr']])
-      warned.push(
-        (await vltava([...produce, ...more], more.includes('--file') ? undefined : text)).err.includes(
-          'CRLF',
-        ),
-      )
-    expect(warned).toEqual([true, true, false, false, false])
-    expect((await vltava(['consume', 'crlf', '-e', '-Z'])).out).toBe(
-      '3\r\n\r\n'.repeat(3) + '3\nNULL\n'.repeat(2),
-    )
-    expect((await vltava([...produce, ...file, '--strip-cr', '--delimiter', '\\r\\n'])).code).toBe(2)
+    for (const more of [file, [], ['--input', 'bytes']])
+      await vltava([...produce, ...more], more.includes('--file') ? undefined : text)
+    expect((await vltava(['consume', 'crlf', '-e', '-Z'])).out).toBe(`${'3\nNULL\n'.repeat(2)}3\r\n\r\n`)
   })
 
   it('a JSON array with a wrong element -> the others are stored, and that one is named', async () => {

@@ -1,16 +1,7 @@
-// Recognizes values of `vltava consume --format` that do not print what their author expects, such as `yaml` or `{{.value}}`. With --group
-// or --queue this matters most, because the records would be consumed without ever being printed.
+// Checks that `vltava consume --format` prints something of each record. With --group or --queue, the records would otherwise be
+// consumed without ever being printed.
 import { UsageError } from '../terminal/terminal.ts'
 import { literalModifierOf } from './record-format.ts'
-
-/** A bare word: the name of a format, or the file or option after a `-f` that was meant as "file" or "follow". */
-const BARE_WORD = /^(?=.*[a-z])[\w./,=~-]{2,}$/i
-
-/** The names of formats, and the templates of other tools. Unlike a bare word, these count as mistakes even if a line end follows them. */
-const FOREIGN_FORMATS: readonly RegExp[] = [
-  /^(?:ya?ml|text|plain|raw|csv|tsv|table|wide|pretty|avro|proto(?:buf)?|hex|base64|xml|value)$/i,
-  /\{\{.*\}\}|\{[\w.]+\}|\$[{a-z]/is,
-]
 
 const withoutLineEnd = (format: string): string => format.replace(/(?:\\[nr]|\s)+$/, '')
 
@@ -19,8 +10,8 @@ export function isJsonFormat(format: string): boolean {
 }
 
 /**
- * Returns a warning about the format, or null. Scripts count records with a format such as `x\n`, so a format without a placeholder is
- * refused only if it is evidently a mistake and the records would be gone afterwards.
+ * Returns a warning about the format, or null. A plain read may use a format such as `x\n` to count records, because they stay readable.
+ * @throws UsageError if a group or a queue would consume records that are not printed
  */
 export function checkFormat({
   format,
@@ -32,7 +23,7 @@ export function checkFormat({
   readonly queue?: string
 }): string | null {
   if (format === undefined || isJsonFormat(format)) return null
-  if (format.replaceAll('%%', '').includes('%')) {
+  if (format.replace(/%[%{}]/g, '').includes('%')) {
     const modifier = literalModifierOf(format)
     return modifier === null
       ? null
@@ -43,7 +34,5 @@ export function checkFormat({
   if (group === undefined && queue === undefined)
     return `Warning: ${problem}, so each record prints only this text. To see the records, ${remedy}.`
   const effect = group === undefined ? 'accepted' : 'committed'
-  if (BARE_WORD.test(format) || FOREIGN_FORMATS.some((pattern) => pattern.test(withoutLineEnd(format))))
-    throw new UsageError(`${problem}, so the records would be ${effect} without being printed; ${remedy}`)
-  return `Warning: ${problem}, so the records are ${effect} without being printed. To see them, ${remedy}.`
+  throw new UsageError(`${problem}, so the records would be ${effect} without being printed; ${remedy}`)
 }

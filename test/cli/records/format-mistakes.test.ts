@@ -12,16 +12,8 @@ it.each(['%s', '%o\\n', '%%%s', '{"v":%s}', '%k{hex} %v', '%%k{hex}%s'])('%j -> 
   expect(checkFormat({ format, group: 'g' })).toBeNull()
 })
 
-it.each(['.', 'x', 'x\\n', '\\n', '1\\n', 'got one\\n', 'record\\n', '%%', '%%s'])(
-  '%j -> only a warning',
-  (format) => {
-    expect(checkFormat({ format })).toContain('prints only this text')
-    expect(checkFormat({ format, group: 'g' })).toContain('committed without being printed')
-    expect(checkFormat({ format, queue: 'q' })).toContain('accepted without being printed')
-  },
-)
-
 it.each([
+  ...['.', 'x\\n', '\\n', 'order: ?\\n', 'value: {}\\n', '%%', '%%s', '%{value%}'],
   ...['yaml', 'TEXT', 'yaml\\n', 'json-pretty', 'key,value', 'out.txt', '-e', '--exit-at-end'],
   ...['{{.Value}}', '{{json .}}\\n', '$' + '{value}', '$key $value\\n', '{value}', 'jsonpath={.value}'],
 ])('%j -> refused where it would consume the records', (format) => {
