@@ -15,7 +15,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "It is not safe to stop a node: {{ $labels.code }}."
+          summary: "Records are unreadable, or it is not safe to stop a node: {{ $labels.code }}."
           description: "`vltava cluster health` has the cause and the remedy."
       - alert: VltavaProblemWarning
         expr: max by (job, code) (vltava_problems{job=~"vltava.*",severity=~"warning"}) > 0 unless on (job, code) ALERTS{alertname!~"VltavaProblem.*"}
@@ -104,6 +104,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left."
           description: "Enlarge the disk, or add a broker and run `vltava cluster balance`. A lower retention.ms deletes the older records."
+      - alert: VltavaDiskFillsSoon
+        expr: vltava_disk_time_left_seconds{job=~"vltava.*"} < 7 * 86400
+        for: 30m
+        labels: { severity: warning, code: disk-fills-soon }
+        annotations:
+          summary: "{{ $labels.instance }} will have a full disk in about {{ $value | humanizeDuration }}."
+          description: "`vltava cluster health` names the topics that grow without a retention limit. Enlarge the disk, or set a limit where older records may be deleted."
       - alert: VltavaPartitionsUnderReplicated
         expr: sum by (job) (kafka_server_replicamanager_underreplicatedpartitions{job=~"vltava.*"}) > 0
         for: 10m

@@ -1,10 +1,11 @@
 // `vltava consume` prints the records of topics. It reads them with plain consumers, as a member of a consumer group (--group), or as a
 // worker of a queue (--queue). This file checks the options, picks the reader, and formats the records.
 import type { Command } from 'commander'
-import { printable, printableLine } from '../base/printable.ts'
+import { printable } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
 import { type StartPosition as ClientPosition, countsFromEnd } from '../client/cluster/start-position.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
+import { requireComplete } from '../client/reads/transaction-wait.ts'
 import { FILTER_KEYS_MAX } from '../model/keys.ts'
 import { ISOLATION_LEVELS, type IsolationLevel } from '../model/transactions/transaction.ts'
 import { QueueReader, type QueueReaderOptions } from './queues/queue-reader.ts'
@@ -12,7 +13,6 @@ import type { OffsetsByPartition } from './records/consume-limit.ts'
 import { checkFormat, isJsonFormat } from './records/format-mistakes.ts'
 import { GroupReader, type GroupReaderOptions } from './records/group-reader.ts'
 import { parseReadRange } from './records/offset-spellings.ts'
-import { type TransactionWaitOptions, TransactionWaits } from './records/open-transactions.ts'
 import {
   noEscaping,
   PLACEHOLDER_HELP,
@@ -63,7 +63,6 @@ interface ConsumeOptions extends CommonOptions {
   readonly causal?: boolean
   readonly exitAtEnd?: boolean
   readonly transactionWait?: string
-  readonly failIfIncomplete?: boolean
   readonly maxRecords?: string
   readonly num?: string
   readonly delimiter: string
@@ -123,9 +122,8 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
     )
     .option(
       '--transaction-wait <time>',
-      'with -e, wait this long for open transactions; then stop at them with a warning (default: 5s)',
+      'with -e, wait this long for open transactions; then fail (default: 5s)',
     )
-    .option('--fail-if-incomplete', 'with -e, fail without printing if a transaction stays open')
     .option('-c, --max-records <count>', 'stop after this many records')
     .option('-n, --num <count>', 'an alias of --max-records')
     .option(
@@ -149,7 +147,9 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
   withSpellings(command, CONNECTION_SPELLINGS, RECORD_SPELLINGS, CONSUME_SPELLINGS)
 }
 
-interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'>, TransactionWaitOptions {
+interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'> {
+  readonly partition: number | null
+  readonly transactionWaitMs: number | undefined
   readonly keys: readonly string[] | undefined
 }
 
@@ -199,8 +199,8 @@ function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): Parse
     hasGroup: options.group !== undefined,
   })
   const exitAtEnd = options.exitAtEnd === true || range.exitsAtEnd
-  if ((transactionWait !== undefined || options.failIfIncomplete === true) && !exitAtEnd)
-    throw new UsageError('--transaction-wait and --fail-if-incomplete need --exit-at-end')
+  if (transactionWait !== undefined && !exitAtEnd)
+    throw new UsageError('--transaction-wait needs --exit-at-end')
   const waitSpec = { option: '--transaction-wait', minMs: 0, maxMs: 3_600_000 }
   const maxRecordsSpec = { option: '--max-records', min: 1, max: Number.MAX_SAFE_INTEGER }
   const start = toClientPosition(range.start)
@@ -227,7 +227,6 @@ const NOT_FOR_QUEUES = [
   ['after', '--after', 'only leaders serve a queue, and they have every record'],
   ['causal', '--causal', 'a queue delivers in no particular order'],
   ['transactionWait', '--transaction-wait', 'it waits until open transactions have ended'],
-  ['failIfIncomplete', '--fail-if-incomplete', 'it waits until open transactions have ended'],
 ] as const
 
 /** Refuses the options that a queue does not support, and returns where a new queue starts; null if no option says so. */
@@ -268,18 +267,7 @@ async function consume(
       await Promise.all(
         topics.map((topic) => whenTokenOffsetsCommitted(client, { topic, after, partition, isolation })),
       )
-    const { group, failIfIncomplete = false } = options
-    const waits = new TransactionWaits(client, parsed)
-    const { incomplete } = waits
-    // Only these cases wait for the open transactions of all topics first. Otherwise each topic waits by itself, so that a topic without a
-    // leader does not hold up the others.
-    if (parsed.exitAtEnd && (failIfIncomplete || group !== undefined))
-      await Promise.all(topics.map((topic) => waits.waitFor(topic)))
-    if (incomplete[0] !== undefined && failIfIncomplete) throw incomplete[0]
-    const exitCode = await printRecords(client, { topics, group, parsed, waits }, terminal)
-    // The warnings come last, where a long output cannot scroll them away.
-    for (const { message } of incomplete) printToStderr(terminal, `vltava: ${printableLine(message)}`)
-    return exitCode
+    return await printRecords(client, { topics, group: options.group, parsed }, terminal)
   })
 }
 
@@ -287,15 +275,15 @@ interface Reading {
   readonly topics: readonly string[]
   readonly group: string | undefined
   readonly parsed: ParsedOptions
-  readonly waits: TransactionWaits
 }
 
 async function printRecords(
   client: Client,
-  { topics, group, parsed, waits }: Reading,
+  { topics, group, parsed }: Reading,
   terminal: Terminal,
 ): Promise<number> {
   if (group !== undefined) {
+    if (parsed.exitAtEnd) await Promise.all(topics.map((topic) => waitForTransactions(client, topic, parsed)))
     const isCommitted = await new GroupReader(client, { ...parsed, group, topics }, terminal).run()
     return isCommitted || terminal.interrupted.aborted ? exitCodeOf(terminal) : EXIT.failed
   }
@@ -305,7 +293,7 @@ async function printRecords(
       from: parsed.from,
       exitAtEnd: parsed.exitAtEnd,
       remainingRecords: { left: parsed.maxRecords },
-      waitForTransactions: (topic) => waits.waitFor(topic),
+      waitForTransactions: (topic) => waitForTransactions(client, topic, parsed),
       highWatermarks: (topic) => highWatermarksOf(client, topic),
       print: (records) => write(terminal.stdout, parsed.render(records)),
       isOutputClosed: () => terminal.isOutputClosed(),
@@ -314,6 +302,16 @@ async function printRecords(
     await Promise.all(consumers.map((consumer) => consumer.close()))
   }
   return exitCodeOf(terminal)
+}
+
+/** @throws VltavaError TRANSACTION_STILL_OPEN if the topic cannot be read to its end */
+async function waitForTransactions(
+  client: Client,
+  topic: string,
+  { partition, isolation, transactionWaitMs: timeoutMs }: ParsedOptions,
+): Promise<void> {
+  const consumer = client.consumer({ topic, isolation, partitions: partition === null ? null : [partition] })
+  requireComplete(await consumer.waitForTransactions({ timeoutMs }).finally(() => void consumer.close()))
 }
 
 async function highWatermarksOf(client: Client, topic: string): Promise<OffsetsByPartition> {

@@ -137,7 +137,7 @@ async function select(client: Client, name: string, { topic, group }: SelectionO
   )
 }
 
-/** Without any selection, it lists the dead-letter topics instead. Letters are held back if an open transaction before them hides them. */
+/** Without any selection, it lists the dead-letter topics instead. */
 async function list(name: string | undefined, options: ListOptions, terminal: Terminal): Promise<number> {
   const limit = parseLimit(options) ?? (options.json === true ? null : DEFAULT_TABLE_LIMIT)
   if ((name ?? options.topic ?? options.group ?? options.all ?? options.limit) === undefined)
@@ -145,20 +145,9 @@ async function list(name: string | undefined, options: ListOptions, terminal: Te
   const address = requireAddress(name, options)
   await withClient(options, terminal, async (client) => {
     const selection = await select(client, address, options)
-    const hidden: DeadLetterPosition[] = []
-    const letters = client.deadLetters.stream({
-      ...selection,
-      all: options.all,
-      onHeldBack: (positions) => hidden.push(...positions),
-    })
+    const letters = client.deadLetters.stream({ ...selection, all: options.all })
     const hasMore = await printLetters(letters, { ...options, limit }, terminal)
-    const {
-      pending,
-      total,
-      expired,
-      isUpperBound,
-      heldBackAt = hidden,
-    } = await client.deadLetters.describe(selection)
+    const { pending, total, expired, isUpperBound } = await client.deadLetters.describe(selection)
     const bound = isUpperBound ? 'up to ' : ''
     if (hasMore)
       printToStderr(terminal, `Stopped after ${plural(limit!, 'letter')}; raise --limit to see more.`)
@@ -166,7 +155,6 @@ async function list(name: string | undefined, options: ListOptions, terminal: Te
       terminal,
       `${address} holds ${bound}${plural(total, 'letter')}, ${pending > 0 ? bound : ''}${formatCount(pending)} pending.`,
     )
-    if (heldBackAt.length > 0) printToStderr(terminal, describeHeldBack(heldBackAt))
     if (expired > 0) printToStderr(terminal, describeExpired(expired))
   })
   return EXIT.done
@@ -191,7 +179,7 @@ async function listTopics(options: CommonOptions, terminal: Terminal): Promise<n
     )
   for (const one of topics)
     for (const note of topicNotes(one)) printToStderr(terminal, `${one.name}: ${note}`)
-  return topics.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done
+  return topics.some((one) => one.error !== null || one.heldBackAt) ? EXIT.failed : EXIT.done
 }
 
 function* topicNotes(listing: DeadLetterTopicListing): Iterable<string> {
@@ -285,5 +273,5 @@ async function advance(
   })
   if (json === true) terminal.stdout.write(jsonLine(result))
   for (const line of describeReplay(result, action)) printToStderr(terminal, line)
-  return EXIT.done
+  return result.heldBackAt && letter === null ? EXIT.failed : EXIT.done
 }

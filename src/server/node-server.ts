@@ -49,6 +49,7 @@ import { type NativeListener, openNativeListeners, warnOfGuessedUrls } from './l
 import { brokerAddresses } from './listeners/registered-addresses.ts'
 import { withMemoryDefaults } from './memory-defaults.ts'
 import { downConvert } from './metadata-batch.ts'
+import { DiskSampler } from './metrics/disk-sampler.ts'
 import type { MetricsSource } from './metrics/metric-row.ts'
 import { MetricsEndpoint } from './metrics/metrics-endpoint.ts'
 import { addStatsHandlers } from './metrics/surveys.ts'
@@ -400,6 +401,7 @@ async function assembleNodeComponents(
     guard,
     capacity: environment.listenerCapacity,
     traffic: null,
+    diskSampler: null,
   }
   const loopback = new MemoryNetwork(clock)
   const tlsFor: SecuredNetwork['tlsFor'] = (listener) => options.network?.tlsFor(listener) ?? {}
@@ -455,7 +457,8 @@ async function assembleNodeComponents(
     }))
     kafka.serve(roles.broker)
     const traffic = roles.broker && addStatsHandlers(router, { ...options, directory, broker: roles.broker })
-    Object.assign(roles, { traffic })
+    const diskSampler = roles.broker && new DiskSampler(roles.broker)
+    Object.assign(roles, { traffic, diskSampler })
     addProblemSurvey(router, {
       ...roles,
       nodeId: identity.nodeId,
@@ -469,6 +472,7 @@ async function assembleNodeComponents(
     await roles.controller?.start()
     const startBrokerRole = (): void => {
       roles.broker?.start()
+      diskSampler?.start()
       // Sample the traffic for the console only on a real network: no browser can reach one in memory.
       if (environment.frameListeners !== undefined) traffic?.start()
       if (roles.broker !== null) bootstrapAdmin?.start(roles.broker)

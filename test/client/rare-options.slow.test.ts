@@ -1,7 +1,7 @@
 // Public methods and options that the tests of their features have no use for.
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
-import { type Client, type DeadLetterPosition, text, VltavaError } from '../../src/client/node.ts'
+import { type Client, text, VltavaError } from '../../src/client/node.ts'
 import {
   resolveCreateReaderOptions,
   resolveReaderConsumerOptions,
@@ -79,18 +79,30 @@ describe('admin', () => {
   })
 })
 
-it('deadLetters.stream with an open transaction -> onHeldBack, before the first letter', async () => {
+it('deadLetters.stream with an open transaction -> fails after the letters before it', async () => {
   const { cluster, client } = await setUp()
   await failOneJob(client)
   await cluster.whenIdle()
   const commit = await holdTransaction(client, 'open', [{ topic: 'dlq.t.q', value: 'open' }])
   await client.producer().send({ topic: 'dlq.t.q', value: 'hidden' })
   const events: unknown[] = []
-  const onHeldBack = (positions: readonly DeadLetterPosition[]): void => void events.push(positions)
-  for await (const { offset } of client.deadLetters.stream({ topic: 't', group: 'q', onHeldBack }))
-    events.push(offset)
-  expect(events).toEqual([[{ partition: 0, offset: 1 }], 0])
+  const streaming = async (): Promise<void> => {
+    for await (const { offset } of client.deadLetters.stream({ topic: 't', group: 'q' })) events.push(offset)
+  }
+  await expect(streaming()).rejects.toMatchObject({ code: 'TRANSACTION_STILL_OPEN' })
+  expect(events).toEqual([0])
   await commit()
+})
+
+it('queues.jobs with an open transaction -> fails rather than leave out waiting jobs', async () => {
+  const { client } = await setUp()
+  await failOneJob(client)
+  const commit = await holdTransaction(client, 'open', [{ topic: 't', value: 'open' }])
+  await client.producer().send({ topic: 't', value: 'hidden' })
+  const list = () => client.admin.queues.jobs('q', { state: 'waiting' })
+  await expect(list()).rejects.toMatchObject({ code: 'TRANSACTION_STILL_OPEN' })
+  await commit()
+  expect((await list()).jobs).toHaveLength(2)
 })
 
 describe('writes', () => {

@@ -59,7 +59,6 @@ function* damageProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<
       topic.partitions[partition]!.isr.length === 1 &&
       replicas.every((id) => isBrokerActive(brokers.get(id)))
     const gap = isGapOnLeader && { advice: gapAdvice(topic.name, hosted) }
-    // Another replica may have the only intact copy. Without one, stopping a node makes nothing worse.
     const copies = hostsOf(registry.appliedImage, topic.partitions[partition]!)
     // `copies` is the replicas plus the standbys. Without a corrupt `range`, the problem is a gap.
     const fromStandby = copies.length > replicas.length && range !== undefined
@@ -72,7 +71,6 @@ function* damageProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<
         }
       : {
           ...finding,
-          severity: 'warning',
           advice: fromStandby
             ? 'There is no other replica, but the broker copies the records from a standby that has them, so start the standbys that are down. If none does, restore the records from a backup under a new topic name, or accept their loss.'
             : 'There is no other replica. Keep the log, because its other records are intact. Unless the broker repairs it from the object store, restore the records from a backup under a new topic name, or accept their loss.',
@@ -106,6 +104,8 @@ function* readProblems(nodeId: NodeId, registry: PartitionRegistry, scrub: LogSc
     if (topic === undefined) continue
     yield {
       code: 'logs-unreadable',
+      // Consumers read from the leader, so they get the same error.
+      ...(registry.find(partitionKey(topicId, partition))?.leader && { severity: 'degraded' }),
       message: `Broker ${nodeId} cannot read its log of ${topic}/${partition}: ${messageWithCauses(error)}`,
       advice: 'Check its disk. If that is failing, move its replicas to other brokers before you replace it.',
       topics: [topic],

@@ -46,12 +46,6 @@ const HEADLINES: Readonly<Record<ClusterHealthStatus, string>> = {
   unavailable: 'The cluster is unavailable, in whole or in part.',
 }
 
-/**
- * The problems that make records unreadable. They leave the status `healthy`, because the status says whether a node may be stopped, and
- * rolling restarts wait for it.
- */
-const UNREADABLE_CODES: readonly ClusterProblem['code'][] = ['logs-damaged', 'history-lost']
-
 interface HealthOptions extends CommonOptions {
   readonly wait?: string | true
   readonly timeout: string
@@ -119,16 +113,7 @@ async function health(options: HealthOptions, terminal: Terminal): Promise<numbe
 export function reportHealth(found: ClusterHealth, options: CommonOptions, terminal: Terminal): number {
   if (options.json === true) printJson(terminal, found)
   else terminal.stdout.write(formatHealth(found, clusterArguments(options), terminal))
-  if (hidesUnreadableRecords(found))
-    printToStderr(
-      terminal,
-      'Warning: some records cannot be read. The exit code is 0 only because a node may still be stopped; with --strict it is 3.',
-    )
   return EXIT_CODES[found.status]
-}
-
-function hidesUnreadableRecords({ status, problems }: ClusterHealth): boolean {
-  return status === 'healthy' && problems.some(({ code }) => UNREADABLE_CODES.includes(code))
 }
 
 /** The options that make a suggested command reach the same cluster as the same user. None of them holds a secret. */
@@ -161,10 +146,7 @@ function formatHealth(health: ClusterHealth, commandSuffix: string, terminal: Te
           `${formatColumns(summaryRows(health))}\n`,
           table('BROKER STATE VERSION DISK-FREE ADDRESS', brokers.map(brokerRow), paint),
         ]
-  const headline =
-    isOutputTty(terminal) && hidesUnreadableRecords(health)
-      ? 'The cluster is running, but some records cannot be read.'
-      : HEADLINES[status].replace(status, paint(status))
+  const headline = HEADLINES[status].replace(status, paint(status))
   return [
     `${headline}\n`,
     ...details,

@@ -15,13 +15,11 @@ import { requireOwnRequest } from '../common/own-request.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import { chosenPartitions, encodeFilterKeys } from '../reads/key-filter.ts'
+import { ownTransactions } from '../reads/own-transactions.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
 import { type BlockedPartition, findBlockedPartitions } from '../reads/transaction-wait.ts'
-import {
-  WAIT_FOR_TRANSACTIONS_OPTIONS,
-  type WaitForTransactionsOptions,
-  withTransactionalIds,
-} from './blocked-partitions.ts'
+import { withTransactionalIds } from '../reads/transactional-ids.ts'
+import { WAIT_FOR_TRANSACTIONS_OPTIONS, type WaitForTransactionsOptions } from './blocked-partitions.ts'
 import { ChangeNotifier } from './change-notifier.ts'
 import type { ConsumerBatch } from './consumer-batch.ts'
 import { type ConsumerHealth, consumerHealth } from './consumer-health.ts'
@@ -201,7 +199,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
 
   /**
    * Waits until the transactions that are open now in the consumer's partitions have ended. With read_uncommitted it never waits.
-   * It also returns once a partition is blocked by the transaction whose callback has called it.
+   * It does not wait for the transaction whose callback has called it.
    * @returns the partitions that are still blocked after `timeoutMs`, ascending. If there are none, `endOffsets()` covers every
    * record that was acknowledged with `acks: 'all'` before this call.
    * @throws VltavaError as `endOffsets` does; INVALID_ARGUMENT
@@ -220,7 +218,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       topic,
       timeoutMs,
       clock: this.#context.environment.clock,
-      transactionScope: this.#context.environment.transactionScope,
+      own: ownTransactions(this.#context, abort),
       lookUp: () => {
         if (this.#isClosed) throw closedError('consumer')
         return this.#lookUpEnds(abort, 'read_uncommitted', (found) => {

@@ -45,20 +45,10 @@ export const SELECTION_OPTIONS = {
   signal: SIGNAL_OPTION,
 } as const
 
-const READ_OPTIONS = {
+export const READ_OPTIONS = {
   ...SELECTION_OPTIONS,
   /** Includes the letters that were already replayed or skipped. Default false. */
   all: booleanOption(false),
-} as const
-
-export const STREAM_OPTIONS = {
-  ...READ_OPTIONS,
-  /** Called before the first letter if open transactions hide the letters after these positions. Default: only a warning in the log. */
-  onHeldBack: customOption<((positions: readonly DeadLetterPosition[]) => void) | null>({
-    fallback: null,
-    allowed: 'a function or null',
-    check: (value) => value === null || typeof value === 'function',
-  }),
 } as const
 
 export const LIST_OPTIONS = {
@@ -94,7 +84,7 @@ export const REPLAY_OPTIONS = {
 /** Options of `deadLetters.describe()`. Give `deadLetterTopic`, or both `topic` and `group`. */
 export type DescribeDeadLettersOptions = OptionsInput<typeof SELECTION_OPTIONS>
 /** Options of `deadLetters.stream()`. Give `deadLetterTopic`, or both `topic` and `group`. */
-export type StreamDeadLettersOptions = OptionsInput<typeof STREAM_OPTIONS>
+export type StreamDeadLettersOptions = OptionsInput<typeof READ_OPTIONS>
 /** Options of `deadLetters.list()`. Give `deadLetterTopic`, or both `topic` and `group`. */
 export type ListDeadLettersOptions = OptionsInput<typeof LIST_OPTIONS>
 /** Options of `deadLetters.skip()`. Give `deadLetterTopic`, or both `topic` and `group`. */

@@ -9,11 +9,13 @@ import type { CountsByTopic } from '../admin/queues/queue-description.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { type AbortOptions, CallAbort, SIGNAL_OPTION } from '../common/abort.ts'
 import { resolveOptions } from '../common/options.ts'
+import { TRANSACTION_WAIT_MS } from '../reads/transaction-wait.ts'
 import { hasDeadLetterPrefix } from './dead-letter-names.ts'
 import {
   type DescribeDeadLettersOptions,
   LIST_OPTIONS,
   type ListDeadLettersOptions,
+  READ_OPTIONS,
   REPLAY_OPTIONS,
   type ReplayDeadLettersOptions,
   resolveSelection,
@@ -21,7 +23,6 @@ import {
   type Selection,
   SKIP_OPTIONS,
   type SkipDeadLettersOptions,
-  STREAM_OPTIONS,
   type StreamDeadLettersOptions,
 } from './dead-letter-options.ts'
 import { countLetters, countPending, countPendingBySource } from './letter-count.ts'
@@ -35,9 +36,8 @@ import {
   type LetterScan,
   type MaybeHeldBack,
   startScan,
-  TRANSACTION_WAIT_MS,
 } from './letter-scan.ts'
-import { describeHeldBack, type ReplayResult } from './replay-result.ts'
+import { type ReplayResult, requireAllLetters } from './replay-result.ts'
 import { type ReplayPlan, ReplayRun } from './replay-run.ts'
 
 /** The counts of a whole dead-letter topic. */
@@ -60,7 +60,7 @@ export type DeadLetterTopicListing =
   | { readonly name: string; readonly error: VltavaError }
 
 /** The result of `deadLetters.list()`. */
-export interface DeadLetterList extends MaybeHeldBack {
+export interface DeadLetterList {
   /** Sorted by partition and offset. */
   readonly letters: readonly DeadLetter[]
   /** Whether there are more letters than `limit`, or than fit into 64 MiB. */
@@ -120,7 +120,10 @@ export class DeadLetters {
     return await describeTopic(call, deadLetterTopic, await listProgressGroups(call))
   }
 
-  /** Returns the oldest pending letters, partition by partition. Throws as `describe` does. */
+  /**
+   * Returns the oldest pending letters, partition by partition.
+   * @throws VltavaError as `describe` does; TRANSACTION_STILL_OPEN if a transaction hides letters for 5 seconds
+   */
   async list(options: ListDeadLettersOptions): Promise<DeadLetterList> {
     const selection = resolveSelection(LIST_OPTIONS, options, 'deadLetters.list')
     const letters: DeadLetter[] = []
@@ -130,20 +133,20 @@ export class DeadLetters {
     for await (const letter of streamLetters(call, scan, selection)) {
       bytes += recordSizeBytes(letter)
       if (letters.length === selection.limit || bytes > DEAD_LETTER_LIST_MAX_BYTES)
-        return { letters, hasMore: true, ...scan.heldBack }
+        return { letters, hasMore: true }
       letters.push(withOwnBytes(letter))
     }
-    return { letters, hasMore: false, ...scan.heldBack }
+    requireAllLetters(scan.heldBack)
+    return { letters, hasMore: false }
   }
 
   /** Like `list`, but reads any number of letters page by page, up to the end of the topic as it was at the start. */
   async *stream(options: StreamDeadLettersOptions): AsyncIterableIterator<DeadLetter> {
-    const selection = resolveSelection(STREAM_OPTIONS, options, 'deadLetters.stream')
+    const selection = resolveSelection(READ_OPTIONS, options, 'deadLetters.stream')
     const call = this.#startCall(selection.signal, 'deadLetters.stream')
     const scan = await startListing(call, selection)
-    const { heldBackAt } = scan.heldBack
-    if (heldBackAt) selection.onHeldBack?.(heldBackAt)
     yield* streamLetters(call, scan, selection)
+    requireAllLetters(scan.heldBack)
   }
 
   /**
@@ -194,8 +197,7 @@ export async function countPendingLetters(
   const counts = new Map(topics.map((topic) => [topic, 0]))
   try {
     const scan = await startScan(call, await findTopic(call, deadLetterTopic))
-    const { heldBackAt } = scan.heldBack
-    if (heldBackAt) throw new VltavaError('TRANSACTION_STILL_OPEN', describeHeldBack(heldBackAt))
+    requireAllLetters(scan.heldBack)
     const [only] = topics
     if (topics.length === 1 && deadLetterTopic === deadLetterTopicName(only!, group))
       return counts.set(only!, await countPending(scan))
@@ -259,14 +261,7 @@ async function describeTopic(
 }
 
 async function startListing(call: DeadLetterCall, { deadLetterTopic }: Selection): Promise<LetterScan> {
-  const scan = await startScan(call, await findDeadLetterTopic(call, deadLetterTopic), TRANSACTION_WAIT_MS)
-  const { heldBackAt } = scan.heldBack
-  if (heldBackAt)
-    call.context.environment.log.warn('dead-letters-held-back', {
-      deadLetterTopic,
-      detail: describeHeldBack(heldBackAt),
-    })
-  return scan
+  return await startScan(call, await findDeadLetterTopic(call, deadLetterTopic), TRANSACTION_WAIT_MS)
 }
 
 async function* streamLetters(

@@ -22,11 +22,8 @@ import { fetchOffsets, type PartitionOffsets } from '../cluster/partition-offset
 import { fetchTopic } from '../cluster/routes.ts'
 import type { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import {
-  type BlockedPartition,
-  findBlockedPartitions,
-  TRANSACTION_WAIT_OPTION,
-} from '../reads/transaction-wait.ts'
+import { stoppingAtTransaction } from '../reads/stable-page.ts'
+import { type BlockedPartition, findBlockedPartitions } from '../reads/transaction-wait.ts'
 import type { ReadResult } from '../session/one-shot-reader.ts'
 import type { ReadOptions } from '../session/read-options.ts'
 import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
@@ -37,8 +34,6 @@ import { countUnmarked, decodeMarks, type LetterMarks } from './letter-marks.ts'
 const PAGE_RECORDS = 500
 /** The least that a read can ask for. It returns its first batch whatever the size. */
 const ONE_LETTER_READ_BYTES = 1024
-/** How long a listing or a replay waits for transactions that hold back letters. Most end within milliseconds. */
-export const TRANSACTION_WAIT_MS = TRANSACTION_WAIT_OPTION.fallback!.value
 
 /** A record of a dead-letter topic. Its `topic`, `partition`, `offset` and `timestampMs` are those in that topic. */
 export interface DeadLetter extends ConsumerRecord {
@@ -168,7 +163,9 @@ export class LetterScan {
     const { name: topic } = this.#topic
     try {
       const size = isAlone ? { maxBytes: ONE_LETTER_READ_BYTES } : {}
-      const page = await abort.step(() => read({ topic, partition, from, limit: PAGE_RECORDS, ...size }))
+      const page = await abort.step(() =>
+        read(stoppingAtTransaction({ topic, partition, from, limit: PAGE_RECORDS, ...size })),
+      )
       if (page.nextOffset > from) return page
     } catch (thrown) {
       if (toVltavaError(thrown).code !== 'OFFSET_OUT_OF_RANGE') throw thrown

@@ -1,4 +1,5 @@
 import { plural } from '../../base/number-text.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { DeadLetterPosition } from './dead-letter-options.ts'
 import type { MaybeHeldBack } from './letter-scan.ts'
 
@@ -38,6 +39,11 @@ function firstItems(items: readonly string[]): string {
 
 function listPositions(positions: readonly DeadLetterPosition[]): string {
   return firstItems(positions.map(({ partition, offset }) => `${partition}/${offset}`))
+}
+
+/** @throws VltavaError TRANSACTION_STILL_OPEN if an open transaction hides letters */
+export function requireAllLetters({ heldBackAt }: MaybeHeldBack): void {
+  if (heldBackAt) throw new VltavaError('TRANSACTION_STILL_OPEN', describeHeldBack(heldBackAt))
 }
 
 export function describeHeldBack(heldBackAt: readonly DeadLetterPosition[]): string {

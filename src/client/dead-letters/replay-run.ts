@@ -13,6 +13,7 @@ import { sourceProgressGroup, topicProgressGroup } from '../../model/queues/prog
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
 import type { ConsumerRecord, ProducerRecord } from '../common/records.ts'
+import { TRANSACTION_WAIT_MS } from '../reads/transaction-wait.ts'
 import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
 import { LetterCopier } from './letter-copier.ts'
 import { marksEndOffset } from './letter-marks.ts'
@@ -24,7 +25,6 @@ import {
   type MaybeHeldBack,
   type ScannedPartition,
   startScan,
-  TRANSACTION_WAIT_MS,
 } from './letter-scan.ts'
 import { PartitionProgress } from './partition-progress.ts'
 import { describeHeldBack, describeReplay, type ReplayResult, STAYS_PENDING_REASON } from './replay-result.ts'

@@ -81,16 +81,11 @@ export class Reader {
       name,
       '~parts': [format, this.#context],
       records: (recordsOptions = {}) =>
-        new RecordStream(
-          format,
-          recordsOptions,
-          (consumerOptions) => {
-            if (this.#closing !== null) throw closedError('reader')
-            requireOwnRequest(this.#context)
-            return new ReaderConsumer(this.#context, resolveReaderConsumerOptions(consumerOptions))
-          },
-          this.#context.environment.log,
-        ),
+        new RecordStream(format, recordsOptions, (consumerOptions) => {
+          if (this.#closing !== null) throw closedError('reader')
+          requireOwnRequest(this.#context)
+          return new ReaderConsumer(this.#context, resolveReaderConsumerOptions(consumerOptions))
+        }),
     }
   }
 

@@ -38,6 +38,8 @@ export interface ReplicaReadResponse {
   readonly reachedTokenPositions: readonly TokenPosition[]
   /** The replica's high watermark. */
   readonly committed: TokenPosition
+  /** Above `committed` if an open transaction holds records back. A broker of release 0.6.0 does not report it. */
+  readonly highWatermark: Offset | undefined
   readonly leaderEpoch: LeaderEpoch
   readonly firstOffset: Offset
   readonly batches: Uint8Array
@@ -76,7 +78,7 @@ export async function readReplica(
       { timeoutMs: Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs())) },
     ),
   )
-  const { verdicts, firstOffset, divergence } = body
+  const { verdicts, firstOffset, divergence, highWatermark } = body
   const committed = {
     topic: topicIdentity(context.metadata.view.clusterId!, topic),
     partition,
@@ -94,7 +96,14 @@ export async function readReplica(
     const detail = `The log has lost the record before "from". Read from the divergence of this error (offset ${divergence.offset}).`
     throw new VltavaError('LOG_TRUNCATED', detail, { divergence })
   }
-  return { reachedTokenPositions: after, committed, leaderEpoch, firstOffset, batches: payload }
+  return {
+    reachedTokenPositions: after,
+    committed,
+    highWatermark,
+    leaderEpoch,
+    firstOffset,
+    batches: payload,
+  }
 }
 
 /** Whether the error rejects the consistency token itself, so that trying another replica is pointless. */

@@ -5,15 +5,21 @@ import type { OpenTransactionReport } from '../../formats/protocol/fetch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { type BlockingTransaction, describeBlockingTransaction } from '../common/blocking-transaction.ts'
-import type { ClientEnvironment } from '../common/client-options.ts'
 import { integerOption } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 
-export const TRANSACTION_WAIT_OPTION = integerOption({ min: 0, max: 3_600_000, fallback: 5_000 })
+export const TRANSACTION_WAIT_MS = 5_000
+export const TRANSACTION_WAIT_OPTION = integerOption({
+  min: 0,
+  max: 3_600_000,
+  fallback: TRANSACTION_WAIT_MS,
+})
 
 /** Most transactions end within milliseconds, so the pause between lookups starts short, and doubles. */
 const FIRST_PAUSE_MS = 10
 const PAUSE_MAX_MS = 500
+/** A commit is acknowledged before its markers are written, so another producer's transaction counts as open only after this long. */
+const MARKER_WAIT_MS = 1_000
 
 /** A partition whose last records an open transaction holds back. */
 export interface BlockedPartition extends TopicPartition {
@@ -23,6 +29,8 @@ export interface BlockedPartition extends TopicPartition {
   readonly highWatermark: Offset
   /** The oldest open transaction; null if the leader did not report it. */
   readonly blockedBy: BlockingTransaction | null
+  /** Set for a call inside a transaction's callback, if only records of open transactions are held back. A read then misses nothing. */
+  readonly isUncommitted?: true
 }
 
 /** From a lookup of the latest offset with read_uncommitted. */
@@ -32,11 +40,18 @@ export interface PartitionEnd {
   readonly openTransaction?: OpenTransactionReport | undefined
 }
 
+/** The transactions inside whose callbacks the caller runs. */
+export interface OwnTransactions {
+  has(producerId: number): boolean
+  /** The producers of the records that are held back; null if one of the records may be committed. */
+  openWritersOf(blocked: BlockedPartition): Promise<readonly number[] | null>
+}
+
 interface TransactionWait {
   readonly topic: string
   readonly timeoutMs: number
   readonly clock: Clock
-  readonly transactionScope?: ClientEnvironment['transactionScope']
+  readonly own?: OwnTransactions | undefined
   readonly lookUp: () => Promise<ReadonlyMap<PartitionIndex, PartitionEnd>>
   readonly sleep: (delayMs: number) => Promise<unknown>
 }
@@ -46,12 +61,12 @@ export async function findBlockedPartitions({
   topic,
   timeoutMs,
   clock,
-  transactionScope,
+  own,
   lookUp,
   sleep,
 }: TransactionWait): Promise<BlockedPartition[]> {
   const first = await lookUp()
-  const deadlineMs = clock.monotonicMs() + timeoutMs
+  const startMs = clock.monotonicMs()
   for (let ends = first, pauseMs = FIRST_PAUSE_MS; ; pauseMs *= 2) {
     const blocked: BlockedPartition[] = []
     for (const [partition, { highWatermark, lastStableOffset = highWatermark, openTransaction }] of ends) {
@@ -59,26 +74,39 @@ export async function findBlockedPartitions({
       if (lastStableOffset < Math.min(highWatermark, first.get(partition)?.highWatermark ?? 0))
         blocked.push({ topic, partition, lastStableOffset, highWatermark, blockedBy })
     }
-    const leftMs = deadlineMs - clock.monotonicMs()
-    // If the read runs inside a transaction that blocks it, give up at once, because that transaction cannot end before the read does. Do
-    // not wait for the other partitions either: two such reads could each wait for the other's transaction.
-    const isBlockedByCaller = transactionScope
-      ?.enclosing()
-      .some(({ producerId }) => blocked.some(({ blockedBy }) => blockedBy?.producerId === producerId))
-    if (blocked.length === 0 || isBlockedByCaller || leftMs <= 0) return blocked
+    const waitedMs = clock.monotonicMs() - startMs
+    const leftMs = timeoutMs - waitedMs
+    // The caller's own transaction cannot end before the read does. Nor may the read wait for all others to end: two such reads could each
+    // wait for the other's transaction.
+    const isOwn = ({ blockedBy }: BlockedPartition): boolean =>
+      blockedBy !== null && own!.has(blockedBy.producerId)
+    if (own !== undefined && blocked.some(isOwn)) {
+      const writers = await Promise.all(
+        blocked.map((one) => {
+          const highWatermark = Math.min(one.highWatermark, first.get(one.partition)!.highWatermark)
+          return own.openWritersOf({ ...one, highWatermark })
+        }),
+      )
+      if (writers.every((ids) => ids?.every((id) => own.has(id) || waitedMs >= MARKER_WAIT_MS)))
+        return blocked.map((one) => ({ ...one, isUncommitted: true }))
+      if (blocked.some((one, i) => isOwn(one) && writers[i] === null)) return blocked
+    }
+    if (blocked.length === 0 || leftMs <= 0) return blocked
     await sleep(Math.min(pauseMs, PAUSE_MAX_MS, Math.ceil(leftMs)))
     ends = await lookUp()
   }
 }
 
-/** Names the first of the partitions, of which there must be at least one. */
-export function incompleteReadError(blocked: readonly BlockedPartition[]): VltavaError {
+/** @throws VltavaError TRANSACTION_STILL_OPEN if a read would miss records. It names the first such partition. */
+export function requireComplete(partitions: readonly BlockedPartition[]): void {
+  const blocked = partitions.filter(({ isUncommitted }) => !isUncommitted)
+  if (blocked.length === 0) return
   const { topic, partition, lastStableOffset, blockedBy } = blocked[0]!
   const cause = blockedBy
     ? describeBlockingTransaction(blockedBy)
     : `a transaction at offset ${lastStableOffset}`
   const others = blocked.length > 1 ? ` (one of ${blocked.length} partitions)` : ''
-  return new VltavaError(
+  throw new VltavaError(
     'TRANSACTION_STILL_OPEN',
     `The read is incomplete: ${topic}/${partition}${others} is blocked by ${cause}. Read again when it has ended.`,
   )

@@ -6,6 +6,9 @@ import { ANY_BROKER } from '../cluster/routes.ts'
 
 const LOOKUP_TIMEOUT_MS = 3_000
 
+import type { TopicId } from '../../model/ids.ts'
+import type { BlockedPartition } from './transaction-wait.ts'
+
 /**
  * Returns the transactional id of each open transaction, or null where it is unknown. The ids only add to a diagnosis, so a
  * failed lookup is no error, and only the first 1,000 are looked up.
@@ -26,4 +29,23 @@ export async function findTransactionalIds(
     .catch(() => null)
   call.abort.throwIfAborted()
   return transactions.map((_, i) => response?.transactionalIds[i] ?? null)
+}
+
+/** Sorts the partitions, and adds the transactional ids that can be found. */
+export async function withTransactionalIds(
+  call: Call,
+  topicId: TopicId,
+  blocked: readonly BlockedPartition[],
+): Promise<readonly BlockedPartition[]> {
+  const open = blocked.flatMap(({ partition, blockedBy }) =>
+    blockedBy === null ? [] : [{ ...blockedBy, topicId, partition }],
+  )
+  const found = await findTransactionalIds(call, open)
+  const ids = new Map(open.map(({ partition }, i) => [partition, found[i]]))
+  return blocked
+    .map((one) => ({
+      ...one,
+      blockedBy: one.blockedBy && { ...one.blockedBy, transactionalId: ids.get(one.partition) ?? null },
+    }))
+    .sort((a, b) => a.partition - b.partition)
 }

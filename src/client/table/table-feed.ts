@@ -14,7 +14,7 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { toBytes, toMs } from '../common/unit-options.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import { chosenPartitions, encodeFilterKeys } from '../reads/key-filter.ts'
-import { findBlockedPartitions, incompleteReadError } from '../reads/transaction-wait.ts'
+import { findBlockedPartitions, requireComplete } from '../reads/transaction-wait.ts'
 import { decodeRows } from './decode-rows.ts'
 import type { SortedMap } from './sorted-map.ts'
 import type { ResolvedTableOptions } from './table-options.ts'
@@ -145,14 +145,11 @@ export class TableFeed {
       topic,
       timeoutMs: toMs(this.#options.transactionWait),
       clock: environment.clock,
-      transactionScope: environment.transactionScope,
+      own: this.source.ownTransactions,
       lookUp: async () => (await this.#lookUp()).partitions,
       sleep: (delayMs) => this.#sleeper.sleep(delayMs),
     })
-    if (blocked.length === 0) return
-    const error = incompleteReadError(blocked)
-    if (this.#options.failIfIncomplete) throw error
-    environment.log.warn('read-incomplete', { detail: error.message })
+    requireComplete(blocked)
   }
 
   async #runPasses(): Promise<void> {

@@ -1,6 +1,6 @@
 import type { VltavaError } from '../../model/errors.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
-import { booleanOption, type Option, type OptionsInput, type ResolvedOptions } from '../common/options.ts'
+import type { Option, OptionsInput, ResolvedOptions } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { durationOption, sizeOption } from '../common/unit-options.ts'
 import { type ConsumerProblem, callbackOption } from '../consumer/basic-consumer-options.ts'
@@ -26,12 +26,10 @@ export const TABLE_OPTIONS = {
   /** How long the first load may take. `'100ms'` to `'1h'`, default `'1m'`. */
   timeout: durationOption({ min: '100ms', max: '1h', fallback: '1m' }),
   /**
-   * How long to wait for the transactions that are open at the start. If one stays open, the table opens without the records after
-   * its first, and the client logs the warning `read-incomplete`. At most `'1h'`, default `'5s'`.
+   * How long to wait for the transactions that are open at the start. If one stays open, the call throws
+   * TRANSACTION_STILL_OPEN. At most `'1h'`, default `'5s'`.
    */
   transactionWait: durationOption({ min: 0, max: '1h', fallback: '5s' }),
-  /** Makes the call throw TRANSACTION_STILL_OPEN if `transactionWait` runs out. Default false. */
-  failIfIncomplete: booleanOption(false),
   /** Called for a record that cannot be decoded, whose key is then absent. Default: none, so the table fails with DECODE_FAILED. */
   onDecodeError: callbackOption<(error: VltavaError, record: ConsumerRecord) => unknown>(),
   /** Called every 10 seconds while a partition is unreadable, and the table may be out of date. Must not throw. Default: none. */

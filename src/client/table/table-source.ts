@@ -9,7 +9,7 @@ import type { TopicWarnings } from '../common/topic-warnings.ts'
 import type { ConsumerProblem } from '../consumer/basic-consumer-options.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
-import type { PartitionEnd } from '../reads/transaction-wait.ts'
+import type { OwnTransactions, PartitionEnd } from '../reads/transaction-wait.ts'
 
 export interface PartitionBounds extends PartitionEnd {
   readonly logStartOffset: Offset
@@ -36,6 +36,8 @@ export interface TableSource {
   readonly environment: ClientEnvironment
   readonly warnings: TopicWarnings
   readonly abortListeners: SharedAbortListeners
+  /** Absent for a client without transactions. */
+  readonly ownTransactions?: OwnTransactions
   encodeKey(key: unknown): string | Uint8Array | PromiseLike<string | Uint8Array>
   decode(record: ConsumerRecord): Decoded | PromiseLike<Decoded>
   /** Requests fresh metadata, and the bounds of the chosen partitions from their leaders. */

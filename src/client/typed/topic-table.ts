@@ -1,11 +1,13 @@
 // Gives `topic.table()` what a table needs to load a topic: its codecs, a consumer, and a lookup of its end offsets. This is the version
 // for the full client; the browser's reader has a smaller one.
+
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { fetchOffsets } from '../cluster/partition-offsets.ts'
 import { resolveOptions } from '../common/options.ts'
 import type { ConsumerOptions } from '../consumer/consumer-options.ts'
+import { ownTransactions } from '../reads/own-transactions.ts'
 import { type ReadFrom, readFromOption } from '../reads/replica-choice.ts'
 import type { TableOptions } from '../table/table-options.ts'
 import type { TableConsumer, TableSource } from '../table/table-source.ts'
@@ -50,5 +52,6 @@ export function clientTableSource(
     warnings: context.warnings,
     createConsumer: (options) => createConsumer({ ...options, readFrom }),
     lookUp,
+    ownTransactions: ownTransactions(context),
   }
 }

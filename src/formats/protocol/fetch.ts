@@ -199,6 +199,8 @@ export const read = defineApi({
     firstOffset: offsetSchema,
     /** Set if the record before `from` was truncated: the last position at which the logs agree. No records are returned then. */
     divergence: nullable(logPositionSchema),
+    /** The high watermark at any isolation level. If it is above `committed`, an open transaction holds records back. */
+    highWatermark: optional(offsetSchema),
   }),
   payload: { response: 'the record batches' },
   errors: [

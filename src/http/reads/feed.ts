@@ -21,6 +21,8 @@ export interface RecordPage {
   /** After the last offset that was searched. */
   readonly end: EpochPosition
   readonly isAtEnd: boolean
+  /** Whether an open transaction may hide records after this end. */
+  readonly isHeldBack?: boolean
 }
 
 interface Chunk {

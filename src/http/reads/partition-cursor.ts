@@ -1,7 +1,10 @@
 // One HTTP reader's position in one partition. The cursor reads the log from the brokers until it reaches the end. A live reader then
 // follows a feed, the cache of the latest records that all readers of the key or partition share (feed.ts). Whenever the feed lacks the
 // records at the cursor's position, the cursor reads the log again.
+
 import { parseToken } from '../../client/common/token.ts'
+import { waitForPartition } from '../../client/reads/partition-wait.ts'
+import { stoppingAtTransaction } from '../../client/reads/stable-page.ts'
 import type { ReadOptions } from '../../client/session/read-options.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import { type Budgets, type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
@@ -30,6 +33,8 @@ export interface CursorAddress extends PartitionAddress {
   readonly key: Uint8Array | null
   /** A consistency token that each read of the log must include. */
   readonly after?: string
+  /** Set if the reader stops at the end, which an open transaction must then not pass for. */
+  readonly mustReachEnd?: boolean
 }
 
 export function offsetGone(cause: string): HttpError {
@@ -45,6 +50,8 @@ export class PartitionCursor {
   #listener: () => void = () => {}
   #isAtEnd = false
   #hasBacklog = false
+  /** It waits only once, because a busy partition always has some transaction open. */
+  #hasWaitedForTransactions = false
   /** Whether the feed lacked the cursor's position at the last `follow`. The first miss reads the log at once, and later ones poll. */
   #wasUncovered = false
 
@@ -69,7 +76,13 @@ export class PartitionCursor {
       return bytes <= SMALL_PAGE_BYTES || (isAtEnd && isAlone) ? bytes : Math.max(bytes, memory.readBytes)
     }
     const read = async (): Promise<RecordPage> => this.#readFeed() ?? (await this.#readLog(memory))
-    const page = await memory.read(read, bytesOf, this.address.topic.context.environment.clock)
+    const { topic, partition, mustReachEnd } = this.address
+    let page = await memory.read(read, bytesOf, topic.context.environment.clock)
+    if (mustReachEnd && page.isHeldBack && !this.#hasWaitedForTransactions) {
+      this.#hasWaitedForTransactions = true
+      await waitForPartition(topic.context, { topic: topic.name, partition })
+      page = { ...page, isAtEnd: false }
+    }
     this.position = page.end
     this.#isAtEnd = page.isAtEnd
     this.#hasBacklog = !page.isAtEnd
@@ -115,7 +128,7 @@ export class PartitionCursor {
     // A leader epoch beyond the known one means that the metadata is stale, or that the offset is forged. Finding out which can take the
     // whole timeout, so this small read does it without counting toward the limit on reads in flight.
     if (typeof from !== 'string' && known !== undefined && from.leaderEpoch > known.leaderEpoch)
-      await topic.client.read({ ...range, limit: 1 })
+      await topic.client.read(stoppingAtTransaction({ ...range, limit: 1 }))
     const { budgets, readsInFlight } = this.#services
     const turns = budgets.readsAt(known?.leader ?? null, this.#hasBacklog ? 'backlog' : 'fresh')
     await turns.take(1, caller, environment.clock)
@@ -136,10 +149,15 @@ export class PartitionCursor {
     // Node goes on reading a socket while data arrives, so a chain of large reads would keep the event loop from other requests.
     if (this.#hasBacklog)
       await new Promise<void>((resolve) => topic.context.environment.clock.afterPendingIo(resolve))
-    const result = await topic.client.read(options)
+    let isHeldBack = false
+    const result = await topic.client.read(
+      stoppingAtTransaction(options, () => {
+        isHeldBack = true
+      }),
+    )
     const { records, nextOffset: offset, leaderEpoch = -1 } = result
     if (parseToken(result.token).some((position) => position.topic.topicId !== topicId))
       throw offsetGone(`Topic "${topic.name}" was created again or restored.`)
-    return { records, end: { offset, leaderEpoch }, isAtEnd: offset >= result.highWatermark }
+    return { records, end: { offset, leaderEpoch }, isAtEnd: offset >= result.highWatermark, isHeldBack }
   }
 }

@@ -63,9 +63,14 @@ export async function openRecords(
     throw badRequest(
       `One request reads at most ${PARTITIONS_MAX} partitions, and topic "${view.name}" has ${partitions.length}. Add the parameter "partition".`,
     )
+  const mustReachEnd = parameter(url, 'live') === null && offset !== NOW
   const cursors = partitions.map((partition) => {
     const position = offset === NOW ? 'end' : (given?.positions.get(partition) ?? 'beginning')
-    return new PartitionCursor(services, { topic, topicId: view.topicId, partition, key }, position)
+    return new PartitionCursor(
+      services,
+      { topic, topicId: view.topicId, partition, key, mustReachEnd },
+      position,
+    )
   })
   return new RecordSource(cursors, scopeOf(view))
 }

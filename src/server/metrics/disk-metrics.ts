@@ -1,7 +1,7 @@
 // The Prometheus metrics of a broker's disk: its space, and what keeps retention and compaction from freeing more.
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { brokerGauge } from './broker-metrics.ts'
-import type { MetricDefinition } from './metric-row.ts'
+import { type MetricDefinition, optionalGauge } from './metric-row.ts'
 
 /** Has no sample while the space is unknown, because a 0 would look like a full disk. */
 function spaceGauge(
@@ -27,6 +27,14 @@ export const DISK_METRICS: readonly MetricDefinition[] = [
     'vltava_disk_space_low',
     '1 while free disk space is below the warning level, which log.disk.usage.warn.percent sets.',
     ({ services }) => Number(services.directory.isDiskSpaceLow),
+  ),
+  optionalGauge(
+    'vltava_disk_time_left_seconds',
+    'The time until topics without a retention limit will have filled the disk. It exists only while the broker reports disk-fills-soon.',
+    ({ diskSampler }) => {
+      const forecast = diskSampler?.forecast
+      return forecast ? Math.round(forecast.leftMs / 1_000) : undefined
+    },
   ),
   brokerGauge('vltava_disk_full', '1 while the broker refuses records with DISK_FULL.', ({ services }) =>
     Number(services.directory.readOnlyReason !== null),

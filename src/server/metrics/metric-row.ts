@@ -6,6 +6,7 @@ import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import type { ListenerCapacity } from '../../io/net/node/listening.ts'
 import type { SecurityServices } from '../../security/guard.ts'
+import type { DiskSampler } from './disk-sampler.ts'
 import type { GroupLagReport } from './group-survey.ts'
 import type { QueueReport } from './queue-survey.ts'
 import type { TrafficSampler } from './traffic-sampler.ts'
@@ -16,6 +17,7 @@ export interface MetricsSource {
   readonly guard?: SecurityServices
   readonly capacity?: ListenerCapacity | undefined
   readonly traffic?: TrafficSampler | null
+  readonly diskSampler?: DiskSampler | null
 }
 
 type Labels = Readonly<Record<string, string | number>>

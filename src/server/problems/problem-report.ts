@@ -67,6 +67,7 @@ function toReportedProblem(finding: NodeFinding): ReportedProblem {
 /** The problems that are about the reporting node itself. Any broker may report one of the other codes, and those reports are merged. */
 const NODE_CODES: ReadonlySet<ProblemCode> = new Set([
   'certificate-expiring',
+  'disk-fills-soon',
   'disk-low',
   'leader-cannot-load',
   'log-tails-saved',

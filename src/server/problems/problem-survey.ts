@@ -14,11 +14,12 @@ import {
   surveyProblems,
 } from '../../formats/protocol/surveys/problems.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
-import type { NodeId } from '../../model/ids.ts'
+import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import { memoryUses } from '../metrics/memory-metrics.ts'
 import type { MetricsSource } from '../metrics/metric-row.ts'
+import { forecastProblems } from './disk-problems.ts'
 import { memoryProblems } from './load-problems.ts'
 import { measureDeadLetters, measureQueueProblems, UNMEASURED_QUEUES } from './measured-problems.ts'
 import { nodeProblems } from './node-problems.ts'
@@ -48,11 +49,19 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
   router.handle(surveyProblems, async ({ body }, permissions) => {
     const own = (found: Iterable<NodeFinding>): NodeFinding[] =>
       Array.from(found, (one) => withOwnNode(one, nodeId))
+    const visibleNameOf = (topicId: TopicId): string | null => {
+      const name = broker?.image.topics.get(topicId)?.name
+      return name !== undefined && permissions.mayDescribe(name) ? name : null
+    }
     // A broker that has not registered looks like a controller, and must not pass the request on.
     const ofBroker =
       measure === null || body.isRelayed
         ? []
-        : [...(await measure(body.waitMs)), ...own(nodeProblems({ broker: broker! }))]
+        : [
+            ...(await measure(body.waitMs)),
+            ...own(nodeProblems({ broker: broker! })),
+            ...own(forecastProblems(nodeId, node.diskSampler?.forecast ?? null, visibleNameOf)),
+          ]
     const ofTasks = taskProblems(monitor, {
       role,
       nodeId,

@@ -10,7 +10,6 @@ import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import { ISOLATION_LEVELS } from '../../../src/model/transactions/transaction.ts'
 import { ScriptedLog } from '../../broker/scripted-log.ts'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
-import { logOfWarnings } from '../../client/groups/stage.ts'
 import { Nodes } from '../../kafka/nodes.ts'
 import { capture } from '../capture.ts'
 
@@ -18,8 +17,6 @@ const INCOMPLETE =
   'The read is incomplete: t/0 is blocked by a transaction of producer 1000067, .* at offset 7.*'
 
 const nodes = new Nodes()
-const warnings: unknown[] = []
-const warningLog = logOfWarnings((event, { detail }) => event === 'read-incomplete' && warnings.push(detail))
 let bootstrap: string
 let client: Client
 let log: ScriptedLog
@@ -30,7 +27,7 @@ beforeAll(async () => {
     'transaction.state.log.num.partitions': 1,
   })
   bootstrap = server.url
-  client = createClient({ bootstrap, log: warningLog })
+  client = createClient({ bootstrap, log: null })
   await client.admin.createTopic({ name: 't', partitions: 1 })
   await client.admin.listOffsets({ topic: 't' })
   log = ScriptedLog.of([server], 't', 2_000)
@@ -51,27 +48,22 @@ const consume = (options: string): ReturnType<typeof capture> =>
 
 describe('consume --exit-at-end, with an abort and an open transaction at the end', () => {
   it.each([
-    ['', '013'],
     ['--isolation read_uncommitted', '013578'],
-    ['--from -2', '13'],
     ['--from -3 --isolation-level read_uncommitted', '578'],
-    ['--from 4', ''],
-    ['--from 8', ''],
-    ['--group a', '013'],
-    ['--group b --from 4', ''],
     ['--group c --from -3 --isolation read_uncommitted', '578'],
-  ])('%j -> prints the offsets %j, and warns unless they are all', async (options, offsets) => {
-    const warning = options.includes('read_uncommitted') ? '' : `vltava: ${INCOMPLETE}\n`
+  ])('%j -> prints the offsets %j', async (options, offsets) => {
+    expect(await consume(options)).toEqual({ code: EXIT.done, text: offsets })
+  })
+
+  it.each(['', '--from -2', '--from 8', '--group a'])('%j -> prints nothing, and fails', async (options) => {
     expect(await consume(options)).toEqual({
-      code: EXIT.done,
-      text: expect.stringMatching(`^${offsets}${warning}$`),
+      code: EXIT.failed,
+      text: expect.stringMatching(`^vltava: ${INCOMPLETE}`),
     })
   })
 
   it.each([
-    ['--fail-if-incomplete', 'The read is incomplete'],
-    ['--fail-if-incomplete --group d', 'The read is incomplete'],
-    ['--from 10', 'ends at offset 9'],
+    ['--from 10 --isolation read_uncommitted', 'ends at offset 9'],
     ['--isolation serializable', 'must be read_committed or read_uncommitted, got "serializable"'],
   ])('%s -> an error', async (options, message) => {
     const { code, text: output } = await consume(options)
@@ -89,10 +81,10 @@ it('topic delete-records --before end, with an open transaction -> says that rec
 })
 
 it.each(ISOLATION_LEVELS)(
-  'records({ follow: false }) with %s, one batch per fetch -> client and reader end, and warn of the rest',
+  'records({ follow: false }) with %s, one batch per fetch -> client and reader read everything, or fail',
   async (isolation) => {
     vi.stubGlobal('WebSocket', WebSocket)
-    const reader = createReader({ bootstrap, log: warningLog })
+    const reader = createReader({ bootstrap, log: null })
     onTestFinished(async () => {
       await reader.close()
       vi.unstubAllGlobals()
@@ -107,11 +99,12 @@ it.each(ISOLATION_LEVELS)(
           transactionWaitMs: 20,
           consumer: { isolation, maxBytes: 1_024 },
         }
-        for await (const { offset } of topic.records(options)) offsets.push(offset)
-        expect(offsets).toEqual(log.expected(0, isolation).slice(-last))
-        expect(warnings.splice(0)).toEqual(
-          isolation === 'read_committed' ? [expect.stringMatching(INCOMPLETE)] : [],
-        )
+        const reading = async (): Promise<void> => {
+          for await (const { offset } of topic.records(options)) offsets.push(offset)
+        }
+        if (isolation === 'read_committed') await expect(reading()).rejects.toThrow(new RegExp(INCOMPLETE))
+        else await reading()
+        expect(offsets).toEqual(isolation === 'read_committed' ? [] : log.expected(0, isolation).slice(-last))
       }
   },
 )

@@ -145,6 +145,12 @@ describe('assessHealth', () => {
     ['a broker whose report fails', second({ ...UP, problems: 'no response' }), 'unknown problems-unchecked'],
     ["a later release's problem", reported('new-code', 'degraded'), 'degraded new-code'],
     ['a notice', reported('dead-letters-pending', 'notice'), 'healthy'],
+    [
+      'unreadable records, as 0.6.0 reports them',
+      reported('logs-damaged', 'warning'),
+      'degraded logs-damaged',
+    ],
+    ['lost history, as 0.6.0 reports it', reported('history-lost', 'warning'), 'degraded history-lost'],
     ['a filling disk', stats({ isRoomScarce: true }), 'healthy disk-low'],
     ['two versions', stats({ software: 'vltava/2' }), 'healthy mixed-versions'],
     ['an older controller', { quorum: { ...QUORUM, olderNodes: [9] } }, 'healthy mixed-versions'],

@@ -133,8 +133,9 @@ describe('deadLetters.replay in transactions', () => {
       const commit = await holdTransaction(client, 'worker', [letter('open')])
       await sendAll(client, [letter('hidden')])
       const heldBackAt = [{ partition: 0, offset: 0 }]
-      for (const method of ['describe', 'list', 'replay', 'skip'] as const)
+      for (const method of ['describe', 'replay', 'skip'] as const)
         expect(await deadLetters[method](BILLING), method).toMatchObject({ heldBackAt })
+      await expect(deadLetters.list(BILLING)).rejects.toMatchObject({ code: 'TRANSACTION_STILL_OPEN' })
       expect(await deadLetters.topics()).toMatchObject([{ heldBackAt }])
       const [result] = await Promise.all([deadLetters.replay(BILLING), sim.sleep(2_000).then(commit)])
       expect([result.count, result.heldBackAt]).toEqual([2, undefined])

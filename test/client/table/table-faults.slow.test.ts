@@ -149,20 +149,17 @@ describe.each(KINDS)('a table of the %s', (kind) => {
     await expect(site.done((await open()).refresh(token))).rejects.toMatchObject(failure('INVALID_TOKEN'))
   })
 
-  it('an open transaction -> it opens with a warning, and neither refresh nor set claims success', async () => {
-    const { site, topic, open, write, beginTransaction, log } = await startStage(kind)
+  it('an open transaction -> no table opens, and neither refresh nor set claims success', async () => {
+    const { site, topic, open, write, beginTransaction } = await startStage(kind)
     await write({ a: '1' })
     const writable = await site.done(topic.table())
+    const table = await open()
     const commit = await beginTransaction('b')
     await expect(site.done(writable.set('c', '1', { timeout: '1s' }))).rejects.toMatchObject({
       ...failure('REQUEST_TIMED_OUT', /already written/),
       definite: false,
     })
-    await expect(open({ failIfIncomplete: true, transactionWait: 0 })).rejects.toMatchObject(
-      failure('TRANSACTION_STILL_OPEN'),
-    )
-    const table = await open()
-    expect([contentsOf(table), log.named('read-incomplete').length]).toEqual([{ a: '1' }, 1])
+    await expect(open({ transactionWait: 0 })).rejects.toMatchObject(failure('TRANSACTION_STILL_OPEN'))
     await expect(site.done(table.refresh(null, { timeout: '1s' }))).rejects.toMatchObject(
       failure('REQUEST_TIMED_OUT', /Partition 0 was blocked/),
     )

@@ -1,8 +1,8 @@
-// `records({ follow: false })` beside open transactions: it is complete, or it says that it is not.
+// `records({ follow: false })` beside open transactions: it is complete, or it fails.
 import { expect, it } from 'vitest'
 import type { Client, RecordsOptions } from '../../../src/index.ts'
 import { holdTransaction } from '../admin/held-transaction.ts'
-import { errorOf, logOfWarnings, type Stage } from '../groups/stage.ts'
+import { errorOf, type Stage } from '../groups/stage.ts'
 import { toArray } from '../typed/stage.ts'
 import { refund, textTopic, valuesOf, withTransactions } from './stage.ts'
 
@@ -11,34 +11,32 @@ async function openTransaction({ sim, client, producer }: Stage) {
   await producer.send(refund('old', 1))
   const commit = await holdTransaction(client, 'held', [refund('open', 1)])
   await producer.send(refund('new', 1))
-  const warnings: unknown[] = []
-  const log = logOfWarnings((event, { detail }) => event === 'read-incomplete' && warnings.push(detail))
-  const topic = textTopic(sim.client({ log }), 'refunds')
+  const topic = textTopic(sim.client(), 'refunds')
   const read = async (options: RecordsOptions = {}): Promise<string> =>
     (await toArray(topic.records({ follow: false, ...options }))).map(({ value }) => value).join(' ')
-  return { commit, warnings, topic, read }
+  return { commit, topic, read }
 }
 
 const NAMED = expect.stringMatching(/refunds\/1 is blocked by transaction "held", open for \d+ s at offset 1/)
 
-it.each<[string, RecordsOptions, string, unknown[]]>([
-  ['commits', {}, 'old open new', []],
-  ['commits', { from: { last: 1 } }, 'new', []],
-  ['commits', { from: { 1: 2 }, failIfIncomplete: true }, 'new', []],
-  ['commits', { transactionWaitMs: 0 }, 'old', [NAMED]],
-  ['aborts', {}, 'old new', []],
-  ['stays open', {}, 'old', [NAMED]],
-  ['stays open', { from: { 1: 2 } }, '', [NAMED]],
-  ['stays open', { partitions: [0] }, '', []],
-  ['stays open', { consumer: { isolation: 'read_uncommitted' } }, 'old open new', []],
-])('a snapshot: a transaction %s, with %j -> reads %j', (outcome, options, values, warned) =>
+it.each<[string, RecordsOptions, unknown]>([
+  ['commits', {}, 'old open new'],
+  ['commits', { from: { last: 1 } }, 'new'],
+  ['commits', { from: { 1: 2 } }, 'new'],
+  ['commits', { transactionWaitMs: 0 }, NAMED],
+  ['aborts', {}, 'old new'],
+  ['stays open', {}, NAMED],
+  ['stays open', { from: { 1: 2 } }, NAMED],
+  ['stays open', { partitions: [0] }, ''],
+  ['stays open', { consumer: { isolation: 'read_uncommitted' } }, 'old open new'],
+])('a snapshot: a transaction %s, with %j -> %j', (outcome, options, expected) =>
   withTransactions({ partitions: 2 }, async (stage) => {
-    const { commit, warnings, read } = await openTransaction(stage)
-    const reading = read(options)
+    const { commit, read } = await openTransaction(stage)
+    const reading = read(options).catch(({ message }) => message)
     await stage.sim.sleep(2_000)
     if (outcome === 'commits') await commit()
     if (outcome === 'aborts') await stage.client.admin.transactions.abort('held')
-    expect([await reading, warnings]).toEqual([values, warned])
+    expect(await reading).toEqual(expected)
     await commit()
   })(),
 )
@@ -47,7 +45,7 @@ it(
   'a snapshot: a transaction that begins during the wait -> is not waited for',
   withTransactions({ partitions: 2 }, async (stage) => {
     const { commit, read } = await openTransaction(stage)
-    const reading = read({ failIfIncomplete: true })
+    const reading = read()
     await stage.sim.sleep(1_000)
     const commitLater = await holdTransaction(stage.sim.client(), 'later', [refund('a', 0), refund('b', 1)])
     await commit()
@@ -57,16 +55,12 @@ it(
 )
 
 it(
-  'a snapshot: failIfIncomplete, an abort or a close during the wait -> no record and no warning',
+  'a snapshot: a timeout, an abort or a close during the wait -> no record',
   withTransactions({ partitions: 2 }, async (stage) => {
-    const { commit, warnings, topic, read } = await openTransaction(stage)
+    const { commit, topic, read } = await openTransaction(stage)
     const abort = new AbortController()
     const stream = topic.records({ follow: false })
-    const outcomes = Promise.all([
-      errorOf(read({ failIfIncomplete: true })),
-      errorOf(read({ signal: abort.signal })),
-      toArray(stream),
-    ])
+    const outcomes = Promise.all([errorOf(read()), errorOf(read({ signal: abort.signal })), toArray(stream)])
     await stage.sim.sleep(1_000)
     abort.abort()
     await stream.close()
@@ -75,7 +69,6 @@ it(
       { code: 'ABORTED' },
       [],
     ])
-    expect(warnings).toEqual([])
     await commit()
   }),
 )
@@ -136,11 +129,27 @@ it(
       'billing',
       async ({ value, tx }) => {
         await refunds.send(value, { tx })
-        await toArray(refunds.records({ follow: false, failIfIncomplete: true }))
+        await toArray(refunds.records({ follow: false }))
       },
       { from: 'beginning', exactlyOnce: true },
     )
     await Promise.race([worker.done, sim.sleep(10_000)])
     expect(await valuesOf(client)).toEqual(['a', 'b', 'c'])
+  }),
+)
+
+it(
+  'client.read: a page that would end at a transaction -> waits for it, and a full page says to read on',
+  withTransactions({ partitions: 2 }, async (stage) => {
+    const { client, sim } = stage
+    const { commit } = await openTransaction(stage)
+    const place = { topic: 'refunds', partition: 1 }
+    expect(await client.read({ ...place, limit: 1 })).toMatchObject({ nextOffset: 1, highWatermark: 3 })
+    for (const from of ['beginning', 1, { last: 1 }] as const)
+      expect(await errorOf(client.read({ ...place, from }))).toMatchObject({ message: NAMED })
+    const reading = client.read(place)
+    await sim.sleep(1_000)
+    await commit()
+    expect((await reading).records).toHaveLength(3)
   }),
 )

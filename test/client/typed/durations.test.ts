@@ -52,7 +52,6 @@ describe('the durations of a typed topic', () => {
       expect(() => orders.records({ consumer })).toThrow('"maxWait" or "maxWaitMs", not both')
       expect(() => orders.records({ transactionWait: 0, transactionWaitMs: 0 })).toThrow('not both')
       expect(() => orders.records({ transactionWait: '1s' })).toThrow('It needs follow: false')
-      expect(() => orders.records({ failIfIncomplete: true })).toThrow('It needs follow: false')
       expect(await errorOf(orders.listTimers({ timeout: '1s', timeoutMs: 1_000 }))).toMatchObject({
         code: 'INVALID_ARGUMENT',
         message: expect.stringContaining('listTimers: give option "timeout" or "timeoutMs", not both.'),

@@ -119,6 +119,36 @@ describe('a full disk', () => {
     expect(virtual.logged.filter((line) => !line.includes('disk-full'))).toEqual([])
   })
 
+  it('STO-16: a topic without a limit fills the disk -> a forecast names it, then writes are refused and nothing is lost', async () => {
+    const cluster = await running({ seed: 2, nodes: 1 })
+    const { client, producer, wait } = cluster
+    await wait(client.admin.alterConfigs({ topic: TOPIC, set: { 'retention.ms': '-1' } }))
+    await wait(client.admin.createTopic({ name: 'limited', configs: { 'retention.ms': '86400000' } }))
+    const { disk } = leaderOf(cluster)
+    const { totalBytes, availableBytes } = await wait(disk.fileSystem.space('/data'))
+    disk.fileSystem.capacityBytes = totalBytes - availableBytes + 8 * 2 ** 20
+    const stored: string[] = []
+    const store = async (): Promise<void> => {
+      const value = String(stored.length).padEnd(100_000)
+      await send(cluster, value)
+      stored.push(value)
+    }
+    for (let i = 0; i < 14; i++) {
+      await wait(Promise.all([store(), producer.send({ topic: 'limited', value: 'x' })]))
+      await passes(cluster, 600_000)
+    }
+    const { problems } = await wait(client.admin.cluster.health())
+    expect(problems.find(({ code }) => code === 'disk-fills-soon')?.message).toMatch(
+      /in about [\d.]+ h\..* a day: t$/,
+    )
+    const filling = async (): Promise<void> => {
+      while (stored.length < 100) await store()
+    }
+    await expect(wait(filling(), 600_000)).rejects.toThrow(/disk/)
+    await passes(cluster, 600_000)
+    expect(await read(cluster, stored.length)).toEqual(stored)
+  })
+
   it('STO-16: the limit is raised by a setting -> records are taken at the next look, without a restart', async () => {
     const cluster = await running({ seed: 4, nodes: 3, minIsr: 3 })
     const { virtual, client, wait } = cluster

@@ -17,6 +17,12 @@ export function* reportedProblems({ brokers }: Pick<ObservedCluster, 'brokers'>)
         advice: 'Check again, with a longer timeout if it is busy. If this stays, read its log.',
         brokerId,
       }
-    } else yield* problems.map(fromReportedProblem)
+    } else yield* problems.map(fromReportedProblem).map(failingIfUnreadable)
   }
+}
+
+/** A broker of release 0.6.0 reports unreadable records as a mere warning. */
+function failingIfUnreadable(finding: Finding): Finding {
+  const isUnreadable = finding.code === 'logs-damaged' || finding.code === 'history-lost'
+  return isUnreadable && finding.severity === 'warning' ? { ...finding, severity: 'degraded' } : finding
 }

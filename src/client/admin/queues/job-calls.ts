@@ -25,6 +25,7 @@ import { requirePartitionExists } from '../../cluster/start-position.ts'
 import { showValue } from '../../common/options.ts'
 import { parseToken } from '../../common/token.ts'
 import type { TopicPartition } from '../../common/topic-partition.ts'
+import { waitForPartition } from '../../reads/partition-wait.ts'
 import { unlessCallEnded } from '../admin-call.ts'
 import { fetchQueue } from './fetch-queue.ts'
 import {
@@ -123,14 +124,17 @@ export async function fetchJobs(call: Call, query: JobQuery): Promise<JobList> {
     const wanted = limit + 1 - jobs.length
     const firstPages = await Promise.all(starts.map((start) => fetchPage(start, wanted)))
     for (const [i, start] of starts.entries())
-      for (let page = firstPages[i]!; jobs.length <= limit; ) {
+      for (let page = firstPages[i]!, at = start, hasWaited = false; jobs.length <= limit; ) {
+        const isHeldBack = state === 'waiting' && page.nextOffset === null && page.heldBackOffset !== null
+        if (isHeldBack && !hasWaited && jobs.length + page.jobs.length <= limit) {
+          hasWaited = true
+          await waitForPartition(call.context, start, call.abort)
+          page = await fetchPage(at, limit + 1 - jobs.length)
+        }
         jobs.push(...page.jobs.map((job) => toQueueJob(start, job, members)))
-        if (state === 'waiting' && page.nextOffset === null && page.heldBackOffset !== null)
-          warnings.push(
-            `An open transaction holds back the records of ${start.topic}/${start.partition} from offset ${page.heldBackOffset} on. They are not listed.`,
-          )
         if (page.nextOffset === null || jobs.length > limit) break
-        page = await fetchPage({ ...start, offset: page.nextOffset }, limit + 1 - jobs.length)
+        at = { ...start, offset: page.nextOffset }
+        page = await fetchPage(at, limit + 1 - jobs.length)
       }
   }
   const [next] = jobs.splice(limit)

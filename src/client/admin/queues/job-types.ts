@@ -62,7 +62,7 @@ export interface JobList {
   readonly jobs: readonly QueueJob[]
   /** The `from` of the next page; null after the last. */
   readonly next: JobAddress | null
-  /** Why jobs may be missing, in sentences: ACLs hide a topic, or an open transaction holds records back. */
+  /** Why jobs may be missing, in sentences: ACLs hide a topic. */
   readonly warnings: readonly string[]
 }
 

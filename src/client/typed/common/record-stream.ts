@@ -2,7 +2,6 @@
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
 import { isPromiseLike } from '../../../base/async/maybe-async.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
-import type { Log } from '../../../base/log.ts'
 import type { Duration } from '../../../base/units.ts'
 import { isCodecUnavailable, VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
@@ -26,7 +25,7 @@ import { ConsumerIterator } from '../../consumer/record-delivery.ts'
 import { FILTERED_MAX_WAIT_MS, type FilterKeys, KEYS_OPTION } from '../../reads/key-filter.ts'
 import {
   type BlockedPartition,
-  incompleteReadError,
+  requireComplete,
   TRANSACTION_WAIT_OPTION,
 } from '../../reads/transaction-wait.ts'
 import { RecordDecoder, type TypedRecord } from '../codecs/record-decoder.ts'
@@ -50,8 +49,6 @@ const RECORDS_OPTIONS = {
   follow: booleanOption(true),
   /** The same as `transactionWait`, in milliseconds. */
   transactionWaitMs: TRANSACTION_WAIT_OPTION,
-  /** Makes the loop throw TRANSACTION_STILL_OPEN before its first record, if `transactionWait` runs out. Default false. */
-  failIfIncomplete: booleanOption(false),
   /** Called for a record that cannot be decoded, which is then skipped. Default: none, so the loop throws DECODE_FAILED. */
   onDecodeError: callbackOption<(error: VltavaError, record: ConsumerRecord) => unknown>(),
   /** Aborting it ends the loop. With `follow: false` the loop throws ABORTED, because the read is incomplete. Default: none. */
@@ -69,7 +66,7 @@ export type RecordsOptions<Key = never> = Omit<OptionsInput<typeof RECORDS_OPTIO
   readonly keys?: readonly Key[] | undefined
   /**
    * With `follow: false`: how long to wait for the transactions that are open when the loop begins. If one stays open, the loop
-   * ends at its first record, and the client logs the warning `read-incomplete`. At most `'1h'`, default `'5s'`.
+   * throws TRANSACTION_STILL_OPEN before its first record. At most `'1h'`, default `'5s'`.
    */
   readonly transactionWait?: Duration | undefined
 }
@@ -106,7 +103,6 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   /** With `keys`: resolves once `#consumer` has the filter. The consumer must not be started before. */
   readonly #keysEncoded: Promise<void> | undefined
   readonly #decoder: RecordDecoder
-  readonly #log: Log
   #batches: AsyncIterator<SourceBatch> | null = null
   #cursor: BatchCursor | null = null
   /** The offset at which to stop in the cursor's partition. */
@@ -125,18 +121,12 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     format: TopicFormat,
     given: RecordsOptions<unknown>,
     createConsumer: (options: WithDurations<ConsumerOptions>) => BatchSource,
-    log: Log,
   ) {
-    this.#log = log
     this.#options = resolveWithDurations(RECORDS_OPTIONS, given, 'records')
     const { partitions, keys, follow, signal, consumer } = this.#options
     if (follow) {
-      const { transactionWait, transactionWaitMs, failIfIncomplete } = given
-      const endOptions = {
-        transactionWait,
-        transactionWaitMs,
-        failIfIncomplete: failIfIncomplete || undefined,
-      }
+      const { transactionWait, transactionWaitMs } = given
+      const endOptions = { transactionWait, transactionWaitMs }
       refuseOptions(endOptions, 'records', 'It needs follow: false, because a loop that follows has no end.')
     }
     const from = given.from ?? (follow && keys === undefined ? 'end' : 'beginning')
@@ -271,14 +261,10 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
 
   async #findUnreadEnds(): Promise<Map<PartitionIndex, Offset>> {
     const consumer = this.#consumer
-    const { signal, transactionWaitMs: timeoutMs, failIfIncomplete } = this.#options
+    const { signal, transactionWaitMs: timeoutMs } = this.#options
     // This comes first, because a start such as `{ last: n }` depends on the last stable offset too.
     const blocked = await consumer.waitForTransactions({ timeoutMs, signal })
-    if (blocked.length > 0) {
-      const error = incompleteReadError(blocked)
-      if (failIfIncomplete) throw error
-      this.#log.warn('read-incomplete', { detail: error.message })
-    }
+    requireComplete(blocked)
     const starts = await consumer.positions()
     const ends = await consumer.endOffsets({ signal })
     const highWatermarks = new Map(blocked.map(({ partition, highWatermark }) => [partition, highWatermark]))

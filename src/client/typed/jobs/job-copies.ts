@@ -14,9 +14,9 @@ import {
   fetchStableOffsets,
   findTopic,
   startScan,
-  TRANSACTION_WAIT_MS,
 } from '../../dead-letters/letter-scan.ts'
-import { incompleteReadError } from '../../reads/transaction-wait.ts'
+import { requireAllLetters } from '../../dead-letters/replay-result.ts'
+import { requireComplete, TRANSACTION_WAIT_MS } from '../../reads/transaction-wait.ts'
 import type { JobSearch } from './job-scan.ts'
 
 type TimedAddress = JobAddress & { readonly timestampMs: number }
@@ -49,6 +49,7 @@ export async function findLetter(
         if (letter !== undefined) return letter.source
       }
   }
+  requireAllLetters(scan.heldBack)
   return null
 }
 
@@ -57,7 +58,7 @@ export async function findReplays(search: JobSearch, job: TimedAddress): Promise
   const call = toDeadLetterCall(search)
   const topic = retryTopicName(job.topic, search.queue)
   const { logs, blocked } = await fetchStableOffsets(call, await findTopic(call, topic), TRANSACTION_WAIT_MS)
-  if (blocked.length > 0) throw incompleteReadError(blocked)
+  requireComplete(blocked)
   const found = await Promise.all(
     Array.from(logs, ([partition, { logStartOffset: from, lastStableOffset: to }]) =>
       fetchCopies(call, search.queue, job, { topic, partition, from, to }),

@@ -15,8 +15,7 @@ export function scanTopic({ client, signal }: JobSearch, topic: string, from: Da
   const codec = bytes() as Codec<unknown>
   return new RecordStream(
     { topic, key: codec, value: codec, tombstones: true },
-    { from, follow: false, failIfIncomplete: true, signal, consumer: { autoOffsetReset: 'earliest' } },
+    { from, follow: false, signal, consumer: { autoOffsetReset: 'earliest' } },
     client.createConsumer,
-    client.context.environment.log,
   )
 }

@@ -1,0 +1,69 @@
+// A read inside the callback of `client.transaction()` cannot wait for that transaction, which ends only after the callback. So it looks at
+// what the transaction holds back: the read is complete if none of that is committed.
+import { read } from '../../formats/protocol/fetch.ts'
+import {
+  batchSizeOf,
+  isControl,
+  isTransactional,
+  nextOffsetOf,
+  producerIdOf,
+} from '../../formats/record/batch-format.ts'
+import { READ_RECORDS_MAX } from '../../model/limits.ts'
+import { Call } from '../cluster/call.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { toLeader } from '../cluster/routes.ts'
+import type { CallAbort } from '../common/abort.ts'
+import type { BlockedPartition, OwnTransactions } from './transaction-wait.ts'
+
+const PAGE_BYTES = 1024 * 1024
+
+export function ownTransactions(context: ClientContext, abort?: CallAbort): OwnTransactions {
+  return {
+    has: (producerId) =>
+      context.environment.transactionScope?.enclosing().some((own) => own.producerId === producerId) === true,
+    async openWritersOf(blocked) {
+      const writers = new Set<number>()
+      for (let offset = blocked.lastStableOffset; offset < blocked.highWatermark; ) {
+        const batches = await readUncommitted(new Call(context, undefined, abort), blocked, offset)
+        if (batches.length === 0) return null
+        for (
+          let at = 0;
+          at < batches.length && offset < blocked.highWatermark;
+          at += batchSizeOf(batches, at)
+        ) {
+          const producerId = producerIdOf(batches, at)
+          // The marker of a transaction whose records all come before the last stable offset hides nothing.
+          if (isControl(batches, at) ? writers.has(producerId) : !isTransactional(batches, at)) return null
+          if (!isControl(batches, at)) writers.add(producerId)
+          offset = nextOffsetOf(batches, at)
+        }
+      }
+      return [...writers]
+    },
+  }
+}
+
+function readUncommitted(
+  call: Call,
+  { topic, partition }: BlockedPartition,
+  offset: number,
+): Promise<Uint8Array> {
+  return call.exchange(toLeader(topic, partition), async ({ connection, timeoutMs, target: { topicId } }) => {
+    const { payload } = await connection.request(
+      read,
+      {
+        topicId,
+        partition,
+        currentLeaderEpoch: -1,
+        after: [],
+        maxWaitMs: 0,
+        from: { type: 'place', offset, leaderEpoch: -1 },
+        limit: READ_RECORDS_MAX,
+        maxBytes: PAGE_BYTES,
+        isolation: 'read_uncommitted',
+      },
+      { timeoutMs },
+    )
+    return payload
+  })
+}
