@@ -1,4 +1,5 @@
-// Vltava's own readers know where they want to stop, or go on following the log. Their reads may end at an open transaction.
+// The console, the gateway and the scan of dead letters report an open transaction themselves, or go on following the log.
+// Their reads may end at an open transaction.
 
 /** A key for the options of `client.read()`. It is a symbol, because it is not part of the public API. */
 export const STOPS_AT_TRANSACTION = Symbol.for('vltava.stopsAtTransaction')

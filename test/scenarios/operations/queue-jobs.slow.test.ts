@@ -206,10 +206,7 @@ describe('queues.status and queues.jobs', () => {
     await done(holdTransaction(client, 'open', [record]))
     expect((await done(queues.status('q', receipt))).state).toBe('waiting')
     expect(await statesOf(0, 1, 3, 4)).toEqual(['no-record', 'no-record', 'no-record', 'uncommitted'])
-    expect(await done(queues.jobs('q'))).toMatchObject({
-      jobs: [{ offset: 2 }],
-      warnings: [expect.stringContaining('jobs/0 from offset 4')],
-    })
+    expect(await refusal(queues.jobs('q'))).toContain('jobs/0 is blocked by transaction "open"')
     await done(queues.pin('q', { isolation: 'read_uncommitted' }))
     expect(await listed()).toEqual(['0@0#1', '0@2#1', '0@4#1'])
   })
