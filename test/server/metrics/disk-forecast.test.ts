@@ -8,11 +8,11 @@ const [A, B] = ['a', 'b'] as unknown as [TopicId, TopicId]
 type Size = (hours: number) => number
 
 /** Samples every ten minutes, and calls `onSample` after each. */
-function observe(hours: number, sizes: readonly Size[], onSample = (_: DiskGrowth): void => {}): DiskGrowth {
+function observe(hours: number, sizes: readonly Size[], onSample?: (growth: DiskGrowth) => void): DiskGrowth {
   const growth = new DiskGrowth()
   for (let i = 0; i <= hours * 6; i++) {
     growth.sample((i * HOUR_MS) / 6, new Map(sizes.map((size, topic) => [[A, B][topic]!, size(i / 6)])))
-    onSample(growth)
+    onSample?.(growth)
   }
   return growth
 }
