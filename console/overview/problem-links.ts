@@ -63,6 +63,7 @@ const TARGETS: Readonly<Record<ProblemCode, Target | null>> = {
   'standby-stale': 'node',
   'disk-full': 'node',
   'disk-low': 'node',
+  'disk-fills-soon': 'node',
   'logs-offline': 'node',
   'logs-damaged': 'partitions',
   'logs-conflict': 'partitions',

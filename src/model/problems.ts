@@ -3,7 +3,8 @@ import type { NodeId, PartitionIndex } from './ids.ts'
 
 /**
  * Worst first; a fault that was seen outranks what could not be seen. `unavailable`, `degraded` and `unknown` hold up a rolling
- * restart, so they are only for problems that make it unsafe to stop a node. A `warning` counts with `--strict`, a `notice` never.
+ * restart, so they are only for problems that make records unreadable, or make it unsafe to stop a node.
+ * A `warning` counts with `--strict`, a `notice` never.
  */
 export const PROBLEM_SEVERITIES = ['unavailable', 'degraded', 'unknown', 'warning', 'notice'] as const
 
@@ -62,6 +63,7 @@ export const PROBLEMS = {
   // Disks
   'disk-full': kind('degraded', 'A broker has a full disk'),
   'disk-low': kind('warning', 'A node is running out of disk space'),
+  'disk-fills-soon': kind('warning', 'Topics without a retention limit will soon fill a disk'),
   'logs-offline': kind('degraded', 'A broker has damaged or missing logs'),
   'logs-damaged': kind('degraded', 'A replica has corrupt or missing records'),
   'logs-conflict': kind('degraded', 'A replica has committed records that its leader lacks'),
@@ -102,7 +104,7 @@ export const PROBLEMS = {
   'uploads-overdue': kind('warning', 'Uploads of tiered topics are late'),
   'uploads-failing': kind('warning', 'Uploads of a tiered topic fail'),
   'history-damaged': kind('warning', 'Objects of a tiered topic are damaged, and are being repaired'),
-  'history-lost': kind('warning', 'Records of a tiered topic are lost'),
+  'history-lost': kind('degraded', 'Records of a tiered topic are lost'),
   'backup-failed': kind('warning', 'The latest backup has failed'),
   'backup-overdue': kind('warning', 'A scheduled backup is overdue'),
   'backup-partial': kind('warning', 'The latest backup lacks records'),

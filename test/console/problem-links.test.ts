@@ -35,7 +35,7 @@ const TABLE: readonly [codes: string, about: About, withSubject: string, without
     'brokers',
   ],
   [
-    'unused-logs-kept replicas-cut-off memory-low task-failing certificate-expiring tls-files-unusable log-tails-saved uploads-overdue',
+    'disk-fills-soon unused-logs-kept replicas-cut-off memory-low task-failing certificate-expiring tls-files-unusable log-tails-saved uploads-overdue',
     { subject: { nodeId: 2 } },
     'brokers/2',
     'brokers',

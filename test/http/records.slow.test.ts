@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { json, text } from '../../src/index.ts'
+import { holdTransaction } from '../client/admin/held-transaction.ts'
 import { range } from '../client/keys/stage.ts'
 import { LINES, PLAIN, stored, valuesOf } from './records-fixtures.ts'
 import { JSON_BODY, playHttp, RECORDS } from './stage.ts'
@@ -155,6 +156,25 @@ describe('/keys', () => {
 })
 
 describe('GET /records', () => {
+  it('an open transaction hides a record -> a page is not up to date before it ends, and a live read goes on', () =>
+    playHttp(
+      { ...PLAIN, settings: { 'transaction.state.log.num.partitions': 1 } },
+      async ({ gateway, client, sleep }) => {
+        const one = gateway(RECORDS)
+        const topic = client.topic('t', { value: text() })
+        await topic.send('old', { partition: 0 })
+        const commit = await holdTransaction(client, 'held', [{ topic: 't', partition: 0, value: 'open' }])
+        await topic.send('new', { partition: 0 })
+        expect(await one.get('t/records')).toMatchObject({
+          status: 503,
+          json: { code: 'TRANSACTION_STILL_OPEN' },
+        })
+        expect(valuesOf(await one.get('t/records?offset=-1&live=long-poll'))).toEqual(['old'])
+        const [page] = await Promise.all([one.get('t/records'), sleep(300).then(commit)])
+        expect([valuesOf(page), page.headers['stream-up-to-date']]).toEqual([['old', 'open', 'new'], 'true'])
+      },
+    ))
+
   it('a key that another partitioner has spread -> all of its committed records, in each mode', () =>
     playHttp(
       { ...PLAIN, partitions: 3, settings: { 'transaction.state.log.num.partitions': 1 } },

@@ -123,7 +123,13 @@ async function readNow(
   const { log, bounds, truncations } = replica
   const endOffset = bounds[consumerBound(request.isolation)]
   const committed = { offset: endOffset, leaderEpoch: log.epochs.epochAt(endOffset - 1) }
-  const body = { verdicts: tokenCheckResults, committed, firstOffset: endOffset, divergence }
+  const body = {
+    verdicts: tokenCheckResults,
+    committed,
+    firstOffset: endOffset,
+    divergence,
+    highWatermark: bounds.highWatermark,
+  }
   if (divergence !== null || tokenCheckResults.some((status) => status !== 'met'))
     return { body, payload: [] }
   const requireSameLog = (): void => {

@@ -628,18 +628,13 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    */
   records(options: RecordsOptions<KeyInput> = {}): RecordStream<Value, Key> & RecordVersions {
     let consumer: Consumer | undefined
-    const stream = new RecordStream<Value, Key>(
-      this.#format,
-      options,
-      ({ topic, ...rest }) => {
-        consumer = this.#client.createConsumer({
-          topic,
-          ...resolveWithDurations(CONSUMER_OPTIONS, rest, 'consumer'),
-        })
-        return consumer
-      },
-      this.#client.context.environment.log,
-    )
+    const stream = new RecordStream<Value, Key>(this.#format, options, ({ topic, ...rest }) => {
+      consumer = this.#client.createConsumer({
+        topic,
+        ...resolveWithDurations(CONSUMER_OPTIONS, rest, 'consumer'),
+      })
+      return consumer
+    })
     return withVersions(stream, () => consumer!)
   }
 }
