@@ -19,13 +19,13 @@ import {
   partitionedByKey,
   refusingPendingErasures,
 } from './records/indexed-copy.ts'
-import { argumentWarnings, jsonRecordsWarning, parseHeader } from './records/input-mistakes.ts'
+import { checkedInput, checkRecordArguments, headerWarnings, parseHeader } from './records/input-mistakes.ts'
 import { withLfLineEnds } from './records/line-ends.ts'
 import { ProduceRun } from './records/produce-run.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
 import { INPUT_FORMAT_ADVICE, PRODUCE_SPELLINGS, RECORD_SPELLINGS } from './records/record-spellings.ts'
 import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
-import { detectBom, looksLikeUtf16, stripBom } from './terminal/bom-text.ts'
+import { stripBom } from './terminal/bom-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { CONNECTION_SPELLINGS } from './terminal/common-spellings.ts'
 import { describeArguments, examples } from './terminal/help-text.ts'
@@ -230,7 +230,8 @@ async function produce(command: ProduceCommand): Promise<number> {
     throw new UsageError('give records on the command line or in a --file, not both')
   if (records.length > 1 && options.timerId !== undefined)
     throw new UsageError('--timer-id names one record; each further one would replace it')
-  for (const warning of await argumentWarnings(records, options.header)) printToStderr(terminal, warning)
+  await checkRecordArguments(records)
+  for (const warning of headerWarnings(options.header)) printToStderr(terminal, warning)
   if (typeof delayed?.at === 'number' && delayed.at <= wallMs())
     printToStderr(
       terminal,
@@ -313,16 +314,12 @@ async function* readInput(
   if (terminal.isInputTty && options.file === undefined)
     printToStderr(terminal, 'Type one record on each line. Ctrl-D ends the input.')
   const isText = options.input === undefined ? options.file !== undefined : options.input !== 'bytes'
-  const watched = withInputWarnings(
-    input,
-    { keepsBom: !isText, hasForm: options.input !== undefined },
-    terminal,
-  )
+  const checked = checkedInput(input, { form: options.input, isText })
   // In JSON, a carriage return is whitespace.
   const hasLines = options.input !== 'json' && options.input !== 'bytes'
   const readLines: StreamReader = (bytes) => read(hasLines ? withLfLineEnds(bytes, delimiter) : bytes)
   try {
-    yield* isText ? readText(watched, readLines, terminal) : readLines(watched)
+    yield* isText ? readText(checked, readLines, terminal) : readLines(checked)
   } finally {
     // Reading can stop before the end of the input, and an open pipe would keep the process alive.
     input.destroy()
@@ -348,32 +345,6 @@ async function* readText(
   )
   // If the input ended mid-character, throw only now, so that its last line has still been sent.
   for (const problem of problems) throw problem
-}
-
-/** Passes the input through unchanged, since it may be binary, but warns about a BOM, apparent UTF-16 or JSON records. */
-async function* withInputWarnings(
-  input: AsyncIterable<Uint8Array>,
-  { keepsBom, hasForm }: { readonly keepsBom: boolean; readonly hasForm: boolean },
-  terminal: Terminal,
-): AsyncGenerator<Uint8Array> {
-  let isFirst = true
-  for await (const chunk of input) {
-    const bom = isFirst && keepsBom ? detectBom(chunk) : null
-    if (bom !== null)
-      printToStderr(
-        terminal,
-        `The input begins with the byte-order mark of ${bom}, which is kept; --input text takes it away.`,
-      )
-    if (isFirst && looksLikeUtf16(chunk))
-      printToStderr(
-        terminal,
-        'The input looks like UTF-16 without a byte-order mark, and is not converted; save text as UTF-8.',
-      )
-    const warning = isFirst && !hasForm ? jsonRecordsWarning(chunk) : null
-    if (warning !== null) printToStderr(terminal, warning)
-    isFirst = false
-    yield chunk
-  }
 }
 
 async function checkReadable(file: string): Promise<void> {

@@ -74,7 +74,7 @@ describe('produce and consume', () => {
     expect(source.out.trimEnd().split('\n')).toHaveLength(lines.length)
   })
 
-  it('a UTF-16 file, and one with a byte-order mark -> its lines; the same bytes piped -> exactly these', async () => {
+  it('a UTF-16 file, and one with a byte-order mark -> its lines; the same piped as bytes -> exactly these', async () => {
     const utf16 = Buffer.from('\ufeffpříliš\r\nžluťoučký\r\n', 'utf16le')
     for (const [topic, bytes] of [
       ['utf16', utf16],
@@ -85,8 +85,8 @@ describe('produce and consume', () => {
       expect((await vltava(['consume', topic, '-e'])).out).toBe('příliš\nžluťoučký\n')
     }
     await vltava(['topic', 'create', 'piped'])
-    const piped = await vltava(['produce', 'piped', '--delimiter', '\\xfe\\xfe'], utf16)
-    expect([piped.code, piped.err]).toEqual([0, expect.stringContaining('byte-order mark')])
+    const piped = await vltava(['produce', 'piped', '--input', 'bytes', '--delimiter', '\\xfe\\xfe'], utf16)
+    expect(piped.code).toBe(0)
     const { stdout } = await runCommand([
       'consume',
       'piped',
@@ -99,16 +99,19 @@ describe('produce and consume', () => {
     expect(stdout).toEqual(Buffer.concat([utf16, Buffer.from('|')]))
   })
 
-  it('JSON lines in UTF-16 or with a byte-order mark -> their records; UTF-16 without a mark -> a warning', async () => {
+  it('JSON lines in UTF-16 or with a byte-order mark -> their records; UTF-16 without a mark -> refused', async () => {
     await vltava(['topic', 'create', 'windows'])
     const line = '\ufeff{"value":"příliš"}\r\n'
     const produce = ['produce', 'windows', '--input', 'json']
     await vltava([...produce, '--file', fileOf('windows', Buffer.from(line, 'utf16le'))])
     await vltava(produce, Buffer.from(line, 'utf16le'))
-    expect((await vltava(produce, Buffer.from(line))).err).not.toContain('is kept')
+    await vltava(produce, Buffer.from(line))
     expect((await vltava(['consume', 'windows', '-e'])).out).toBe('příliš\n'.repeat(3))
     const unmarked = fileOf('unmarked', Buffer.from('hello\r\n', 'utf16le'))
-    expect((await vltava(['produce', 'windows', '--file', unmarked])).err).toContain('looks like UTF-16')
+    expect(await vltava(['produce', 'windows', '--file', unmarked])).toMatchObject({
+      code: 2,
+      err: expect.stringContaining('looks like UTF-16'),
+    })
   })
 
   it('CRLF from a file or a pipe -> ends a line, so that a tombstone is one; --input bytes keeps it', async () => {

@@ -1,6 +1,7 @@
 // Recognizes arguments and input of `vltava produce` that would store something other than their author expects, such as a file name given
-// as a record. Each of them may also be intended, so they only get a warning.
+// as a record. They are refused before anything is stored, and each message says how to store them on purpose.
 import { stat } from 'node:fs/promises'
+import { detectBom, looksLikeUtf16 } from '../terminal/bom-text.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { parsePair } from '../terminal/text-options.ts'
 
@@ -13,34 +14,67 @@ export function parseHeader(text: string): { readonly name: string; readonly val
   )
 }
 
-/** Only the first arguments are tested for being file names. A shell pattern can give thousands of files, and one warning is enough. */
-const CHECKED_ARGUMENTS_MAX = 10
-
-export async function argumentWarnings(
-  records: readonly string[],
-  headers: readonly string[],
-): Promise<readonly string[]> {
-  const warnings = headers
+export function headerWarnings(headers: readonly string[]): readonly string[] {
+  return headers
     .map((text) => parseHeader(text).name)
     .filter((name) => name.includes(':'))
     .map(
       (name) => `Warning: --header splits at the first "=", so the header's name is ${JSON.stringify(name)}.`,
     )
-  if (records.includes('-'))
-    warnings.push('Warning: "-" is sent as a record. To read standard input, give no records as arguments.')
-  for (const record of records.slice(0, CHECKED_ARGUMENTS_MAX))
-    if ((await stat(record).catch(() => null))?.isFile() === true)
-      return [
-        ...warnings,
-        `Warning: the text ${JSON.stringify(record)} is sent as a record. To send the lines of that file, use --file.`,
-      ]
-  return warnings
 }
 
-/** The warning for input that begins as the output of `consume --json` does, or null. */
-export function jsonRecordsWarning(firstChunk: Uint8Array): string | null {
-  const start = Buffer.from(firstChunk.subarray(0, 512)).toString()
-  return /^\{"topic":"[^"]+","partition":\d+,"offset":\d+,/.test(start)
-    ? 'Warning: the input looks like the output of "consume --json", and each whole line is stored as a value. To copy the records, use --input json.'
+/** Only the first arguments are tested for being file names. A shell pattern can give thousands of files, and one is enough to refuse. */
+const CHECKED_ARGUMENTS_MAX = 10
+
+/** @throws UsageError if an argument that would be sent as a record names a file or standard input */
+export async function checkRecordArguments(records: readonly string[]): Promise<void> {
+  const onPurpose = 'To send the text itself as a record, pipe it into the command.'
+  if (records.includes('-'))
+    throw new UsageError(
+      `"-" is not sent: to read standard input, give no records as arguments. ${onPurpose}`,
+    )
+  for (const record of records.slice(0, CHECKED_ARGUMENTS_MAX))
+    if ((await stat(record).catch(() => null))?.isFile() === true)
+      throw new UsageError(
+        `${JSON.stringify(record)} names a file: to send its lines, use --file. ${onPurpose}`,
+      )
+}
+
+interface InputForm {
+  /** The value of --input. */
+  readonly form: string | undefined
+  /** Whether a byte-order mark is removed, and UTF-16 converted. */
+  readonly isText: boolean
+}
+
+/**
+ * Passes the input through unchanged.
+ * @throws UsageError if it begins like text that `form` would store wrongly
+ */
+export async function* checkedInput(
+  input: AsyncIterable<Uint8Array>,
+  form: InputForm,
+): AsyncGenerator<Uint8Array> {
+  let isFirst = true
+  for await (const chunk of input) {
+    const mistake = isFirst ? findMistake(chunk, form) : null
+    if (mistake !== null) throw new UsageError(mistake)
+    isFirst = false
+    yield chunk
+  }
+}
+
+function findMistake(start: Uint8Array, { form, isText }: InputForm): string | null {
+  if (form === 'bytes') return null
+  const bom = isText ? null : detectBom(start)
+  if (bom !== null)
+    return `the input begins with the byte-order mark of ${bom}; use --input text to read it as text, or --input bytes to store it as it is`
+  if (looksLikeUtf16(start))
+    return 'the input looks like UTF-16 without a byte-order mark; save it as UTF-8, or use --input bytes to store it as it is'
+  const isExport = /^\{"topic":"[^"]+","partition":\d+,"offset":\d+,/.test(
+    Buffer.from(start.subarray(0, 512)).toString(),
+  )
+  return isExport && form === undefined
+    ? 'the input looks like the output of "consume --json"; use --input json to copy its records, or --input text to store each line as a value'
     : null
 }

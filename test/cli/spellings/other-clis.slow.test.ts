@@ -113,14 +113,22 @@ describe('warnings', () => {
     ['consume syslog -e -f yaml', '', 'yamlyamlyaml', 'has no placeholder'],
     [`consume syslog -e -g counter -f '.'`, '', '...', 'committed without being printed'],
     [`consume syslog -c 1 -f '%k{hex}'`, '', 'a{hex}', 'prints {hex} as plain text'],
-    ['produce out FILE', '', '', 'use --file'],
-    ['produce out -', '', '', 'standard input'],
     ['produce out -H token:YQ== x', '', '', `name is "token:YQ"`],
-    ['produce out', '{"topic":"t","partition":0,"offset":0,"value":"x"}\n', '', 'use --input json'],
   ])('%s -> its literal output and exit code 0, after a warning', async (line, input, out, words) => {
     const result = await vltava(line, { input })
     expect(result).toEqual({ code: 0, out, said: expect.stringMatching(/^Warning: /) })
     expect(result.said).toContain(words)
+  })
+
+  it.each([
+    ['produce out FILE', '', 'use --file'],
+    ['produce out -', '', 'standard input'],
+    ['produce out', '{"topic":"t","partition":0,"offset":0,"value":"x"}\n', 'use --input json'],
+    ['produce out', '\ufeffkey:value\n', 'use --input text'],
+  ])('%s with the input %j -> refused, and nothing is stored', async (line, input, words) => {
+    const before = await admin.listOffsets({ topic: 'out' })
+    expect(await vltava(line, { input })).toMatchObject({ code: 2, said: expect.stringContaining(words) })
+    expect(await admin.listOffsets({ topic: 'out' })).toEqual(before)
   })
 
   it.each(['', ' --json'])(
