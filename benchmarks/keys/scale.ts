@@ -67,26 +67,20 @@ async function getRows(
   size: string,
   keysCount: number,
 ): Promise<readonly Row[]> {
-  const get = (linearizable: boolean) => (): Promise<void> => store.get(randomBelow(keysCount), linearizable)
+  const get = (): Promise<void> => store.get(randomBelow(keysCount))
   const { partitions } = await client.admin.describeTopic(store.topic.name)
   const leaders = cluster.nodes.filter(({ id }) => partitions.some(({ leader }) => leader === id))
-  const first = await callRate(stage.pace.turnMs / (stage.pace.small ? 5 : 1), get(false))
-  const variants = [false, true].flatMap((linearizable) =>
-    [IN_FLIGHT, 1].map((loops) => ({
-      linearizable,
-      loops,
-      call: linearizable ? 'linearizable `get`' : '`get`',
-    })),
-  )
+  const first = await callRate(stage.pace.turnMs / (stage.pace.small ? 5 : 1), get)
+  const variants = [IN_FLIGHT, 1]
   const series = await takeTurns(
     stage,
     { scenario: size, unit: '/s' },
-    variants.map(({ linearizable, loops, call }) => ({
-      title: `${call}, ${loops} in flight`,
+    variants.map((loops) => ({
+      title: `\`get\`, ${loops} in flight`,
       warmTurns: 2,
       async turn(turnMs) {
         for (const { dataDir } of leaders) await readIntoPageCache(join(dataDir, 'topics'))
-        return await callRate(turnMs / (stage.pace.small ? 5 : 1), get(linearizable), loops)
+        return await callRate(turnMs / (stage.pace.small ? 5 : 1), get, loops)
       },
     })),
   )
@@ -95,10 +89,10 @@ async function getRows(
       unit: '/s',
       samples: [first.figure],
     }),
-    ...variants.map(({ loops, call }, i) =>
+    ...variants.map((loops, i) =>
       loops > 1
-        ? soleRow(`${size}: ${call}, ${loops} in flight`, series[i]!)
-        : soleRow(`${size}: a lone ${call}, mean`, {
+        ? soleRow(`${size}: \`get\`, ${loops} in flight`, series[i]!)
+        : soleRow(`${size}: a lone \`get\`, mean`, {
             ...series[i]!,
             unit: ' ms',
             samples: series[i]!.samples.map((rate) => 1_000 / rate),

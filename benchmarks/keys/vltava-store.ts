@@ -44,9 +44,8 @@ export class VltavaStore implements Store {
     return (await this.topic.append(keyAt(index), [this.#value], { ifVersion })).version
   }
 
-  async get(index: number, linearizable = false): Promise<void> {
+  async get(index: number): Promise<void> {
     const key = keyAt(index)
-    if ((await this.topic.get(key, { linearizable, timeout: TIMEOUT }))?.key !== key)
-      throw new Error(`Vltava lacks ${key}`)
+    if ((await this.topic.get(key, { timeout: TIMEOUT }))?.key !== key) throw new Error(`Vltava lacks ${key}`)
   }
 }

@@ -19,17 +19,15 @@ import { parseReadFrom } from './terminal/text-options.ts'
 interface GetOptions extends CommonOptions {
   readonly readFrom: string
   readonly after?: string
-  readonly linearizable?: boolean
 }
 
 export function addGetCommand(command: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(describeArguments(command, 'a topic with key.index=true', 'the key, as text'))
     .option(
       '--read-from <replica>',
-      'the replica to read from: leader, any (another in-sync replica or an observer), or a broker id',
+      'the replica to read from: leader, any (another in-sync replica or an observer), or a broker id; only the leader never lags',
       'leader',
     )
-    .option('--linearizable', 'never print a stale value: the leader first confirms that it still leads')
     .option('--after <token>', 'print nothing older than this version or consistency token')
     .option(
       '--json',
@@ -48,7 +46,7 @@ async function get(topic: string, key: string, options: GetOptions, terminal: Te
   const readFrom = parseReadFrom(options.readFrom)
   const after = parseTokenOption(options.after, '--after')
   const found = await withClient(options, terminal, (client) =>
-    client.topic(topic, { value: bytes() }).get(key, { readFrom, after, linearizable: options.linearizable }),
+    client.topic(topic, { value: bytes() }).get(key, { readFrom, after }),
   )
   if (options.json === true)
     printJson(terminal, found && { ...recordToJson(found.raw), version: found.version })

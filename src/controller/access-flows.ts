@@ -7,6 +7,7 @@ import { decideCreateAcls, decideDeleteAcls } from '../core/metadata/security/de
 import { decideAlterQuotas } from '../core/metadata/security/decide-quotas.ts'
 import { decideAlterUser } from '../core/metadata/security/decide-user.ts'
 import { Paginator } from '../core/metadata/security/paginator.ts'
+import { RecentCredentials } from '../core/metadata/security/recent-credentials.ts'
 import {
   alterQuotas,
   alterUser,
@@ -37,6 +38,7 @@ interface WithTimeout {
 
 export function addAccessHandlers(router: Pick<Router, 'handle'>, options: AccessHandlerOptions): void {
   const pages = new Paginator()
+  const recent = new RecentCredentials()
   router.handle(describeUsers, async ({ body }) => {
     const { entries, next } = pages.page((await readImage(options, body)).users, body.after)
     return { body: { entries: entries.map(toUserListing), next } }
@@ -50,7 +52,12 @@ export function addAccessHandlers(router: Pick<Router, 'handle'>, options: Acces
     return { body: { ...page, entries } }
   })
   router.handle(alterUser, ({ body }) =>
-    commitAccessChange(options, body, (context) => decideAlterUser(context, body)),
+    commitAccessChange(options, body, (context) => {
+      const nowMs = options.clock.monotonicMs()
+      const decision = decideAlterUser(context, body, recent.find(body.name, nowMs))
+      if (decision.records.length > 0) recent.onChanged(body, nowMs)
+      return decision
+    }),
   )
   router.handle(createAcls, ({ body }) =>
     commitAccessChange(options, body, (context) => decideCreateAcls(context, body.acls)),

@@ -138,7 +138,7 @@ async function getKey({ request, topic, key, caller, budgets }: Call): Promise<R
     found === null || request.method === 'HEAD' || isNotModified(request, `"${found.version}"`)
       ? 0
       : found.value.length
-  const get = () => topic.raw.get(key, { linearizable: true, timeout: REQUEST_TIMEOUT_MS })
+  const get = () => topic.raw.get(key, { timeout: REQUEST_TIMEOUT_MS })
   const record = await memory.read(get, bodyBytesOf, environment.clock)
   memory.resize(bodyBytesOf(record))
   if (record === null) throw new HttpError('NOT_FOUND', `Topic "${topic.name}" has no key ${showValue(key)}.`)
@@ -191,7 +191,7 @@ async function append(
   const options = { id, headers: toHeaderBytes(headers), timeout: REQUEST_TIMEOUT_MS }
   if (version === undefined) return await topic.raw.append(key, values, options)
   for (;;) {
-    const ifVersion = version === '*' ? (await topic.raw.get(key!, { linearizable: true }))?.version : version
+    const ifVersion = version === '*' ? (await topic.raw.get(key!))?.version : version
     if (ifVersion === undefined && id === undefined) throw absentKeyError()
     // The key is absent, but this may be the retry of a request that has succeeded, such as a DELETE. So append with a condition that never
     // holds. The leader looks for the id first, and so still recognizes a duplicate.

@@ -9,6 +9,12 @@ export const ID_HEADER = 'vltava-id'
 /** The longest id of an item. Ids are typically UUIDs, or the event ids of other services. */
 export const ID_MAX_BYTES = 1024
 
+/**
+ * A *call number* tells a client's own retry from another call with the same id. It is random, from 1 to this limit. The batch stores it
+ * as its base sequence, which has no other meaning without a producer id, so it survives a failover and no reader sees it.
+ */
+export const CALL_NUMBER_MAX = 2 ** 31 - 1
+
 /** The longest key that a request can name. Requests carry these keys in their header, which is decoded in one step. */
 export const LOOKUP_KEY_MAX_BYTES = 4096
 

@@ -39,8 +39,6 @@ describe('get and conditional produce', () => {
     const { out: version } = await vltava('produce t -K : --if-absent -H by=me', 'a:1\na:2\n')
     expect(await vltava(`get t a --after ${version}`)).toEqual({ code: 0, out: '2', text: '' })
     expect(JSON.parse((await vltava('get t a --json')).out)).toMatchObject({ offset: 1, version })
-    expect(await vltava('get t a --linearizable')).toEqual({ code: 0, out: '2', text: '' })
-    expect((await vltava('get t a --linearizable --read-from any')).text).toContain('leave out --read-from')
     const refused = await vltava('produce t -k a --if-absent --json 3')
     expect([refused.code, JSON.parse(refused.out)]).toMatchObject([3, { currentVersion: version }])
     expect(await vltava(`produce t -k a -Z --if-version ${version}`, '\n')).toMatchObject({ code: 0 })

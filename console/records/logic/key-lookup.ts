@@ -64,7 +64,7 @@ export async function getLatest(query: KeyQuery): Promise<LatestRecord | 'absent
     const connection = await context.connections.dial(leader)
     const { body, payload } = await connection.request(
       getKeys,
-      { maxWaitMs: 0, partitions },
+      { maxWaitMs: 0, partitions, linearizable: true },
       { timeoutMs: TIMEOUT_MS },
     )
     const result = body.partitions[0]!

@@ -7,6 +7,7 @@ import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys/key-apis.ts'
 import {
   baseOffsetOf,
+  baseSequenceOf,
   compressionOf,
   leaderEpochOf,
   maxTimestampOf,
@@ -100,6 +101,7 @@ export function batchResult(outcome: 'stored' | 'duplicate', batches: Uint8Array
     leaderEpoch: leaderEpochOf(batches, at),
     timestampMs: maxTimestampOf(batches, at),
     isFinal: false,
+    callNumber: outcome === 'duplicate' ? Math.max(-1, baseSequenceOf(batches, at)) : undefined,
   }
 }
 

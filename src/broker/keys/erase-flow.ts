@@ -29,8 +29,8 @@ export async function handleErase(
   const batches: Uint8Array[] = []
   const partitions = request.partitions.map((target) => ({
     ...target,
-    items: target.items.map(({ key, id }) => {
-      const batch = erasureMarker({ key, id, timestampMs }, cpu)
+    items: target.items.map(({ key, id, callNumber }) => {
+      const batch = erasureMarker({ key, id, timestampMs, callNumber }, cpu)
       batches.push(batch)
       return { ...UNCONDITIONAL, key, batchBytes: batch.length }
     }),

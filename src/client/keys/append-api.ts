@@ -22,6 +22,7 @@ import type { Receipt } from '../common/records.ts'
 import { requireSameCluster } from '../common/token.ts'
 import { BatchReceipt } from '../producer/receipt.ts'
 import type { AppendItem } from './append-item.ts'
+import { type Author, findAuthors, unknownAuthorError } from './duplicate-authors.ts'
 import { byPartition, type KeyApi, type MetadataCheck, type SentCall, type Target } from './key-call.ts'
 import { mismatchedResponseError } from './key-errors.ts'
 import { fetchFreshTopic, Versions, versionError } from './versions.ts'
@@ -32,7 +33,7 @@ export interface AppendReceipt extends Receipt {
   readonly firstOffset: Offset
   /** The version of the last record, for `ifVersion`. */
   readonly version: string
-  /** Whether the log already had your `id`, from an earlier call or from this call's own retry. The receipt is the original's. */
+  /** Whether another call had already stored your `id`. The receipt is then that call's. */
   readonly duplicate: boolean
   /**
    * Set if the job or its original is delayed: when it is due, and the values by which `topic.job()` finds it. `sendId` tells it from
@@ -105,18 +106,24 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
       results.some(({ error, items }, i) => error === null && items.length !== groups[i]!.length)
     )
       throw mismatchedResponseError(append.name)
+    const authors = await findAuthors(connection, groups, results, timeoutMs)
     return () => {
       for (const [i, { error, items }] of results.entries()) {
         const refusal = error === null ? null : fromWireError(error)
         for (const [j, sent] of groups[i]!.entries())
-          if (refusal === null) this.#report(sent, items[j]!)
+          if (refusal === null) this.#report(sent, items[j]!, authors.get(sent) ?? 'other-call')
           else sent.fail(refusal, 'none')
       }
     }
   }
 
+  /** No retry of the same call could resolve UNSUPPORTED_VERSION, even where a new call can. */
+  afterFailure(_: AppendItem, { code, retriable }: VltavaError): 'fail' | 'back-off' {
+    return retriable && code !== 'UNSUPPORTED_VERSION' ? 'back-off' : 'fail'
+  }
+
   /** Settles one item. The second argument of `fail` says what was stored: `none` by this attempt, `never` by any attempt, or `unknown`. */
-  #report(sent: Sent, result: ItemResult): void {
+  #report(sent: Sent, result: ItemResult, author: Author): void {
     const { outcome, error, nextOffset: offset, leaderEpoch } = result
     const { topic, partition } = sent.target
     if (outcome === 'refused' || outcome === 'unknown') {
@@ -135,7 +142,9 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
       // In a conflict, the condition has failed. With `isFinal`, no earlier attempt of the item was stored either, and none still can be.
       if (outcome === 'conflict')
         sent.fail(this.#conflictError(sent, result), result.isFinal ? 'never' : 'none')
-      else sent.succeed(this.#receipt(sent, result))
+      else if (author === 'unknown') sent.fail(unknownAuthorError(sent), 'unknown')
+      else
+        sent.succeed(this.#receipt(sent, author === 'this-call' ? { ...result, outcome: 'stored' } : result))
     }
   }
 
@@ -228,7 +237,7 @@ function requestErasure(
   timeoutMs: number,
 ): Promise<Response> {
   const partitions = groups.map((group) =>
-    toWirePartition(group, ({ call }) => ({ key: call.key!, id: call.id })),
+    toWirePartition(group, ({ call }) => ({ key: call.key!, id: call.id, callNumber: call.callNumber })),
   )
   return connection.request(eraseKeys, { timeoutMs: brokerTimeoutMs(timeoutMs), partitions }, { timeoutMs })
 }

@@ -8,7 +8,7 @@ import { BatchBuilder, type RecordInput, recordSizeBytes } from '../../formats/r
 import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { ID_HEADER, ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
+import { CALL_NUMBER_MAX, ID_HEADER, ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { SEND_ID_HEADER } from '../../model/queues/jobs.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
@@ -29,6 +29,8 @@ export interface ItemOptions {
   readonly limits: CallLimits
   /** Set by `send` only, where the id names a job, which may be delayed. */
   readonly job?: RequestOf<typeof append>['partitions'][number]['items'][number]['job']
+  /** An earlier item of the same call whose outcome is unknown, such as a round of an `update`. */
+  readonly earlier?: AppendItem | undefined
 }
 
 export interface AppendItem extends KeyCall, ItemOptions {
@@ -37,6 +39,8 @@ export interface AppendItem extends KeyCall, ItemOptions {
   readonly partition: PartitionIndex | undefined
   readonly dependsOn: readonly TokenPosition[] | null
   readonly batch: Uint8Array
+  /** See `CALL_NUMBER_MAX`. Only a caller's id needs one, because no other call knows a generated id. */
+  readonly callNumber: number | undefined
   /** Where the last attempt went; null before the first. */
   lastTarget: Target | null
 }
@@ -76,7 +80,7 @@ export function toAppendItem(
   environment: ClientEnvironment,
 ): AppendItem {
   const { cpu, clock } = environment
-  const { id, isIdGenerated, condition, limits, job } = options
+  const { id, isIdGenerated, condition, limits, job, earlier } = options
   const { topic, partition, key: givenKey = null, dependsOn: token = null } = records[0]!
   const key = givenKey === null ? null : toKeyBytes(givenKey, environment, limits.method)
   const dependsOn = token === null ? null : parseToken(token)
@@ -100,7 +104,10 @@ export function toAppendItem(
     const detail = `${limits.method}: the values take more than ${BATCH_ABSOLUTE_MAX_BYTES} bytes together. Append fewer at a time.`
     throw new VltavaError('RECORD_TOO_LARGE', detail)
   }
-  const batch = builder.build()
+  const callNumber = isIdGenerated
+    ? undefined
+    : (earlier?.callNumber ?? 1 + environment.random.below(CALL_NUMBER_MAX))
+  const batch = builder.build({ baseSequence: callNumber ?? -1 })
   const sizeBytes = batch.length + (key?.length ?? 0)
   const orderKey = key === null ? keylessOrderKey(partition, options) : orderKeyOf(key)
   return {
@@ -116,6 +123,8 @@ export function toAppendItem(
     dependsOn,
     batch,
     job,
+    earlier,
+    callNumber,
     lastTarget: null,
   }
 }

@@ -36,6 +36,8 @@ export interface Target {
 export interface SentCall<Call, Result> {
   readonly call: Call
   readonly target: Target
+  /** Whether an earlier attempt had an unknown outcome. */
+  readonly mayBeStored: boolean
   succeed(result: Result): void
   /** @param effect `none`: this attempt had no effect. `never`: no earlier attempt had one either. `unknown`: it may have had one. */
   fail(error: VltavaError, effect: 'none' | 'never' | 'unknown'): void

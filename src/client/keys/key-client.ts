@@ -28,7 +28,7 @@ export class KeyClient {
   readonly #waits = new Set<(error: VltavaError) => void>()
   #appends: KeyDispatcher<AppendItem, AppendReceipt> | null = null
   #gets: KeyDispatcher<Lookup, FoundRecord | null> | null = null
-  /** Separate, so that a plain get never waits for a leader's confirmation. */
+  /** Separate, so that the read of an update or of a follower never waits for a leader's confirmation. */
   #linearizableGets: KeyDispatcher<Lookup, FoundRecord | null> | null = null
   #isClosing = false
   #isClosed = false

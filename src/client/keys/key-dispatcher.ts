@@ -350,6 +350,8 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     return {
       call,
       target: queue.target!,
+      // The count includes this attempt.
+      mayBeStored: pending.unconfirmedAttempts > 1,
       succeed: (result) => {
         queue.failures = 0
         queue.lastError = null

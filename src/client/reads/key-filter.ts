@@ -40,12 +40,12 @@ export function encodeFilterKeys(
   if (keys !== undefined && countsFromEnd(from))
     throw new VltavaError(
       'INVALID_ARGUMENT',
-      '{ last } counts the records of all keys. With "keys", start at a time or an offset.',
+      '{ last } counts the records of all keys. To read by key, start at a time or an offset.',
     )
   return keys?.map((key) => {
     const bytes = typeof key === 'string' && isWellFormed(key) ? cpu.encodeUtf8(key) : key
     if (isUint8Array(bytes) && bytes.length <= LOOKUP_KEY_MAX_BYTES) return new Uint8Array(bytes)
-    const detail = `Each of "keys" must be well-formed text or a Uint8Array of at most ${LOOKUP_KEY_MAX_BYTES} bytes.`
+    const detail = `Each key must be well-formed text or a Uint8Array of at most ${LOOKUP_KEY_MAX_BYTES} bytes.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   })
 }

@@ -185,16 +185,17 @@ export class ReadCall {
     const { key, readFrom } = options
     const partitionsCount = partitions.length
     const ofKeys = chosenPartitions({ from: options.from, partitions: null }, this.#keys, topic)
-    if (options.partition === null && key === null && (ofKeys?.length ?? partitionsCount) > 1)
+    if (options.partition === null && key === undefined && (ofKeys?.length ?? partitionsCount) > 1)
       return new VltavaError(
         'INVALID_ARGUMENT',
         this.#keys !== undefined
           ? `read: the keys can be in several partitions of topic "${name}". Give "partition", or use a consumer with "keys".`
           : `read: topic "${name}" has ${partitionsCount} partitions; give "partition" or "key".`,
       )
-    const keyBytes = typeof key === 'string' ? context.environment.cpu.encodeUtf8(key) : key
     const partition =
-      keyBytes === null ? (options.partition ?? ofKeys?.[0] ?? 0) : partitionForKey(keyBytes, partitionsCount)
+      key === undefined
+        ? (options.partition ?? ofKeys?.[0] ?? 0)
+        : partitionForKey(this.#keys![0]!, partitionsCount)
     const replicas = partitions[partition]?.replicas
     if (replicas === undefined) return noSuchPartitionError(name, { partition, partitionsCount })
     if (typeof readFrom !== 'number' || hostsOf(context.metadata.view, replicas).includes(readFrom))

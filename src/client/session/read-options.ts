@@ -29,11 +29,15 @@ const READ_OPTIONS = {
     allowed: 'an integer from 0',
     check: (value) => value === null || isNonNegativeInteger(value),
   }),
-  /** Selects the partition by key, as `send` does. This is not a filter: records with other keys are returned too. */
-  key: customOption<string | Bytes | null>({
-    fallback: null,
+  /**
+   * Returns only the records with this key, from the partition to which `send` writes it. A page can be empty before the end, as with
+   * `keys`. Default: all records.
+   */
+  key: customOption<string | Bytes | undefined>({
+    fallback: undefined,
     allowed: 'text or a Uint8Array',
-    check: (value) => value === null || typeof value === 'string' || isUint8Array(value),
+    // null is refused: a missing key must not turn into a read of all keys.
+    check: (value) => typeof value === 'string' || isUint8Array(value),
   }),
   /**
    * Returns only the records with one of these 1 to 64 keys, each text or bytes. A page can be empty before the end, because one
@@ -94,13 +98,17 @@ export function resolveReadOptions(given: ReadOptions): ResolvedReadOptions {
   const { topic, ...rest } = requireObject(given, READ_SIGNATURE)
   if (!isInternalTopicName(requireTopicName(topic, 'read'))) checkTopicName(topic)
   const options = resolveOptions(READ_OPTIONS, rest, READ_SIGNATURE)
-  const { partition, key, readFrom, maxWaitMs } = options
-  if (partition !== null && key !== null)
-    throw new VltavaError('INVALID_ARGUMENT', 'read: give "partition" or "key", not both.')
+  const { partition, key, keys, readFrom, maxWaitMs } = options
+  if (key !== undefined && (partition !== null || keys !== undefined))
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      'read: "key" chooses both the partition and the records. Give it alone, or give "partition" and "keys".',
+    )
   const timeoutMs = given.timeoutMs ?? options.timeoutMs + (maxWaitMs ?? 0)
   return {
     ...options,
     topic,
+    keys: key === undefined ? keys : [key],
     timeoutMs,
     maxWaitMs: maxWaitMs ?? defaultMaxWaitMs(readFrom, timeoutMs),
   }

@@ -23,7 +23,13 @@ export function erasureMarker(
     key,
     id,
     timestampMs,
-  }: { readonly key: Uint8Array; readonly id: Uint8Array; readonly timestampMs: number },
+    callNumber = -1,
+  }: {
+    readonly key: Uint8Array
+    readonly id: Uint8Array
+    readonly timestampMs: number
+    readonly callNumber?: number | undefined
+  },
   cpu: ChecksumsAndCodecs,
 ): Uint8Array {
   const headers = [
@@ -34,7 +40,7 @@ export function erasureMarker(
   const expectedBytes = HEADER_BYTES + recordSizeBytes(record)
   const builder = new BatchBuilder({ cpu, maxBytes: BATCH_ABSOLUTE_MAX_BYTES, expectedBytes })
   builder.tryAppend(record)
-  const batch = builder.build()
+  const batch = builder.build({ baseSequence: callNumber })
   writeAttributes(batch, 0, attributesOf(batch, 0) | DELETE_HORIZON_BIT)
   return updateCrc(batch, cpu)
 }

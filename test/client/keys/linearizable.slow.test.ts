@@ -7,7 +7,6 @@ import {
   CONTROLLER,
   clientOfLeader,
   INSUFFICIENT,
-  LINEARIZABLE,
   pay,
   replaceLeader,
   type StaleCall,
@@ -15,7 +14,7 @@ import {
 } from './replaced-leader.ts'
 import { connectionLost, increment, type KeyStage, type Numbers, playKeys, range, tap } from './stage.ts'
 
-describe('a replaced leader that still serves plain gets', () => {
+describe('a replaced leader that clients still reach', () => {
   it.each<StaleCall>([
     ['KEY-23: the same with an id', 100, (topic) => topic.update('a', pay, { id: 'i' }), { value: 20 }],
     [
@@ -46,7 +45,7 @@ describe('a replaced leader that still serves plain gets', () => {
     playKeys({ configs: { 'min.insync.replicas': '1' } }, async (stage) => {
       const topic = await clientOfLeader(stage)
       await replaceLeader(stage, 100, [stage.followers[1]])
-      expect(await topic.get('a', LINEARIZABLE)).toMatchObject({ value: 100 })
+      expect(await topic.get('a')).toMatchObject({ value: 100 })
     }))
 
   it('KEY-22: the responses of an earlier round arrive late -> they confirm no later get', () =>
@@ -56,10 +55,10 @@ describe('a replaced leader that still serves plain gets', () => {
       const { next } = tap(confirmLeader)
       for (const _ of stage.followers)
         next.push((send) => send().then((response) => released.promise.then(() => response)))
-      const earlier = topic.get('a', LINEARIZABLE)
+      const earlier = topic.get('a')
       await stage.sleep(20)
       await replaceLeader(stage, 100)
-      const later = topic.get('a', LINEARIZABLE)
+      const later = topic.get('a')
       await stage.sleep(20)
       released.resolve()
       expect(await Promise.all([earlier, later])).toMatchObject([{ value: 0 }, { value: 100 }])
@@ -69,7 +68,7 @@ describe('a replaced leader that still serves plain gets', () => {
 describe('a leader that was not replaced', () => {
   async function expectConfirmed(topic: Numbers): Promise<void> {
     const timeout = '1s'
-    expect(await topic.get('a', { ...LINEARIZABLE, timeout })).toMatchObject({ value: 0 })
+    expect(await topic.get('a', { timeout })).toMatchObject({ value: 0 })
     expect(await errorOf(topic.append('a', [1], { ifVersion: null, timeout }))).toMatchObject({
       code: 'CONDITION_FAILED',
       definite: true,
@@ -113,7 +112,7 @@ describe('a leader that was not replaced', () => {
       const calls = [
         errorOf(topic.update('a', pay, { timeout })),
         create(),
-        errorOf(topic.get('a', { ...LINEARIZABLE, timeout })),
+        errorOf(topic.get('a', { timeout })),
       ]
       for (const call of calls)
         expect(await call).toMatchObject({ code: 'LEADER_NOT_AVAILABLE', definite: true })
@@ -123,13 +122,13 @@ describe('a leader that was not replaced', () => {
       ])
     }))
 
-  it('successful writes and plain gets -> no round; concurrent linearizable gets -> one request for each follower', () =>
+  it('successful updates -> no round; concurrent gets -> one request for each follower', () =>
     playKeys({ partitions: 12 }, async ({ numbers }) => {
       const { requests } = tap(confirmLeader)
       const keys = range(60).map(String)
       await Promise.all(keys.map((key) => numbers.update(key, increment)))
       expect(requests).toEqual([])
-      await Promise.all(keys.map((key) => numbers.get(key, LINEARIZABLE)))
+      await Promise.all(keys.map((key) => numbers.get(key)))
       expect(requests.flatMap(({ partitions }) => partitions)).toHaveLength(12 * 2)
       // Each of four brokers has three peers.
       expect(requests.length).toBeLessThanOrEqual(4 * 3)
@@ -151,7 +150,7 @@ describe('a leader that was not replaced', () => {
         onTestFinished(() => spy.mockRestore())
         const [found] = await client.transaction(async (tx) => {
           await numbers.send(1, { key: 'a', tx })
-          const getting = other().get('a', LINEARIZABLE)
+          const getting = other().get('a')
           await started.promise
           await numbers.send(2, { key: 'a', tx })
           return [getting]

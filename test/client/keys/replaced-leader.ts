@@ -2,7 +2,6 @@
 import { expect } from 'vitest'
 import { type KeyStage, type Numbers, numbersOf, playKeys } from './stage.ts'
 
-export const LINEARIZABLE = { linearizable: true } as const
 export const CONTROLLER = 1
 export const INSUFFICIENT = new RangeError('insufficient funds')
 
@@ -47,6 +46,6 @@ export const stale = (value: number | null, scene: (topic: Numbers) => Promise<v
   playKeys({}, async (stage) => {
     const topic = await clientOfLeader(stage)
     await replaceLeader(stage, value)
-    expect(await topic.get('a')).toMatchObject({ value: 0 })
+    expect(await topic.get('a', { readFrom: stage.leader })).toMatchObject({ value: 0 })
     await scene(topic)
   })

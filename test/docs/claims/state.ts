@@ -21,14 +21,6 @@ export const CLAIMS: Claims = {
       expect(outcomes).toEqual([true, false, false])
       expect((await stored(client, 'users')).slice(1)).toEqual(['{"isVerified":true,"plan":"pro"}'])
     },
-    'Read the latest value': async ({ client, run }) => {
-      const sessions = await indexed(client, 'sessions')
-      const sample = await run()
-      await sessions.append('s-1', [{ user: 'ada' }])
-      expect(await sample.call('isSignedIn', sessions, 's-1')).toBe(true)
-      await sessions.append('s-1', [null])
-      expect(await sample.call('isSignedIn', sessions, 's-1')).toBe(false)
-    },
     'Append on a condition': async ({ client, run }) => {
       const ledger = await indexed(client, 'ledger')
       const sample = await run()

@@ -86,10 +86,11 @@ export class AppendRecorder {
   }
 
   /** A get that fails has no effect, and is left out. */
-  async get(topic: Topic<string>, key: string, kind: 'get' | 'plain-get'): Promise<void> {
+  async get(topic: Topic<string>, key: string, readFrom?: number): Promise<void> {
+    const kind = readFrom === undefined ? 'get' : 'replica-get'
     const call = ++this.#time
     try {
-      const found = await topic.get(key, { linearizable: kind === 'get' })
+      const found = await topic.get(key, { readFrom })
       const version = decodeVersion(found?.version ?? null)
       this.#histories.get(key)!.push({ kind, expected: '', version, call, return: ++this.#time })
     } catch (error) {
@@ -134,7 +135,7 @@ export class AppendRecorder {
   }
 
   async #read(topic: Topic<string>, key: string): Promise<void> {
-    for (; !this.#isStopping; await delay(PAUSE_MS)) await this.get(topic, key, 'get')
+    for (; !this.#isStopping; await delay(PAUSE_MS)) await this.get(topic, key)
   }
 }
 

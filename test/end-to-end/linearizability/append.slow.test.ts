@@ -80,8 +80,8 @@ async function cutOff(cluster: MixedCluster, leader: number, recorder: AppendRec
   )
   await Promise.all(
     KEYS.flatMap((key) => [
-      recorder.get(topic, key, 'plain-get'),
-      recorder.get(topic, key, 'get'),
+      recorder.get(topic, key, leader),
+      recorder.get(topic, key),
       recorder.append(topic, key, null),
     ]),
   )
@@ -179,13 +179,13 @@ describe.skipIf(lacksGo)('Porcupine (needs Go)', () => {
     expect(histories.flat().map(({ kind }) => kind)).toContain('unknown')
   })
 
-  it('KEY-22: leaders are cut off -> linearizable, but not with the plain gets', async () => {
+  it('KEY-22: leaders are cut off -> linearizable, but not with the gets that name a broker', async () => {
     const histories = await recordHistories(packageFile('.'), ['cut', 'cut', 'cut'])
-    const confirmed = histories.map((history) => history.filter(({ kind }) => kind !== 'plain-get'))
+    const confirmed = histories.map((history) => history.filter(({ kind }) => kind !== 'replica-get'))
     expect(await check('cuts', confirmed)).toEqual(KEYS.map(() => 'Ok'))
     for (const history of confirmed)
       expect(history.filter(({ kind }) => kind === 'get').length).toBeGreaterThan(APPENDS_PER_STEP)
-    expect(await check('cuts-with-plain-gets', histories)).toContain('Illegal')
+    expect(await check('cuts-with-replica-gets', histories)).toContain('Illegal')
   })
 
   it('a standby is promoted, and the old leader drained -> linearizable', async () => {

@@ -6,7 +6,7 @@ import { goProgram } from '../../clients/installs.ts'
 
 /** A conditional append, a get, or the read that follows all of them. The version of an absent key is empty. */
 export interface RegisterOperation {
-  readonly kind: 'stored' | 'conflict' | 'unknown' | 'get' | 'plain-get' | 'final-read'
+  readonly kind: 'stored' | 'conflict' | 'unknown' | 'get' | 'replica-get' | 'final-read'
   readonly expected: string
   /** The version that it wrote, may have written, read or conflicted with. */
   readonly version: string

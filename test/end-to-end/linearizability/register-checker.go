@@ -39,7 +39,7 @@ func step(state, input, _ any) (bool, any) {
 		return matches, register{version: op.Version}
 	case "conflict":
 		return !matches && current.version == op.Version, current
-	case "get", "plain-get":
+	case "get", "replica-get":
 		return current.version == op.Version, current
 	case "unknown":
 		// An append without effect could be placed anywhere. Placing it only after the final read accepts the same histories, and

@@ -166,6 +166,20 @@ describe('users', () => {
     expect(await described()).toEqual([])
   })
 
+  it('a new password for one mechanism -> the other ends, until it is set in turn', async () => {
+    const name = 'alice'
+    const set = async (...credentials: (typeof sha256)[]) => {
+      const upsertions = credentials.map((credential) => ({ name, ...credential }))
+      await socket.call(alterUserScramCredentialsApi, 0, { upsertions })
+      return node.broker!.image.users.get(name)!.credentials.map(({ mechanism }) => mechanism)
+    }
+    await set(sha256, sha512)
+    expect(await set({ ...sha512, iterations: 5_000 })).toEqual(['SCRAM-SHA-512'])
+    expect(await set(sha256)).toEqual(['SCRAM-SHA-256', 'SCRAM-SHA-512'])
+    const deletions = [1, 2].map((mechanism) => ({ name, mechanism }))
+    await socket.call(alterUserScramCredentialsApi, 0, { deletions })
+  })
+
   it("bad changes -> Kafka's code for each user, and nothing is stored", async () => {
     const changes = [
       { name: 'twice' },

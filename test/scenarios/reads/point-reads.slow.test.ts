@@ -105,7 +105,7 @@ describe('client.read', () => {
       const producer = client.producer({ compression: 'lz4' })
       for (const key of ['ada', 'bob', 'eve', 'ada']) {
         const after = (await producer.send({ topic, key, value: key.padEnd(3_000) })).token
-        expect(valuesOf(await client.read({ topic, key, after, from: { last: 1 } }))).toEqual([key])
+        expect(valuesOf(await client.read({ topic, key, after })).at(-1)).toBe(key)
       }
       expect((await client.read({ topic, key: 'ada', maxBytes: 4_000 })).nextOffset).toBe(1)
     }))

@@ -84,7 +84,7 @@ export class AppendLedger {
     demand(
       copy !== undefined &&
         offset === firstOffset + copy.item.values.length - 1 &&
-        (duplicate || copy.item === item),
+        duplicate === (copy.item !== item),
       'RECEIPT',
       () =>
         `${log.model.name}: ${item.name} got ${JSON.stringify(receipt)}, but its id is committed as ${JSON.stringify(this.#copies(item))}`,

@@ -142,6 +142,7 @@ describe('RECEIPT', () => {
     ['the item with another end', ITEM, { offset: 2 }, false],
     ['another record', ITEM, { firstOffset: 0, offset: 0 }, false],
     ['the original as a duplicate', { ...ITEM, name: 'w2' }, { duplicate: true }, true],
+    ['the item as a duplicate', ITEM, { duplicate: true }, false],
     ['the original as new', { ...ITEM, name: 'w2' }, {}, false],
     ['another id as a duplicate', { ...ITEM, id: 'other' }, { duplicate: true }, false],
   ])('a receipt names %s -> checked', (_, item, changes, isAllowed) => {

@@ -9,6 +9,7 @@ import type { Replica } from '../modelled/log-observer.ts'
 import { nodesOf, sleep } from '../run/operator.ts'
 import { REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
 import {
+  acknowledgedBelow,
   decodeText,
   decodeVersion,
   KEYS,
@@ -48,9 +49,16 @@ export async function checkedGet(
   topic: TextTopic,
   { readFrom, after = null, ...lookup }: Get,
 ): Promise<string | null> {
+  // The leader must reflect every acknowledged write, with or without a token.
+  const seenBelow = Math.max(
+    lookup.seenBelow,
+    readFrom === 'leader' ? acknowledgedBelow(context, lookup.key) : 0,
+  )
   const record = await topic.get(lookup.key, { readFrom, after, timeout: timeoutMsOf(context) })
   const found = record === null ? null : { ...decodeVersion(record.version), value: record.value }
-  context.logOf(ACCOUNTS, lookup.key).checkLookup(`get from replica ${readFrom}`, { ...lookup, found })
+  context
+    .logOf(ACCOUNTS, lookup.key)
+    .checkLookup(`get from replica ${readFrom}`, { ...lookup, seenBelow, found })
   return record?.version ?? null
 }
 

@@ -80,7 +80,7 @@ async function checkLinearizableCalls(context: KeyContext, topic: TextTopic, key
     context.onMark(call)
   }
   const get = async (): Promise<void> => {
-    const record = await topic.get(key, { linearizable: true, ...LIMIT })
+    const record = await topic.get(key, LIMIT)
     check('linearizable get', record && { ...decodeVersion(record.version), value: record.value })
   }
   const decline = (value: string | null): never => {

@@ -75,14 +75,12 @@ export interface UpdateOptions extends WriteOptions {
 
 /** The options of `topic.get()`. All are optional. */
 export interface GetOptions {
-  /**
-   * Sees every write that was committed before the call, by any client and also during a failover. It reads from the leader, and costs
-   * a round trip to the followers. Default false.
-   */
-  readonly linearizable?: boolean | undefined
-  /** A consistency token or a version: the result is no older. The client's own writes need none. Default: none. */
+  /** A consistency token or a version: the result is no older. Only a read from a follower needs it. Default: none. */
   readonly after?: string | null | undefined
-  /** The replica to read. If it lags, the leader is read instead; with a broker id the call fails. Default `'leader'`. */
+  /**
+   * The replica to read. Only `'leader'`, the default, is linearizable. If another replica lacks the client's own writes or those of
+   * `after`, the leader is read instead; with a broker id the call fails.
+   */
   readonly readFrom?: ReadFrom | undefined
   /**
    * How long the chosen replica may take to catch up. At most `'5m'`. Default: `'500ms'` for `'any'` and `'nearest'`, `'5s'` for a
@@ -159,7 +157,6 @@ export const UPDATE_OPTIONS: OptionTable = {
 }
 
 export const GET_OPTIONS: OptionTable = {
-  linearizable: booleanOption(false),
   after: tokenOption(),
   readFrom: readFromOption(),
   maxWait: durationOption({ min: 0, max: 300_000, fallback: null }),

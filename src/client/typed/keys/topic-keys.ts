@@ -156,19 +156,16 @@ export class TopicKeys {
 
   async get(key: unknown, options: GetOptions): Promise<VersionedRecord<unknown, unknown> | null> {
     checkOptions(GET_OPTIONS, options, 'get')
-    const { linearizable, readFrom = 'leader' } = options
-    if (linearizable && readFrom !== 'leader')
-      throw invalidArgument('get', `"linearizable" reads from the leader, so leave out "readFrom"`)
     const limits = this.limitsOf(options, 'get')
-    const encoding = this.keyBytesOf(key, limits)
-    if (!isPromiseLike(encoding))
-      return await this.decode(await this.lookUp(encoding, options, limits), limits)
     // The caller may reuse its options while the codec runs.
-    const copy = { ...options, linearizable }
-    return await this.decode(await this.lookUp(await encoding, copy, limits), limits)
+    const { after, readFrom = 'leader', maxWait, timeout } = options
+    const lookup = { after, readFrom, maxWait, timeout, linearizable: readFrom === 'leader' }
+    const encoding = this.keyBytesOf(key, limits)
+    const bytes = isPromiseLike(encoding) ? await encoding : encoding
+    return await this.decode(await this.lookUp(bytes, lookup, limits), limits)
   }
 
-  /** A linearizable `get` that also returns how far the log went. */
+  /** A `get` that also returns how far the log went. */
   async getLatest(key: unknown, timeout: number): Promise<LatestRecord<unknown, unknown> | null> {
     const options = { linearizable: true, timeout }
     const limits = this.limitsOf(options, 'get')
@@ -177,7 +174,12 @@ export class TopicKeys {
     return record && Object.assign(record, { committed: found!.committed })
   }
 
-  lookUp(key: Uint8Array, options: GetOptions, limits: CallLimits): Promise<FoundRecord | null> {
+  /** Without `linearizable`, a replaced leader can return an old record, so a condition must check the result. */
+  lookUp(
+    key: Uint8Array,
+    options: GetOptions & { readonly linearizable?: boolean },
+    limits: CallLimits,
+  ): Promise<FoundRecord | null> {
     const { after = null, readFrom = 'leader', maxWait, timeout = TIMEOUT_DEFAULT_MS } = options
     const timeoutMs = toMs(timeout)
     return this.client.keys.get({

@@ -16,23 +16,27 @@ import { checkNotLastAdministrator } from './lock-out.ts'
 
 export interface UserChange {
   readonly name: string
-  /** `create` needs a new name, and `replace` an existing user. `merge` takes either, and keeps the credentials that it does not name. */
+  /** `create` needs a new name, and `replace` an existing user. `merge` is Kafka's request, which takes either. */
   readonly mode: 'create' | 'replace' | 'merge'
   readonly credentials: readonly ScramCredential[]
   readonly removed: readonly ScramMechanism[]
 }
 
-/** As in Kafka, deleting a user keeps its ACLs and quotas, since a certificate or JWT may map to the same principal. */
+/**
+ * As in Kafka, deleting a user keeps its ACLs and quotas, since a certificate or JWT may map to the same principal.
+ * @param recent the stored key of the credential that a `merge` has set for this user a moment ago, if any
+ */
 export function decideAlterUser(
   context: AccessContext,
   change: UserChange,
+  recent: Uint8Array | null = null,
 ): Decision<MetadataChangeResponse> {
   checkChange(change)
   const { name, mode, removed } = change
   const { users } = context.image
   const before = users.get(name)?.credentials ?? []
   const shown = JSON.stringify(name)
-  const kept = mode === 'merge' ? before.filter(({ mechanism }) => !removed.includes(mechanism)) : []
+  const kept = mode === 'merge' ? keptByMerge(before, change, recent) : []
   const credentials = SCRAM_MECHANISMS.flatMap(
     (wanted) => [...change.credentials, ...kept].find(({ mechanism }) => mechanism === wanted) ?? [],
   )
@@ -57,6 +61,23 @@ export function decideAlterUser(
   if (before.length === 0) checkLimit('users', users.size + 1, USERS_MAX)
   if (credentials.length === 0) checkNotLastAdministrator(context, name)
   return decisionOf(context, [{ type: 'user-changed', name, credentials }])
+}
+
+/**
+ * Credentials of two mechanisms do not show whether they have the same password. So a new credential ends the other one, which may have
+ * the old password. The exception is the second of two requests that set the mechanisms in turn, which finds only the first's credential.
+ */
+function keptByMerge(
+  before: readonly ScramCredential[],
+  { credentials, removed }: UserChange,
+  recent: Uint8Array | null,
+): readonly ScramCredential[] {
+  const isStored = (credential: ScramCredential): boolean =>
+    before.some((old) => isSameCredential(old, credential))
+  const isSecondTurn = before.length === 1 && recent !== null && equalBytes(before[0]!.storedKey, recent)
+  // A removal or a retry sets no new password.
+  const keeps = isSecondTurn || credentials.every(isStored)
+  return keeps ? before.filter(({ mechanism }) => !removed.includes(mechanism)) : []
 }
 
 function checkChange({ name, credentials, removed }: UserChange): void {

@@ -24,7 +24,7 @@ import {
   partitionIndexSchema,
   topicIdSchema,
 } from '../../../model/id-schemas.ts'
-import { ID_MAX_BYTES, KEYS_PER_REQUEST_MAX } from '../../../model/keys.ts'
+import { CALL_NUMBER_MAX, ID_MAX_BYTES, KEYS_PER_REQUEST_MAX } from '../../../model/keys.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'
 import { appendResponseSchema, keySchema } from './key-apis.ts'
@@ -74,6 +74,8 @@ export const eraseKeys = defineApi({
             key: keySchema,
             /** Random, and the same in a retry, which would otherwise also erase what was written meanwhile. */
             id: bytes(1, ID_MAX_BYTES),
+            /** Becomes the base sequence of the marker, which the result of a duplicate returns. */
+            callNumber: optional(integer(1, CALL_NUMBER_MAX)),
           }),
           KEYS_PER_REQUEST_MAX,
         ),

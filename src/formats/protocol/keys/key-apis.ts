@@ -11,7 +11,7 @@ import {
   partitionIndexSchema,
   topicIdSchema,
 } from '../../../model/id-schemas.ts'
-import { KEYS_PER_REQUEST_MAX, LOOKUP_KEY_MAX_BYTES } from '../../../model/keys.ts'
+import { CALL_NUMBER_MAX, KEYS_PER_REQUEST_MAX, LOOKUP_KEY_MAX_BYTES } from '../../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, CONSISTENCY_TOKEN_EPOCHS_MAX } from '../../../model/limits.ts'
 import { SEND_ID_MAX_BYTES } from '../../../model/queues/jobs.ts'
 import { defineApi } from '../api.ts'
@@ -59,6 +59,8 @@ export const appendResponseSchema = struct({
               groupId: nullable(groupIdSchema),
             }),
           ),
+          /** In a duplicate of a record: the base sequence of the original, by which a client recognizes its own earlier attempt. */
+          callNumber: optional(integer(-1, CALL_NUMBER_MAX)),
         }),
         KEYS_PER_REQUEST_MAX,
       ),

@@ -112,7 +112,7 @@ export const alterUser = defineApi({
   request: struct({
     /** The user, without `User:`. */
     name: userNameSchema,
-    /** `create` a new user; `replace` all credentials of an existing one; or `merge`: upsert, keeping other credentials. */
+    /** `create` a new user; `replace` all credentials of an existing one; or `merge`: upsert, which ends the other credential unless a `merge` has just set it. */
     mode: oneOf(['create', 'replace', 'merge']),
     /** The new credentials. A user with no remaining credentials is deleted. */
     credentials: credentialsSchema,

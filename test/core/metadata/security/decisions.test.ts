@@ -5,6 +5,10 @@ import { decideCreateAcls, decideDeleteAcls } from '../../../../src/core/metadat
 import { decideAlterQuotas } from '../../../../src/core/metadata/security/decide-quotas.ts'
 import { decideAlterUser, type UserChange } from '../../../../src/core/metadata/security/decide-user.ts'
 import { Paginator } from '../../../../src/core/metadata/security/paginator.ts'
+import {
+  RecentCredentials,
+  SECOND_MECHANISM_WAIT_MS,
+} from '../../../../src/core/metadata/security/recent-credentials.ts'
 import { snapshotRecordSchema } from '../../../../src/core/metadata/snapshot-records.ts'
 import { decodeWire, encodeWire } from '../../../../src/formats/protocol/wire/codec.ts'
 import type { AclQuery } from '../../../../src/model/acl-filter.ts'
@@ -21,6 +25,7 @@ import {
   type QuotaValues,
   toQuotaValueList,
 } from '../../../../src/model/quotas.ts'
+import type { ScramCredential } from '../../../../src/model/users.ts'
 import { decided, registered } from '../cluster-fixture.ts'
 import { accessContext, credential, userChange } from './fixtures.ts'
 
@@ -88,11 +93,42 @@ describe('users', () => {
     expect(() => withUser(userChange('a', { credentials: [credential(2)] }), image)).toThrow('exists already')
   })
 
-  it('a new password -> replace drops the other mechanism, merge keeps it', () => {
+  it('a new password -> the other mechanism is dropped', () => {
     const left = (mode: UserChange['mode']) =>
       withUser(userChange('a', { mode, credentials: [credential(2)] }), image).users.get('a')!.credentials
     expect(left('replace')).toEqual([credential(2)])
-    expect(left('merge')).toEqual([credential(2), credential(1, 'SCRAM-SHA-512')])
+    expect(left('merge')).toEqual([credential(2)])
+  })
+
+  const [A1, A2, B1, B2] = [
+    credential(1),
+    credential(2),
+    credential(3, 'SCRAM-SHA-512'),
+    credential(4, 'SCRAM-SHA-512'),
+  ]
+  const LATER = SECOND_MECHANISM_WAIT_MS
+  it.each<[string, ScramCredential[], (ScramCredential | number)[], ScramCredential[]]>([
+    ['one of two', [A1, B1], [B2], [B2]],
+    ['the one that the user lacks', [A1], [B2], [B2]],
+    ['both in turn', [A1, B1], [B2, LATER - 1, A2], [A2, B2]],
+    ['both in turn for a new user', [], [A1, B1], [A1, B1]],
+    ['both in turn, with retries', [A1, B1], [A2, A2, B2, B2, A2], [A2, B2]],
+    ['both in turn, and one again', [], [A1, B1, B2], [B2]],
+    ['the other one much later', [], [A1, LATER, B2], [B2]],
+  ])('Kafka sets %s -> no older credential is left', (_, initial, steps, expected) => {
+    const recent = new RecentCredentials()
+    let current = initial.length === 0 ? EMPTY_IMAGE : withUser(userChange('a', { credentials: initial }))
+    let nowMs = 0
+    for (const step of steps) {
+      if (typeof step === 'number') nowMs += step
+      else {
+        const change = userChange('a', { mode: 'merge', credentials: [step] })
+        const decision = decideAlterUser(accessContext(current), change, recent.find('a', nowMs))
+        if (decision.records.length > 0) recent.onChanged(change, nowMs)
+        current = decided(current, decision)
+      }
+    }
+    expect(current.users.get('a')!.credentials).toEqual(expected)
   })
 
   it.each([

@@ -189,6 +189,7 @@ function writeAppendResponsePartitionsItemItemsItem(writer: MsgpackWriter, value
   if (value.dueMs !== undefined) length = 8
   if (value.sendId !== undefined) length = 9
   if (value.idleQueue !== undefined) length = 10
+  if (value.callNumber !== undefined) length = 11
   writer.arrayLength(length)
   if (value.error === null) writer.nil()
   else writeAppendResponsePartitionsItemError(writer, value.error)
@@ -207,6 +208,9 @@ function writeAppendResponsePartitionsItemItemsItem(writer: MsgpackWriter, value
   if (length === 9) return
   if (value.idleQueue === undefined) writer.nil()
   else writeAppendResponsePartitionsItemItemsItemIdleQueue(writer, value.idleQueue)
+  if (length === 10) return
+  if (value.callNumber === undefined) writer.nil()
+  else writer.integer(value.callNumber)
 }
 function readAppendResponsePartitionsItemItemsItem(reader: MsgpackReader): AppendResponsePartitionsItemItemsItem {
   const length = reader.arrayLength(7, Infinity)
@@ -221,8 +225,9 @@ function readAppendResponsePartitionsItemItemsItem(reader: MsgpackReader): Appen
     dueMs: length <= 7 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
     sendId: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.bytes(0, 64),
     idleQueue: length <= 9 ? undefined : reader.takeNil() ? undefined : readAppendResponsePartitionsItemItemsItemIdleQueue(reader),
+    callNumber: length <= 10 ? undefined : reader.takeNil() ? undefined : reader.integer(-1, 2147483647),
   }
-  if (length > 10) reader.skip(length - 10)
+  if (length > 11) reader.skip(length - 11)
   return value
 }
 
