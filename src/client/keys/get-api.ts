@@ -74,11 +74,14 @@ interface Group {
 
 export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
   readonly api = getKeys
+  readonly lingerCallsMin: number
   readonly #context: ClientContext
   readonly #versions: Versions
   readonly #routing: ReadRoutingCache
 
-  constructor(context: ClientContext) {
+  constructor(context: ClientContext, { linearizable }: Pick<Lookup, 'linearizable'>) {
+    // A linearizable request costs the leader a round trip to each follower, which a larger request spreads over more calls.
+    this.lingerCallsMin = linearizable ? 1 : Number.POSITIVE_INFINITY
     this.#context = context
     this.#versions = new Versions(context)
     this.#routing = new ReadRoutingCache(context)

@@ -51,6 +51,8 @@ export type MetadataCheck = () => Promise<unknown>
 
 export interface KeyApi<Call extends KeyCall, Result> {
   readonly api: { readonly key: number; readonly effect: string }
+  /** While a request with this many calls is in flight, further calls wait briefly, so that they share a request. */
+  readonly lingerCallsMin?: number
   /**
    * An error ends the call.
    * @param mayBeStored whether an earlier attempt had an unknown outcome

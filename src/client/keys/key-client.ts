@@ -70,10 +70,10 @@ export class KeyClient {
     if (this.#isClosed) throw closedError('client')
     requireOwnRequest(this.#context)
     if (lookup.linearizable) {
-      this.#linearizableGets ??= new KeyDispatcher(this.#context, new GetApi(this.#context))
+      this.#linearizableGets ??= new KeyDispatcher(this.#context, new GetApi(this.#context, lookup))
       return this.#linearizableGets.submit(lookup)
     }
-    this.#gets ??= new KeyDispatcher(this.#context, new GetApi(this.#context))
+    this.#gets ??= new KeyDispatcher(this.#context, new GetApi(this.#context, lookup))
     return this.#gets.submit(lookup)
   }
 

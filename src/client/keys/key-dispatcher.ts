@@ -40,7 +40,7 @@ const REQUESTS_PER_ROUND_TRIP_MAX = 16
 /**
  * A replicated write costs the brokers as much as dozens of appends in it. So while a request with at least this many appends is in flight,
  * small requests wait for all responses, and then leave together and share their fsyncs. They wait at most a millisecond for each append in
- * that request, so that a slow link still gets several requests in flight. Gets never wait for this.
+ * that request, so that a slow link still gets several requests in flight. An API can set another minimum.
  */
 const LINGER_CALLS_MIN = 8
 const LINGER_MAX_MS = 20
@@ -145,7 +145,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
         for (const queue of valuesOf(queues)) queue.moveTo(this.#unrouted)
     if (metadataUpdated || nowMs >= this.#nextBackoffEndMs) this.#resumeWaiting(nowMs, metadataUpdated)
     while (this.#unrouted.first !== null) this.#route(this.#unrouted.first.value, nowMs)
-    const lingerEndMs = this.#writes ? this.#lingerEndMs(nowMs) : nowMs
+    const lingerEndMs = this.#lingerEndMs(nowMs)
     for (const [brokerId, state] of this.#brokers) {
       this.#sendQueued(state, nowMs, lingerEndMs)
       for (const request of state.requests) this.#checkLeaders(brokerId, request, nowMs)
@@ -261,12 +261,13 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
 
   /** Until when small requests wait for the large ones in flight (see `LINGER_CALLS_MIN`). */
   #lingerEndMs(nowMs: number): number {
+    const { lingerCallsMin = LINGER_CALLS_MIN } = this.#api
     let endMs = nowMs
     for (const { requests } of this.#brokers.values())
       for (const { calls, sizeBytes, sentAtMs } of requests) {
         // Waiting would not make full requests larger.
         const isFull = calls.length === KEYS_PER_REQUEST_MAX || sizeBytes > REQUEST_MAX_BYTES / 2
-        if (calls.length >= LINGER_CALLS_MIN && !isFull)
+        if (calls.length >= lingerCallsMin && !isFull)
           endMs = Math.max(endMs, sentAtMs + Math.min(LINGER_MAX_MS, calls.length))
       }
     return endMs

@@ -168,7 +168,7 @@ describe('users', () => {
 
   it('a new password for one mechanism -> the other ends, until it is set in turn', async () => {
     const name = 'alice'
-    const set = async (...credentials: (typeof sha256)[]) => {
+    const set = async (...credentials: (typeof sha256 | typeof sha512)[]) => {
       const upsertions = credentials.map((credential) => ({ name, ...credential }))
       await socket.call(alterUserScramCredentialsApi, 0, { upsertions })
       return node.broker!.image.users.get(name)!.credentials.map(({ mechanism }) => mechanism)

@@ -107,7 +107,7 @@ describe('client.read', () => {
         const after = (await producer.send({ topic, key, value: key.padEnd(3_000) })).token
         expect(valuesOf(await client.read({ topic, key, after })).at(-1)).toBe(key)
       }
-      expect((await client.read({ topic, key: 'ada', maxBytes: 4_000 })).nextOffset).toBe(1)
+      expect(valuesOf(await client.read({ topic, key: 'ada', maxBytes: 4_000 }))).toEqual(['ada'])
     }))
 
   it('a replica that is up to date -> one round trip, with a token as without', () =>
@@ -252,7 +252,7 @@ describe('client.read', () => {
         [{ from: 9, readFrom: observer }, /^OFFSET_OUT_OF_RANGE/],
         [{ partition: 2 }, /^UNKNOWN_TOPIC_OR_PARTITION .*it has 2/],
         [{ partition: undefined }, /^INVALID_ARGUMENT .*give "partition" or "key"/],
-        [{ key: 'k' }, /^INVALID_ARGUMENT .*not both/],
+        [{ key: 'k' }, /^INVALID_ARGUMENT .*Give it alone/],
         [{ readFrom: 1 }, /^NOT_LEADER_OR_FOLLOWER Broker 1 has no replica/],
         [{ topic: 'missing' }, /^UNKNOWN_TOPIC_OR_PARTITION .*does not exist/],
       ]
