@@ -92,8 +92,8 @@ export class LogObserver {
       const startOffset = log.remoteRange === null ? log.firstReadableOffset : log.logStartOffset
       model.logStartOffset = Math.max(model.logStartOffset, startOffset)
       const lastStableOffset = log.transactions.lastStableOffset(highWatermark)
-      // A follower that starts again from the store empties its log first, and serves no reads meanwhile.
-      const isEmptied = log.remoteRange !== null && partition.follower?.stateMachine.isTruncating === true
+      // A follower that starts its log again, as from the store, empties it first, and serves no reads meanwhile.
+      const isEmptied = partition.follower?.stateMachine.isTruncating === true
       if (lastStableOffset !== seen.lastStableOffset && !isEmptied)
         model.checkLastStableOffset(
           `node ${node.id}`,
