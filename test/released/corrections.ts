@@ -8,6 +8,9 @@ const UPDATE_RESULT = 'In generic code, the type of the result now includes the 
 /** The tests of the last release's manual that must fail now, by their full names. */
 export const CORRECTED_CLAIMS: Reasons = {
   'src/testing/process/manual-clock.ts: @example': 'ManualClock is no longer exported.',
+  'docs/guides/state.md: Read the latest value': 'get is linearizable without the option.',
+  'docs/guides/state.md: Append on a condition': 'get is linearizable without the option.',
+  'docs/guides/state.md: sh: From the command line': 'get is linearizable without --linearizable.',
 }
 
 /** The names that the last release exported, and that must be gone now. */

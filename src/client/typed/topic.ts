@@ -387,8 +387,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   }
 
   /**
-   * Reads the latest committed record of a key. The result is no older than this client's acknowledged writes and earlier gets.
-   * For another client's write, pass its token as `after`, or set `linearizable`.
+   * Reads the latest committed record of a key. The read is linearizable: it sees every write that any client committed before the
+   * call, or else it fails. Only a `readFrom` that chooses another replica can return an older record.
    * @returns null if the key has no record, or its latest is a tombstone
    * @throws VltavaError KEY_INDEX_REQUIRED, DECODE_FAILED, REPLICA_BEHIND, INVALID_TOKEN, TOKEN_TRUNCATED, INVALID_ARGUMENT,
    * BUFFER_FULL, ABORTED, CLOSED, or the last error after `timeout`

@@ -108,7 +108,9 @@ export class KeyEraser {
       if (values.length > 0) onMark('erasure complete, and no file has its values')
     }
     const scheduled = status!.pending.find(({ reason }) => reason === 'scheduled')
-    return scheduled === undefined
+    // A deleted marker leaves its segment after a wait by the monotonic clock, which takes no steps.
+    const isDeleted = status!.offset < this.#context.logStartOf(this.#context.partitionOf(ACCOUNTS, key))
+    return scheduled === undefined || isDeleted
       ? null
       : `node ${scheduled.brokerId} does not erase ${key} at ${status!.offset}`
   }

@@ -56,6 +56,8 @@ export class KeyUpdate {
    * (KEY-05).
    */
   #hasUnknownRound = false
+  /** The first such round. Later ones share its call number, so that its record counts as this call's. */
+  #earlier: AppendItem | undefined
 
   constructor(topic: TopicKeys, change: (value: unknown) => unknown, options: UpdateOptions) {
     checkOptions(UPDATE_OPTIONS, options, 'update')
@@ -150,6 +152,7 @@ export class KeyUpdate {
       if (!(result instanceof VltavaError)) return await this.#withStoredValue(result, item)
       if (result.code !== 'CONDITION_FAILED') throw result
       this.#hasUnknownRound ||= !result.definite
+      if (!result.definite) this.#earlier ??= item
       // A conflict is reported when the winner commits. Against a writer that never pauses, only an immediate retry can win.
       const pauseMs = random.below(2) * random.below(Math.min(CONFLICT_BACKOFF_MAX_MS, 4 * 2 ** round))
       if (round === attempts || clock.monotonicMs() + pauseMs >= item.limits.deadlineMs) {
@@ -176,7 +179,11 @@ export class KeyUpdate {
     // After a round with an unknown outcome, send the id as if the caller had chosen it. The broker looks for a generated id only where the
     // current condition could have stored it, and would miss the earlier round's record.
     const isIdGenerated = this.#item.isIdGenerated && !this.#hasUnknownRound
-    return topic.toItem([{ ...record, key }], { ...this.#item, condition, isIdGenerated }, this.#span)
+    return topic.toItem(
+      [{ ...record, key }],
+      { ...this.#item, condition, isIdGenerated, earlier: this.#earlier },
+      this.#span,
+    )
   }
 
   async #unchanged(key: Uint8Array, found: FoundRecord | null): Promise<UpdateResult> {
@@ -212,7 +219,7 @@ export class KeyUpdate {
     const condition = toCondition({ ifEndOffset: Number.MAX_SAFE_INTEGER })
     const probe = topic.toItem(
       [{ topic: topic.format.topic, key, value: '' }],
-      { ...this.#item, condition, isIdGenerated: false },
+      { ...this.#item, condition, isIdGenerated: false, earlier: this.#earlier },
       null,
     )
     const result = await topic.client.keys.append(probe).catch(toVltavaError)
@@ -224,9 +231,10 @@ export class KeyUpdate {
   async #withStoredValue(receipt: AppendReceipt, item: AppendItem): Promise<UpdateReceipt<unknown>> {
     try {
       // The original of a duplicate may be from another round or call, with another value.
-      const record = receipt.duplicate
-        ? await this.#readOriginal(receipt, item)
-        : this.#sentRecord(receipt, item)
+      const record =
+        receipt.duplicate || this.#hasUnknownRound
+          ? await this.#readOriginal(receipt, item)
+          : this.#sentRecord(receipt, item)
       const { value } = await this.#wait(this.#topic.decoder.decode(record), 'the codec')
       return Object.assign(receipt, { value, duplicate: receipt.duplicate && !this.#item.isIdGenerated })
     } catch (thrown) {
