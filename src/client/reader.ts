@@ -35,7 +35,7 @@ export {
 export { msgpack } from './typed/codecs/msgpack-codec.ts'
 export type { TypedRecord } from './typed/codecs/record-decoder.ts'
 export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/codecs/standard-schema.ts'
-export { json, text } from './typed/codecs/text-codecs.ts'
+export { readerJson as json, text } from './typed/codecs/text-codecs.ts'
 export type { TopicCodecs } from './typed/codecs/topic-codecs.ts'
 export type { RecordStream } from './typed/common/record-stream.ts'
 

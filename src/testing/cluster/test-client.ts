@@ -35,9 +35,6 @@ interface TestClientContext {
 /** The warnings about a mistake in the application or its test. No injected failure causes them. */
 const MISTAKE_EVENTS: ReadonlySet<string> = new Set([
   'due-time-skipped',
-  'key-schema-changes-key',
-  'update-may-change-fields',
-  'unknown-fields-stored',
   ...DIFFERENCE_EVENTS,
 ])
 

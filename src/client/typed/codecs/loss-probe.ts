@@ -5,13 +5,32 @@
 //
 // A loss has one of three kinds. With `contents`, data is lost, such as the entries of a Map. With `method`, a function is left out. With
 // `item`, an undefined item of an array becomes null.
+import { andThen } from '../../../base/async/maybe-async.ts'
+import { type LossCheck, refuse } from './standard-schema.ts'
 import type { Loss } from './value-check.ts'
+
+export const checkLosses: LossCheck = (copy, losses, schema) => {
+  const findNoticed = probeLosses(copy, losses)
+  return andThen(schema['~standard'].validate(copy), (probed) => {
+    refuse(findNoticed(probed.issues ? null : probed.value))
+    // The stored form is valid, but the schema may treat it differently from the original. If the schema refuses the probed copy, any loss
+    // but a method is to blame. Otherwise an item is to blame if its two outputs differ, as when the schema coerces the stored null to 0.
+    return (output: unknown) =>
+      refuse(
+        losses.find(({ kind, path }) =>
+          probed.issues
+            ? kind !== 'method'
+            : kind === 'item' && (valueAt(output, path) ?? null) !== (valueAt(probed.value, path) ?? null),
+        ),
+      )
+  })
+}
 
 /**
  * Adds the getters to a parsed copy of the value.
  * @returns a function that takes the schema's output for that copy, and finds a loss that a consumer would notice
  */
-export function probeLosses(copy: unknown, losses: readonly Loss[]): (output: unknown) => Loss | undefined {
+function probeLosses(copy: unknown, losses: readonly Loss[]): (output: unknown) => Loss | undefined {
   let noticed: Loss | undefined
   for (const loss of losses) {
     const parent = valueAt(copy, loss.path.slice(0, -1)) as Record<string, unknown>
@@ -45,6 +64,6 @@ export function probeLosses(copy: unknown, losses: readonly Loss[]): (output: un
 }
 
 /** Follows only own properties, so that a key such as `__proto__` cannot lead to a prototype. */
-export function valueAt(value: unknown, path: Loss['path']): unknown {
+export function valueAt(value: unknown, path: Readonly<Loss['path']>): unknown {
   return path.reduce((parent, key) => Object.getOwnPropertyDescriptor(parent ?? {}, key)?.value, value)
 }

@@ -1,6 +1,7 @@
 // The `msgpack` codec. It has a file of its own, so that a bundle which does not use it can leave out the library msgpackr.
 import { Packr } from 'msgpackr/pack'
 import type { Codec } from './codec.ts'
+import { checkLosses } from './loss-probe.ts'
 import { rejectExtensions } from './msgpack-extensions.ts'
 import { toPackable } from './msgpack-values.ts'
 import { type StandardSchema, withSchema } from './standard-schema.ts'
@@ -37,5 +38,5 @@ export function msgpack(schema?: StandardSchema): Codec<unknown> {
     return packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length))
   }
   const serialize = (value: unknown, check: ValueCheck): Uint8Array => packr.pack(toPackable(value, check))
-  return withSchema<Uint8Array>({ name: 'msgpack', serialize, parse }, schema)
+  return withSchema<Uint8Array>({ name: 'msgpack', serialize, parse }, schema, checkLosses)
 }

@@ -5,8 +5,8 @@ import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/may
 import { brandErrorClass } from '../../../base/error-brand.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { showValue } from '../../common/options.ts'
-import { probeLosses, valueAt } from './loss-probe.ts'
 import type { Loss, ValueCheck } from './value-check.ts'
+import { storeWhole } from './whole-output.ts'
 
 /** How many issues an error message lists. The error's `issues` has all of them. */
 const ISSUES_IN_MESSAGE_MAX = 5
@@ -19,7 +19,7 @@ export interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 
-type ValidationResult<Output> =
+export type ValidationResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly SchemaIssue[] }
 
@@ -75,68 +75,80 @@ export interface FormatCodec<Encoded> {
   readonly decode: (bytes: Uint8Array) => unknown
 }
 
+/** Runs the schema on a trial value. It never throws or rejects. */
+export type Read = (value: unknown) => MaybeAsync<ValidationResult<unknown>>
+
+/** Chooses what a record stores for a valid `input`, which the schema has turned into `output`. `encoded` is the serialized input. */
+export type Store<Encoded> = (
+  format: Format<Encoded>,
+  encoded: Encoded,
+  input: unknown,
+  output: unknown,
+  read: Read,
+) => MaybeAsync<Encoded>
+
+/** Refuses a value if the schema would notice one of its losses. The function that it returns does the same once the output is known. */
+export type LossCheck = (
+  copy: unknown,
+  losses: readonly Loss[],
+  schema: StandardSchema,
+) => MaybeAsync<(output: unknown) => void>
+
 /**
- * Adds a schema to a format. Records store the schema's input, and its transforms and defaults apply when they are read. `encode`
- * validates what a consumer will get, so that it cannot store a record that the same schema would refuse to read.
- * @param onValid is called for each value that `encode` accepts, with the schema's input and output
+ * Adds a schema to a format. `encode` validates the value in the form that a consumer will get, so that it cannot store a record that the
+ * same schema would refuse to read.
+ * @param checkLosses without it, every loss is refused if there is a schema
  */
 export function withSchema<Encoded>(
-  { name, serialize, parse }: Format<Encoded>,
+  format: Format<Encoded>,
   schema: StandardSchema | undefined,
-  onValid?: (input: unknown, output: unknown, encoded: Encoded) => void,
+  checkLosses?: LossCheck,
+  store: Store<Encoded> = storeWhole,
 ): FormatCodec<Encoded> {
+  const { name, serialize, parse } = format
   const standard = (schema as Partial<StandardSchema> | null | undefined)?.['~standard']
   if (schema !== undefined && typeof standard?.validate !== 'function') {
     const detail = `${name}: needs a Standard Schema, such as one of Zod (3.24 or newer) or Valibot, got ${showValue(schema)}. Write ${name}<Type>() for values that are not checked.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   const conversionNote = ` (after conversion by the ${name} codec)`
-  const accept = (encoded: Encoded, input: unknown, output: unknown): Encoded => {
-    onValid?.(input, output, encoded)
-    return encoded
-  }
-  // Refuses a value with losses that matter. Without a schema, only lost data (`contents`) matters, and not a lost method or an undefined
-  // item of an array. With a schema, a loss matters if the schema looks at the lost part. To find that out, a parsed copy is validated that
-  // has a probe, such as a getter, in the place of each lost part.
-  const requireHarmless = (encoded: Encoded, losses: readonly Loss[]): MaybeAsync<Encoded> => {
-    if (standard === undefined) {
-      refuse(losses.find(({ kind }) => kind === 'contents'))
-      return encoded
+  const [readNow, readLater] = [readerOf(schema, false), readerOf(schema, true)]
+  let isAsync = false
+  const encodeValid = (
+    encoded: Encoded,
+    value: unknown,
+    note: string,
+    checkOutput?: (output: unknown) => void,
+  ): MaybeAsync<Encoded> => {
+    const input = note !== '' || isAsync ? parse(encoded) : value
+    const accept = (result: ValidationResult<unknown>, read: Read): MaybeAsync<Encoded> => {
+      const output = outputOf(result, note)
+      checkOutput?.(output)
+      return store(format, encoded, input, output, read)
     }
-    const copy = parse(encoded)
-    const findNoticed = probeLosses(copy, losses)
-    return andThen(standard.validate(copy), (probed) => {
-      refuse(findNoticed(probed.issues ? null : probed.value))
-      const input = parse(encoded)
-      return andThen(standard.validate(input), (stored) => {
-        const output = outputOf(stored, conversionNote)
-        // The stored form is valid, but the schema may treat it differently from the original. If the schema refuses the probed copy, any
-        // loss but a method is to blame. Otherwise an item is to blame if its two outputs differ, as when the schema coerces the stored
-        // null to 0.
-        refuse(
-          probed.issues
-            ? losses.find(({ kind }) => kind !== 'method')
-            : losses.find(
-                ({ kind, path }) =>
-                  kind === 'item' &&
-                  (valueAt(output, path) ?? null) !== (valueAt(probed.value, path) ?? null),
-              ),
-        )
-        return accept(encoded, input, output)
-      })
-    })
+    const result = standard!.validate(input)
+    if (!isPromiseLike(result)) return accept(result, readNow)
+    if (isAsync) return result.then((one) => accept(one, readLater))
+    // The caller may modify its value while an async schema runs, so such a schema starts over with a copy.
+    isAsync = true
+    result.then(undefined, () => {})
+    return encodeValid(encoded, value, note, checkOutput)
   }
   const codec: FormatCodec<Encoded> = {
     encode: (value) => {
       const check: ValueCheck = { isConverted: false, losses: [] }
       const encoded = serialize(value, check)
-      if (check.losses.length > 0) return requireHarmless(encoded, check.losses)
-      if (standard === undefined) return encoded
-      const note = check.isConverted ? conversionNote : ''
-      const input = check.isConverted ? parse(encoded) : value
-      const result = standard.validate(input)
-      if (isPromiseLike(result)) return result.then((one) => accept(encoded, input, outputOf(one, note)))
-      return accept(encoded, input, outputOf(result, note))
+      const { losses } = check
+      if (losses.length > 0) {
+        if (schema && checkLosses)
+          return andThen(
+            checkLosses(parse(encoded), losses, schema),
+            (checkOutput) => encodeValid(encoded, value, conversionNote, checkOutput) as Encoded,
+          )
+        // Without a schema, only lost data matters, and not a lost method or an undefined item of an array.
+        refuse(losses.find(({ kind }) => schema !== undefined || kind === 'contents'))
+      }
+      return schema ? encodeValid(encoded, value, check.isConverted ? conversionNote : '') : encoded
     },
     decode: (bytes) => {
       if (standard === undefined) return parse(bytes)
@@ -144,12 +156,29 @@ export function withSchema<Encoded>(
       return isPromiseLike(result) ? result.then((one) => outputOf(one, '')) : outputOf(result, '')
     },
   }
-  const value = { format: { name, serialize, parse }, schema }
+  const value = { format, schema }
   for (const one of [codec.encode, codec.decode]) Object.defineProperty(one, '~definition', { value })
   return codec
 }
 
-function refuse(loss: Loss | undefined): void {
+/**
+ * A trial value can make a transform throw, which Zod reports as a rejected promise. Without `mayWait`, a promise therefore counts as a
+ * refusal, so that a synchronous schema stays synchronous.
+ */
+export function readerOf(schema: StandardSchema | undefined, mayWait: boolean): Read {
+  const refused = { issues: [] }
+  return (value) => {
+    try {
+      const result = schema!['~standard'].validate(value)
+      if (!isPromiseLike(result)) return result
+      const settled = result.then(undefined, () => refused)
+      if (mayWait) return settled
+    } catch {}
+    return refused
+  }
+}
+
+export function refuse(loss: Loss | undefined): void {
   if (loss !== undefined) throw new ValidationError([{ message: loss.message, path: loss.path }], '')
 }
 

@@ -2,7 +2,8 @@
 import { isWellFormed, LONE_SURROGATE } from '../../../base/unicode.ts'
 import { showValue } from '../../common/options.ts'
 import type { Codec } from './codec.ts'
-import { type StandardSchema, withSchema } from './standard-schema.ts'
+import { checkLosses } from './loss-probe.ts'
+import { type Format, type StandardSchema, withSchema } from './standard-schema.ts'
 import { checkJson, type ValueCheck } from './value-check.ts'
 
 /**
@@ -22,10 +23,17 @@ export function json<Input, Value>(schema: StandardSchema<Input, Value>): Codec<
 /** The codec for JSON whose type is declared but not checked, as in `json<Order>()`. */
 export function json<Value = unknown>(): Codec<Value>
 export function json(schema?: StandardSchema): Codec<unknown> {
+  return withSchema(jsonFormat(), schema, checkLosses)
+}
+
+/** The `json` of `vltava/client/reader`. A reader encodes only keys, so its pages do without the code that examines losses. */
+export const readerJson = ((schema?: StandardSchema) => withSchema(jsonFormat(), schema)) as typeof json
+
+function jsonFormat(): Format<string> {
   const decoder = new TextDecoder('utf-8', { fatal: true })
   const parse = (encoded: string | Uint8Array): unknown =>
     JSON.parse(typeof encoded === 'string' ? encoded : decoder.decode(encoded))
-  return withSchema({ name: 'json', serialize: toJson, parse }, schema)
+  return { name: 'json', serialize: toJson, parse }
 }
 
 function toJson(value: unknown, check: ValueCheck): string {

@@ -29,7 +29,7 @@ import {
   type UpdateOptions,
 } from './key-options.ts'
 import type { TopicKeys } from './topic-keys.ts'
-import { UpdateValue } from './update-value.ts'
+import { encodeUpdate } from './update-value.ts'
 
 /** The result of `topic.update()`. */
 export interface UpdateReceipt<Value> extends AppendReceipt {
@@ -170,11 +170,10 @@ export class KeyUpdate {
     const topic = this.#topic
     const change = this.#change
     const current = await topic.decode(found, this.#item.limits)
-    const value = new UpdateValue(topic, this.#options)
-    if (current !== null) await this.#wait(value.remember(current), 'the codec')
     const next = await this.#wait(change(current === null ? null : current.value), 'its function')
     if (next === UNCHANGED) return null
-    const record = await this.#wait(value.encode(next), 'the codec')
+    const stored = current?.raw.value ?? null
+    const record = await this.#wait(encodeUpdate(topic.format, stored, next, this.#options), 'the codec')
     const condition = toCondition({ ifVersion: current?.version ?? null })
     // After a round with an unknown outcome, send the id as if the caller had chosen it. The broker looks for a generated id only where the
     // current condition could have stored it, and would miss the earlier round's record.

@@ -1,177 +1,153 @@
-// Encodes what the function of an `update` returns, together with the stored data that the function did not touch (ADR 103).
-// A record stores a schema's input, but the function gets the schema's output. Storing its result as it is could drop the fields that the
-// schema does not know, store its defaults, and apply its transforms a second time. So this class remembers the stored value as the "base",
-// and has merge-choice.ts put the untouched parts back. Where the outcome may not be what the function meant, it logs a "doubt"
-// (update-warnings.ts), or refuses the update.
-import { andThen, type MaybeAsync } from '../../../base/async/maybe-async.ts'
+// Encodes what the function of an `update` returns. The result replaces the stored value, so the update is refused if that would lose data
+// which the function never saw, or if readers would get something other than the result.
 import { equalBytes } from '../../../base/bytes.ts'
-import { messageWithCauses } from '../../../base/error-causes.ts'
-import { isCodecUnavailable, VltavaError } from '../../../model/errors.ts'
+import { isDate, toStringTag } from '../../../base/type-checks.ts'
+import { VltavaError } from '../../../model/errors.ts'
 import type { ProducerRecord } from '../../common/records.ts'
 import { definitionOf } from '../codecs/codec-definition.ts'
-import type { TypedRecord } from '../codecs/record-decoder.ts'
+import { findHiddenFields } from '../codecs/hidden-fields.ts'
+import { valueAt } from '../codecs/loss-probe.ts'
 import { encodeFields } from '../codecs/record-encoder.ts'
-import { type CodecDefinition, describeIssue } from '../codecs/standard-schema.ts'
+import { readStored, runTrials, TIME_INPUTS, type Trials, trySerialize } from '../codecs/schema-trial.ts'
+import { type CodecDefinition, describePath, readerOf } from '../codecs/standard-schema.ts'
 import type { TopicFormat } from '../codecs/topic-codecs.ts'
-import { withoutUnknownFieldWarning } from '../codecs/unknown-fields.ts'
-import { isFullyVisible, isSameValue } from '../codecs/value-fingerprint.ts'
-import type { Path } from '../codecs/value-paths.ts'
-import { type ExactJson, parseExactJson, stringifyExactJson } from './json-numbers.ts'
+import { type Difference, differences, leavesOf, type Path, withValues } from '../codecs/value-paths.ts'
 import type { UpdateOptions } from './key-options.ts'
-import { MergeChoice } from './merge-choice.ts'
-import type { TopicKeys } from './topic-keys.ts'
-import { DOUBTS, type Doubts, isWarningDue, warnOfDoubts } from './update-warnings.ts'
-import { MergeBase } from './value-merge.ts'
-import {
-  isInvalidValue,
-  type Reading,
-  type RecordCodec,
-  tryReading,
-  withGeneratedDefaults,
-} from './value-reader.ts'
 
-export class UpdateValue {
-  readonly #topic: TopicKeys
-  readonly #options: UpdateOptions
-  /**
-   * A codec that does not warn of fields which the schema does not know. `update` keeps such fields on purpose, and also adds some to find
-   * out how the schema treats them.
-   */
-  readonly #codec: RecordCodec
-  /** null if the function sees exactly what is stored, or its result replaces that. */
-  #base: MergeBase | null = null
-  /** The stored JSON, if it has numbers that JavaScript would round or write differently; otherwise null. */
-  #exactJson: ExactJson | null = null
+const FIELDS_IN_MESSAGE_MAX = 10
 
-  constructor(topic: TopicKeys, options: UpdateOptions) {
-    this.#topic = topic
-    this.#options = options
-    this.#codec = this.#codecOf(withoutUnknownFieldWarning(topic.format))
+/** Matches the numbers that a double may not hold: those with about 16 digits or more. */
+const LONG_NUMBER = /[\d.]{16}/
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
+/** Some languages print a double with this many digits, although fewer identify it. */
+const DOUBLE_DIGITS_MAX = 17
+
+type BuiltInFormat = CodecDefinition['format']
+
+/**
+ * @param stored the key's value; null if the key is absent
+ * @throws VltavaError INVALID_VALUE, CODEC_UNAVAILABLE
+ */
+export async function encodeUpdate(
+  topicFormat: TopicFormat,
+  stored: Uint8Array | null,
+  result: unknown,
+  { headers, dependsOn }: UpdateOptions,
+): Promise<ProducerRecord> {
+  const encode = async (value: unknown): Promise<ProducerRecord> =>
+    await encodeFields(topicFormat, value, { headers, dependsOn }, null, true, 'update')
+  const definition = definitionOf(topicFormat.value)
+  // Nothing is known about the application's own codec, and a tombstone is meant to remove everything.
+  if (definition === null || result === null || result === undefined) return await encode(result)
+  const { format, schema } = definition
+  const refuse = (problem: string | null): void => {
+    if (problem !== null)
+      throw new VltavaError('INVALID_VALUE', `Topic "${topicFormat.topic}": update is refused: ${problem}.`)
   }
+  if (stored !== null) refuse(findInexactData(format, stored, result))
+  if (schema === undefined) return await encode(result)
+  const { input, problem } = await runTrials(checkResult(format, stored, result), readerOf(schema, true))
+  refuse(problem)
+  return await encode(input)
+}
 
-  #codecOf(format: TopicFormat): RecordCodec {
-    return {
-      encode: async (input) => await this.#encode(input, format),
-      decode: (record) => this.#decode(this.#bytesOf(record)),
+/** Programs in other languages store data that JavaScript values cannot hold exactly. */
+function findInexactData(format: BuiltInFormat, stored: Uint8Array, result: unknown): string | null {
+  const remedy = 'Use a codec of your own that keeps it, or replace the value with append and ifVersion'
+  if (format.name === 'msgpack') {
+    const repacked = trySerialize(format, format.parse(stored)) as Uint8Array | null
+    if (repacked !== null && equalBytes(repacked, stored)) return null
+    return `the stored MessagePack has a part that this codec would write in another form, such as an integer key, a whole float or nanoseconds. ${remedy}`
+  }
+  const text = format.name === 'json' ? new TextDecoder().decode(stored) : ''
+  if (!LONG_NUMBER.test(text)) return null
+  const returned = new Set(leavesOf(result).map(({ value }) => value))
+  const rounded = text
+    .match(STRING_OR_NUMBER)
+    ?.find((token) => isRounded(token) && returned.has(Number(token)))
+  return rounded === undefined ? null : `it would round the stored number ${rounded}. ${remedy}`
+}
+
+function isRounded(token: string): boolean {
+  if (token.startsWith('"') || String(Number(token)) === token) return false
+  if (/^-?\d+$/.test(token)) return !Number.isSafeInteger(Number(token))
+  return token.replace(/[eE].*|\D/g, '').replace(/^0+|0+$/g, '').length > DOUBLE_DIGITS_MAX
+}
+
+/** Returns the value to encode. If that is invalid, its encoding reports why. */
+function* checkResult(
+  format: BuiltInFormat,
+  stored: Uint8Array | null,
+  result: unknown,
+): Trials<{ readonly input?: unknown; readonly problem: string | null }> {
+  let current: unknown
+  if (stored !== null) {
+    // The function may have modified the value that it got, so the stored one is read again.
+    const reading = yield format.parse(stored)
+    current = reading.issues ? undefined : reading.value
+    if (differences(format.parse(stored), current).some(({ before }) => before !== undefined)) {
+      const { needless, required } = yield* findHiddenFields(format, stored)
+      // A field that the schema computes is visible, although its stored copy is never read.
+      const hidden = [...needless, ...required].filter((path) => valueAt(current, path) === undefined)
+      if (hidden.length > 0)
+        return {
+          problem: `the stored value has fields that the schema hides from the function, and they would be lost: ${describePaths(hidden)}. To keep them, add them to the schema, or use a loose schema such as z.looseObject and return { ...value }. To drop them, use a loose schema and leave them out of the result`,
+        }
     }
   }
-
-  /**
-   * Remembers the stored value as the base, if it differs from what the function gets. Call it before the function, which may modify the
-   * value. With `replace: true`, the result is stored as it is, so no base is kept. `definition` is null for a codec that is not built in.
-   */
-  remember(current: TypedRecord<unknown, unknown>): MaybeAsync<void> {
-    const { replace } = this.#options
-    const definition = definitionOf(this.#topic.format.value)
-    if (definition === null) return replace ? undefined : this.#checkRoundTrip(current)
-    const bytes = current.raw.value!
-    if (definition.format.name === 'json') this.#exactJson = parseExactJson(new TextDecoder().decode(bytes))
-    if (definition.format.name === 'msgpack' && !replace) this.#checkRepacking(definition, bytes)
-    if (replace || (definition.schema === undefined && this.#exactJson === null)) return
-    const stored = this.#exactJson?.value ?? definition.format.parse(bytes)
-    if (!isSameValue(stored, current.value)) this.#base = new MergeBase(stored, current.value)
-  }
-
-  /** @throws VltavaError INVALID_VALUE, CODEC_UNAVAILABLE */
-  encode(result: unknown): MaybeAsync<ProducerRecord> {
-    const hasSchema = definitionOf(this.#topic.format.value)?.schema !== undefined
-    const isPlain = result === null || result === undefined || (!hasSchema && this.#exactJson === null)
-    return isPlain ? this.#encode(result, this.#topic.format) : this.#encodeAndRead(result)
-  }
-
-  async #encodeAndRead(result: unknown): Promise<ProducerRecord> {
-    const { reading, doubts } = await this.#choose(result)
-    // A schema can generate a default, such as a random id, anew at each read. Such defaults are stored where possible, to stay the same.
-    const { input, record, unstable } = await withGeneratedDefaults(this.#codec, reading)
-    const rounded = this.#exactJson === null ? undefined : stringifyExactJson(input, this.#exactJson).rounded
-    if (rounded !== undefined)
-      throw this.#refusal(
-        [],
-        `it would round the stored number ${rounded}. Use a codec that keeps large integers`,
-      )
-    warnOfDoubts(this.#topic.client.context, this.#topic.format.topic, { ...doubts, unstable: unstable[0] })
-    return record
-  }
-
-  /**
-   * Decides what to store: the result as it is, or merged with the base. A `Reading` is such a candidate, with its record and what a reader
-   * would get from it. With `replace: false`, a possible loss of stored fields is an error instead of a doubt.
-   */
-  async #choose(result: unknown): Promise<{ readonly reading: Reading; readonly doubts: Doubts }> {
-    // Without a base the result is stored as it is, so its unknown fields come from the function.
-    const plain = await tryReading(
-      this.#base === null ? this.#codecOf(this.#topic.format) : this.#codec,
-      result,
+  for (const input of inputsOf(result)) {
+    const reading = yield* readStored(format, input)
+    if (reading.issues) continue
+    const changed = differences(result, reading.value).filter(
+      (one) => !isIntended(one, current, reading.value),
     )
-    // The schema can refuse its own output, as when it turns a string into a Date. If the function has not touched that part, the merge
-    // puts the stored input back, and the result becomes valid. That needs a base, and a result that can be compared with it, which an
-    // object with private fields or a cycle cannot.
-    if (plain instanceof VltavaError && (this.#base === null || !isFullyVisible(result))) throw plain
-    if (this.#base === null) return { reading: plain as Reading, doubts: {} }
-    const choice = await new MergeChoice(this.#codec, this.#base, result, plain).choose()
-    if ('corrupted' in choice) {
-      const problem = 'the schema would transform it a second time. Return its input, and pass replace: true'
-      throw plain instanceof VltavaError ? plain : this.#refusal(choice.corrupted, problem)
-    }
-    if (this.#options.replace !== false) return choice
-    const { lost, dropped, transformed } = choice.doubts
-    if (dropped !== undefined) throw this.#refusal(dropped, DOUBTS.dropped)
-    if (lost !== undefined) throw this.#refusal(lost, DOUBTS.lost)
-    return { reading: choice.reading, doubts: { transformed } }
+    // Another form of a time counts only if readers get that time from it.
+    if (changed.length === 0) return { input, problem: null }
+    if (input === result)
+      return {
+        problem: `the schema would transform the function's result a second time, so readers would get something else for ${describePaths(changed.map(({ path }) => path))}. Use a schema without that transform, and convert the value in your own code`,
+      }
   }
+  return { input: result, problem: null }
+}
 
-  /**
-   * Checks that a codec which is not built in encodes the value to the bytes that it came from. Nothing else is known about such a codec,
-   * and the bytes may differ for a good reason, such as encryption. So a difference only causes a warning.
-   */
-  async #checkRoundTrip({ value, headers, raw }: TypedRecord<unknown, unknown>): Promise<void> {
-    const { format, client } = this.#topic
-    if (!isWarningDue(client.context, format.topic, 'codec')) return
-    try {
-      if (equalBytes(this.#bytesOf(await encodeFields(format, value, { headers }, null, false)), raw.value!))
-        return
-    } catch (thrown) {
-      if (!isInvalidValue(thrown)) throw thrown
-    }
-    warnOfDoubts(client.context, format.topic, { codec: [] })
-  }
+/** The result, and then the result with its Dates in each form from which a schema may have made them. */
+function* inputsOf(result: unknown): Generator<unknown> {
+  yield result
+  const dates = leavesOf(result).filter(({ path, value }) => isDate(value) && valueAt(result, path) === value)
+  if (dates.length === 0) return
+  for (const toInput of TIME_INPUTS)
+    yield withValues(
+      result,
+      dates.map(({ path, value }) => ({ path, value: toInput((value as Date).getTime()) })),
+    )
+}
 
-  /**
-   * Checks that the stored MessagePack is written back unchanged, because it has distinctions that JavaScript values lack. Another library
-   * may also just have chosen other widths for its numbers, so a difference only causes a warning.
-   */
-  #checkRepacking({ format }: CodecDefinition, bytes: Uint8Array): void {
-    const { context } = this.#topic.client
-    const { topic } = this.#topic.format
-    if (!isWarningDue(context, topic, 'msgpack')) return
-    const repacked = format.serialize(format.parse(bytes), { isConverted: false, losses: [] }) as Uint8Array
-    if (!equalBytes(repacked, bytes)) warnOfDoubts(context, topic, { msgpack: [] })
-  }
+/** Whether readers may get `after` where the function returned `before`, because the schema does that for the first time. */
+function isIntended({ path, before, after }: Difference, current: unknown, output: unknown): boolean {
+  // The schema supplies a default.
+  if (before === undefined || before === null) return true
+  // The schema strips a field, unless that is one of its own outputs.
+  if (after === undefined)
+    return [current, output].every(
+      (one) => !Object.hasOwn(valueAt(one, path.slice(0, -1)) ?? {}, path.at(-1) ?? ''),
+    )
+  if (typeof before === 'string' && typeof after === 'string') return folded(before) === folded(after)
+  // The format converts an object, as JSON does a Date, and the schema passes the converted one on.
+  const converted = (before as { toJSON?: () => unknown }).toJSON?.()
+  if (converted !== undefined && differences(converted, after).length === 0) return true
+  // A part of another type than readers get can only be meant as the schema's input, such as a text for a Date.
+  return (
+    after !== null && [after, valueAt(current, path)].every((one) => toStringTag(one) !== toStringTag(before))
+  )
+}
 
-  #encode(value: unknown, format: TopicFormat): MaybeAsync<ProducerRecord> {
-    const { headers, dependsOn } = this.#options
-    const encoding = encodeFields(format, value, { headers, dependsOn }, null, true, 'update')
-    const exactJson = this.#exactJson
-    if (exactJson === null || value === null) return encoding
-    return andThen(encoding, (record) => ({ ...record, value: stringifyExactJson(value, exactJson).text }))
-  }
+function folded(text: string): string {
+  return text.trim().normalize().toUpperCase()
+}
 
-  async #decode(bytes: Uint8Array): Promise<unknown> {
-    try {
-      return await this.#topic.format.value.decode(bytes)
-    } catch (cause) {
-      if (isCodecUnavailable(cause)) throw cause
-      throw this.#refusal([], `readers would refuse it (${messageWithCauses(cause)})`)
-    }
-  }
-
-  #bytesOf({ value }: ProducerRecord): Uint8Array {
-    const { cpu } = this.#topic.client.context.environment
-    return typeof value === 'string' ? cpu.encodeUtf8(value) : (value ?? new Uint8Array())
-  }
-
-  #refusal(path: Path, message: string): VltavaError {
-    const detail = `Topic "${this.#topic.format.topic}": update cannot store the function's result: ${describeIssue({ path, message })}.`
-    return new VltavaError('INVALID_VALUE', detail)
-  }
+function describePaths(paths: readonly Path[]): string {
+  const names = paths.slice(0, FIELDS_IN_MESSAGE_MAX).map((path) => describePath(path) || 'the whole value')
+  if (paths.length > names.length) names.push(`and ${paths.length - names.length} more`)
+  return names.join(', ')
 }

@@ -1,0 +1,187 @@
+// Finds the value to store when a schema's output is not the same as its input. Readers run the schema on the stored value, so that must
+// give the output again. The output itself is stored where it does. Otherwise each part in which the two differ is stored as the output
+// if it can be, and as the input if not. Fields that the schema hides are never stored, and generated defaults always are.
+import { isDate } from '../../../base/type-checks.ts'
+import { findHiddenFields, without } from './hidden-fields.ts'
+import { valueAt } from './loss-probe.ts'
+import { readStored, TIME_INPUTS, type Trials, timeMsOf, trySerialize } from './schema-trial.ts'
+import { type Format, type SchemaIssue, ValidationError } from './standard-schema.ts'
+import {
+  type Difference,
+  differences,
+  isOpaque,
+  isRecord,
+  isWithin,
+  leavesOf,
+  lineageOf,
+  type Path,
+  withValues,
+} from './value-paths.ts'
+
+/** Bounds the validations of one value. A round settles all parts at once, so a search needs about as many as one part has candidates. */
+const ROUNDS_MAX = 32
+
+/** A time this close to the clock may come from it, and then no trial shows that later readers get another one. */
+const NOW_WITHIN_MS = 5_000
+
+const REMOVED =
+  'the schema needs this field and then removes it, so the record would hold what readers never get. Remove or convert the field before you send the value, and give the topic a schema for what remains'
+const GENERATED =
+  'the schema generates this anew for each reader, and accepts no stored form of it. Set the field before you send the value, or compute it outside the schema'
+
+/** A part in which input and output differ. */
+interface Part extends Difference {
+  /** What may be stored there, the best first. The last one is the input. */
+  readonly candidates: unknown[]
+  /** Whether the schema has refused a candidate, which shows that it reads this place. */
+  isRefused: boolean
+}
+
+/** @throws ValidationError if no stored value is right */
+export function* findStoredForm<Encoded>(
+  format: Format<Encoded>,
+  encoded: Encoded,
+  input: unknown,
+  output: unknown,
+  nowMs: number,
+): Trials<Encoded> {
+  const isNow = ({ value }: { readonly value: unknown }): boolean =>
+    Math.abs(timeMsOf(value) - nowMs) < NOW_WITHIN_MS
+  const whole = hasOpaque(output) ? null : trySerialize(format, output)
+  if (whole === encoded) return encoded
+  if (whole !== null) {
+    const copy = format.parse(whole)
+    const added = differences(input, output).filter(({ before }) => before === undefined)
+    const times = added.flatMap(({ path, after }) => leavesOf(after, path)).filter(isNow)
+    const unread = new Set(times)
+    for (const time of times) onRead(copy, time.path, () => unread.delete(time))
+    const result = yield copy
+    if (!result.issues && differences(output, result.value).length === 0 && unread.size === 0) return whole
+  }
+
+  // The schema may have modified `input`.
+  const given = format.parse(encoded)
+  const givenLeaves = leavesOf(given)
+  const parts = differences(given, output)
+    .filter(({ after }) => after !== undefined)
+    .map((difference) => toPart(format, difference))
+  // A field that is computed from a stored time, such as an age, may change between two trials. It is the reader's own, and no default.
+  const hasTime = givenLeaves.some(({ value }) => !Number.isNaN(timeMsOf(value)))
+  const isAge = (value: unknown, { path, before, after }: Difference): boolean =>
+    hasTime &&
+    valueAt(value, path) === undefined &&
+    typeof before === 'number' &&
+    typeof after === 'number' &&
+    Number.isNaN(timeMsOf(before))
+  function* mismatchesOf(value: unknown): Trials<{ paths: Path[]; isRefused: boolean }> {
+    const result = yield* readStored(format, value)
+    if (result.issues)
+      return { paths: result.issues.length > 0 ? result.issues.map(pathOf) : [[]], isRefused: true }
+    const paths = differences(output, result.value).flatMap((one) => (isAge(value, one) ? [] : [one.path]))
+    return { paths, isRefused: false }
+  }
+
+  const serialize = (value: unknown): Encoded => format.serialize(value, { isConverted: false, losses: [] })
+  let stored: unknown
+  for (let round = 1; ; round++) {
+    stored = withValues(
+      given,
+      parts.map(({ path, candidates }) => ({ path, value: candidates[0] })),
+    )
+    const { paths, isRefused } = yield* mismatchesOf(stored)
+    if (paths.length === 0) break
+    const blamed = round < ROUNDS_MAX ? blame(parts, paths) : []
+    if (blamed.length === 0) throw refusal(paths, GENERATED)
+    for (const part of blamed) {
+      part.candidates.shift()
+      part.isRefused ||= isRefused
+    }
+  }
+
+  const { needless, required } = yield* findHiddenFields(format, serialize(stored))
+  if (required.length > 0) throw refusal(required, REMOVED)
+  if (needless.length > 0) {
+    stored = without(format.parse(serialize(stored)), needless)
+    if ((yield* mismatchesOf(stored)).paths.length > 0) throw refusal(needless, REMOVED)
+  }
+  const hasNow = givenLeaves.some(isNow)
+  const fromClock = parts
+    .filter(({ path }) => valueAt(stored, path) === undefined)
+    .flatMap(({ path, after, isRefused }) =>
+      leavesOf(after, path).filter((leaf) =>
+        isRefused ? timeMsOf(leaf.value) > nowMs - NOW_WITHIN_MS : !hasNow && isNow(leaf),
+      ),
+    )
+  if (fromClock.length > 0)
+    throw refusal(
+      fromClock.map(({ path }) => path),
+      GENERATED,
+    )
+  return serialize(stored)
+}
+
+function toPart<Encoded>(format: Format<Encoded>, difference: Difference): Part {
+  const { before, after } = difference
+  const timeMs = timeMsOf(after)
+  // A time that was passed in has an input already.
+  const times = Number.isNaN(timeMs) || (before ?? null) !== null ? [] : TIME_INPUTS.map((to) => to(timeMs))
+  const outputs = [after, ...times].filter((one) => !hasOpaque(one) && trySerialize(format, one) !== null)
+  // A text may hold JSON, from which the schema strips fields in turn.
+  if (typeof before === 'string' && /^\s*[[{]/.test(before) && outputs.length > 0)
+    outputs.push(
+      JSON.stringify(after, (_, part: unknown) => (typeof part === 'bigint' ? String(part) : part)),
+    )
+  return { ...difference, candidates: [...outputs, before], isRefused: false }
+}
+
+/**
+ * Chooses the parts that move on to their next candidate: those that hold a mismatch. A union reports its issue further out, and a
+ * transform can move a mismatch anywhere. Then the defaults are given up last, because they may be generated.
+ */
+function blame(parts: readonly Part[], mismatches: readonly Path[]): Part[] {
+  const open = parts.filter(({ candidates }) => candidates.length > 1)
+  const holders = new Set(mismatches.flatMap(lineageOf))
+  const inside = open.filter(isWithin(mismatches.map((path) => ({ path }))))
+  const isGiven = ({ before }: Part): boolean => before !== undefined
+  const choices = [
+    open.filter(({ path }) => holders.has(JSON.stringify(path))),
+    inside.filter(isGiven),
+    inside,
+    open.filter(isGiven),
+    open,
+  ]
+  return choices.find((choice) => choice.length > 0) ?? []
+}
+
+function onRead(root: unknown, path: Path, listener: () => void): void {
+  const parent = valueAt(root, path.slice(0, -1))
+  if (path.length === 0 || typeof parent !== 'object' || parent === null) return
+  const value = valueAt(root, path)
+  const get = (): unknown => {
+    listener()
+    return value
+  }
+  Object.defineProperty(parent, path.at(-1)!, { get, set: () => {} })
+}
+
+/** Storing an instance may lose its private fields unnoticed. A value with a cycle cannot be stored either. */
+function hasOpaque(value: unknown, ancestors: unknown[] = []): boolean {
+  if (typeof value !== 'object' || value === null || isDate(value)) return false
+  if (isOpaque(value) || ancestors.includes(value)) return true
+  if (!Array.isArray(value) && !isRecord(value)) return false
+  ancestors.push(value)
+  const isFound = Object.values(value).some((part) => hasOpaque(part, ancestors))
+  ancestors.pop()
+  return isFound
+}
+
+function pathOf({ path = [] }: SchemaIssue): Path {
+  return Array.from(path, (step) => (typeof step === 'object' ? step.key : step) as string | number)
+}
+
+function refusal(paths: readonly Path[], message: string): ValidationError {
+  return new ValidationError(
+    paths.map((path) => ({ path, message: 'cannot be stored' })),
+    `, because ${message}`,
+  )
+}

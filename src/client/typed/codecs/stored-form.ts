@@ -1,0 +1,97 @@
+// Makes the codec of a typed topic's values store what input-search.ts finds. That search costs further validations, so it is skipped
+// where its result is known: if the output has the same contents as the input, apart from conversions that the search has met before.
+import { andThen } from '../../../base/async/maybe-async.ts'
+import type { Clock } from '../../../base/clock.ts'
+import { definitionOf } from './codec-definition.ts'
+import type { AnyCodec } from './contextual-codec.ts'
+import { findStoredForm } from './input-search.ts'
+import { checkLosses, valueAt } from './loss-probe.ts'
+import { runTrials } from './schema-trial.ts'
+import { type Store, withSchema } from './standard-schema.ts'
+import type { TopicFormat } from './topic-codecs.ts'
+import { differences, isSameLeaf } from './value-paths.ts'
+
+/** The most places that a codec remembers. The fields of a record type can have any number of names. */
+const PLACES_MAX = 256
+
+/** A place in the values of a schema. The items of an array share the place of the array. */
+interface Place {
+  readonly fields: Map<string, Place>
+  /** The kinds of conversion for which the search has stored the input here. */
+  readonly conversions: Set<string | number>
+}
+
+type Fields = Readonly<Record<string, unknown>>
+
+export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFormat {
+  const definition = definitionOf(topicFormat.value)
+  if (definition?.schema === undefined) return topicFormat
+  const root = newPlace()
+  let placesCount = 0
+  const remember = (input: unknown, output: unknown, stored: unknown): void => {
+    for (const { path, before, after } of differences(input, output)) {
+      const conversion = conversionOf(before, after)
+      if (conversion === null || valueAt(stored, path) !== before || placesCount >= PLACES_MAX) continue
+      let place = root
+      for (const step of path) {
+        if (typeof step === 'number') continue
+        if (!place.fields.has(step)) place.fields.set(step, newPlace())
+        place = place.fields.get(step)!
+      }
+      if (!place.conversions.has(conversion)) placesCount++
+      place.conversions.add(conversion)
+    }
+  }
+  const search: Store<string | Uint8Array> = (format, encoded, input, output, read) =>
+    andThen(runTrials(findStoredForm(format, encoded, input, output, clock.wallMs()), read), (stored) => {
+      // Only a value that is stored as it came could have skipped the search.
+      const parsed = stored.length === encoded.length ? format.parse(stored) : undefined
+      if (parsed !== undefined) remember(input, output, parsed)
+      return stored
+    })
+  const store: typeof search = (format, encoded, input, output, read) =>
+    isKnown(input, output, root) ? encoded : search(format, encoded, input, output, read)
+  return {
+    ...topicFormat,
+    value: withSchema(definition.format, definition.schema, checkLosses, store) as AnyCodec,
+  }
+}
+
+/** Whether the input can be stored as it is. It runs for every record, so it allocates nothing. */
+function isKnown(input: unknown, output: unknown, place: Place | undefined): boolean {
+  if (input === output) return true
+  if (typeof input !== 'object') return place?.conversions.has(conversionOf(input, output)!) === true
+  if (input === null || typeof output !== 'object' || output === null) return false
+  if (Array.isArray(input)) {
+    if (!Array.isArray(output) || input.length !== output.length) return false
+    for (let i = 0; i < input.length; i++) if (!isKnown(input[i], output[i], place)) return false
+    return true
+  }
+  if (input instanceof Date || ArrayBuffer.isView(input)) return isSameLeaf(input, output)
+  let surplus = 0
+  for (const key in input) {
+    const field = (input as Fields)[key]
+    const result = (output as Fields)[key]
+    if (field !== result && !isKnown(field, result, place?.fields.get(key))) return false
+    surplus--
+  }
+  for (const key in output) if ((output as Fields)[key] !== undefined) surplus++
+  return surplus === 0
+}
+
+/**
+ * Names the kind of a conversion. Returns null if the output may be a default, or may leave out some of the input, as a masked text does.
+ * Those must be searched each time.
+ */
+function conversionOf(input: unknown, output: unknown): string | number | null {
+  if (input === undefined || typeof input === 'object' || output === undefined || output === null) return null
+  if (typeof input !== 'string') return typeof input
+  if (typeof output === 'string') return output.includes(input) ? 'longer' : null
+  // The length tells one spelling of a time from another.
+  if (output instanceof Date) return Date.parse(input) === output.getTime() ? input.length : null
+  return typeof output === 'object' && /^\s*[[{]/.test(input) ? null : 'parsed'
+}
+
+function newPlace(): Place {
+  return { fields: new Map(), conversions: new Set() }
+}

@@ -1,0 +1,51 @@
+// Chooses what a codec with a schema stores, by trying the schema's output as a whole. Keys are always encoded in this way, so that the
+// full client and the browser's reader spell them alike. It is part of every page that uses a codec, so it stays small and refuses the
+// harder cases. The values of a typed topic use stored-form.ts instead, which solves those too.
+import { andThen, type MaybeAsync } from '../../../base/async/maybe-async.ts'
+import { toStringTag } from '../../../base/type-checks.ts'
+import type { Format, Read } from './standard-schema.ts'
+
+type Fields = Readonly<Record<string, unknown>> | undefined
+
+/** Stores the first candidate from which the schema makes `output`. */
+export function storeWhole<Encoded>(
+  format: Format<Encoded>,
+  encoded: Encoded,
+  input: unknown,
+  output: unknown,
+  read: Read,
+): MaybeAsync<Encoded> {
+  if (input === output) return encoded
+  // With the second candidate, '07' and '7' are one key for a schema that reads them as a number.
+  const candidates = [output, typeof output === 'object' ? output : String(output), withInputs(input, output)]
+  const next = (): Encoded | Promise<Encoded> => {
+    if (candidates.length === 0)
+      throw new TypeError('no stored form gives what the schema returns; transform it outside the schema')
+    let stored: Encoded
+    try {
+      stored = format.serialize(candidates.shift(), { isConverted: false, losses: [] })
+    } catch {
+      return next()
+    }
+    if (stored === encoded) return stored
+    return andThen(read(format.parse(stored)), (result) =>
+      !result.issues && textOf(result.value) === textOf(output) ? stored : next(),
+    )
+  }
+  return next()
+}
+
+/** Has the fields of the output in their order, each with its value in the input if there is one. */
+function withInputs(input: unknown, output: unknown): unknown {
+  if (Array.isArray(input)) return input.map((item, i) => withInputs(item, (output as Fields)?.[i]))
+  if (toStringTag(input) !== '[object Object]') return input === undefined ? output : input
+  return Object.fromEntries(
+    Object.entries(output ?? {}).map(([key, field]) => [key, withInputs((input as Fields)![key], field)]),
+  )
+}
+
+function textOf(value: unknown): string {
+  return JSON.stringify(value, (_, part: unknown) =>
+    typeof part === 'bigint' ? `${part}n` : part instanceof Map || part instanceof Set ? [...part] : part,
+  )
+}

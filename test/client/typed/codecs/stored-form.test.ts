@@ -1,0 +1,180 @@
+// biome-ignore-all lint/suspicious/noExplicitAny: each row has a schema of its own
+import * as v from 'valibot'
+import { describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { type Codec, json, msgpack, type StandardSchema, text } from '../../../../src/index.ts'
+import { bytesOf, formatOf, time } from './stage.ts'
+
+const n = z.number()
+const name = z.string()
+const cents = n.transform((value) => value / 100)
+const wholeCents = z.int().transform((value) => value / 100)
+const id = name.default(() => crypto.randomUUID())
+const date = z.iso.datetime().transform((at) => new Date(at))
+const seconds = n.default(() => time.nowMs / 1_000)
+const User = z.object({ n })
+const Priced = z.object({ price: cents })
+const AT = '2024-01-01T00:00:00.000Z'
+const password = 'hunter2'
+const anyText = expect.any(String)
+
+class Money {
+  readonly #cents: number
+  constructor(value: number) {
+    this.#cents = value
+  }
+  get euros(): number {
+    return this.#cents / 100
+  }
+}
+
+// biome-ignore format: one row a line
+const STORED: [title: string, schema: StandardSchema, sent: unknown, stored: unknown][] = [
+  ['an unnamed field', User, { n: 1, password }, { n: 1 }],
+  ['the same with Valibot', v.object({ n: v.number() }), { n: 1, password }, { n: 1 }],
+  ['the same with an async schema', Priced.refine(async () => true), { price: 500, password }, { price: 500 }],
+  ['the same with the name of a method', User, { n: 1, valueOf: password }, { n: 1 }],
+  ['the same beside a method', Priced, { price: 500, password, save: () => {} }, { price: 500 }],
+  ['the same in arrays and records', z.record(name, z.array(Priced)), { a: [{ price: 1 }, { price: 2, password }] }, { a: [{ price: 1 }, { price: 2 }] }],
+  ['a field that only another variant names', z.array(z.union([z.object({ n: z.literal(1), password: name }), Priced])), [{ n: 1, password: 'kept' }, { price: 5, password }], [{ n: 1, password: 'kept' }, { price: 5 }]],
+  ['the extra item of a tuple', v.tuple([v.number()]), [1, password], [1]],
+  ['a field inside a renamed one', z.object({ user: User }).transform(({ user }) => ({ owner: user })), { user: { n: 1, password }, password }, { user: { n: 1 } }],
+  ['a renamed and converted field', z.object({ cents: n }).transform((one) => ({ euros: one.cents / 100 })), { cents: 500, password }, { cents: 500 }],
+  ['fields that become one text', z.object({ first: name, last: name }).transform(({ first, last }) => `${first} ${last}`), { first: 'Ada', last: 'King', password }, { first: 'Ada', last: 'King' }],
+  ['a field that a transform does not pick', z.looseObject({ price: cents }).transform(({ price }) => ({ price })), { price: 500, password }, { price: 500 }],
+  ['a tag that a transform drops', z.object({ type: z.literal('v1'), n }).transform((one) => ({ n: one.n })), { type: 'v1', n: 1 }, { type: 'v1', n: 1 }],
+  ['items that become a Map', z.array(User).transform((all) => new Map(all.map((one) => [one.n, one]))), [{ n: 1, password }], [{ n: 1 }]],
+  ['fields that become private', z.object({ n: n.default(0) }).transform((one) => new Money(one.n)), { n: 5, password }, { n: 5 }],
+  ['JSON in a text', z.object({ body: name.transform((body) => JSON.parse(body)).pipe(User) }), { body: `{"n":1,"password":"${password}"}` }, { body: '{"n":1}' }],
+  ['a loose object', z.looseObject({ price: cents }), { price: 500, more: { a: 1 } }, { price: 500, more: { a: 1 } }],
+  ['a brand and readonly', User.brand('user').readonly(), { n: 1, password }, { n: 1 }],
+  ['a normalized text beside a transform', z.object({ mail: name.trim().toLowerCase(), price: wholeCents }), { mail: ' Ada ', price: 250 }, { mail: 'ada', price: 250 }],
+  ['a masked text beside a bigint', z.object({ card: name.transform((card) => `*${card.slice(-2)}`), big: name.transform(BigInt) }), { card: '123456', big: '7' }, { card: '*56', big: '7' }],
+  ['a text that becomes a Date', z.object({ at: date }), { at: AT, password }, { at: AT }],
+  ['a codec', z.object({ at: z.codec(n, z.date(), { decode: (ms) => new Date(ms), encode: (at) => at.getTime() }) }), { at: 5, password }, { at: 5 }],
+  ['a transform that throws for its output', z.object({ n: name.transform((one) => one.length).pipe(n), url: z.any().transform((one) => one.trim().length) }), { n: 'ab', url: 'a' }, { n: 'ab', url: 'a' }],
+  ['a default', z.object({ plan: name.default('free') }), {}, { plan: 'free' }],
+  ['a default with a transform', z.object({ id, fee: n.default(300).transform((fee) => fee / 100) }), {}, { id: anyText }],
+  ['a random default beside a transform', z.array(z.object({ id, price: cents })), [{ price: 500 }], [{ id: anyText, price: 500 }]],
+  ['the same in a union', z.union([name, z.object({ id, price: wholeCents })]), { price: 250 }, { id: anyText, price: 250 }],
+  ['the same beside a renamed field', z.object({ id, a_b: n }).transform((one) => ({ id: one.id, aB: one.a_b })), { a_b: 1 }, { id: anyText, a_b: 1 }],
+  ['a default from the clock', z.object({ at: n.default(() => time.nowMs), price: cents }), { price: 500 }, { at: expect.any(Number), price: 500 }],
+  ['the same as a Date from text', z.object({ at: date.default(() => new Date(time.nowMs)) }), {}, { at: anyText }],
+  ['the same as a Date from seconds', z.object({ at: seconds.transform((at) => new Date(at * 1_000)) }), {}, { at: expect.any(Number) }],
+]
+
+// biome-ignore format: one row a line
+const REFUSED: [title: string, schema: StandardSchema, sent: unknown, message: RegExp][] = [
+  ['a required field that a transform drops', z.object({ n, password: name }).transform((one) => ({ n: one.n })), { n: 1, password }, /^password: .*removes it/],
+  ['the same beside a renamed field', z.object({ n, pin: n }).transform((one) => ({ id: one.n })), { n: 1, pin: 1_234 }, /^pin: .*removes it/],
+  ['a text of which only a digest remains', z.object({ password: name }).transform((one) => ({ hash: btoa(one.password) })), { password }, /^password: .*removes it/],
+  ['a random default with a transform', z.object({ id: id.transform((one) => `u_${one}`) }), {}, /^id: .*anew for each reader/],
+  ['a renamed default from the clock', z.object({ at: seconds }).transform(({ at }) => ({ createdAt: at })), {}, /^createdAt: .*anew for each reader/],
+]
+
+describe.each([json, msgpack])('the values of a topic with %o', (format) => {
+  it.each(STORED)('%s -> stored so that all readers get the same', async (_, schema, sent, stored) => {
+    const codec = formatOf(format(schema)).value
+    // The second time, the codec knows the schema's conversions.
+    for (const _time of [1, 2]) {
+      const bytes = bytesOf(await codec.encode(sent))
+      expect(format().decode(bytes)).toStrictEqual(stored)
+      const first = await codec.decode(bytes)
+      time.nowMs += 86_400_000
+      expect(await codec.decode(bytes)).toEqual(first)
+    }
+  })
+
+  it.each(REFUSED)('%s -> refused with the field and a remedy', (_, schema, sent, message) => {
+    expect(() => formatOf(format(schema)).value.encode(sent)).toThrow(message)
+  })
+
+  it('no change, or a conversion that was met before -> one validation', () => {
+    let count = 0
+    const codec = formatOf(
+      format(z.preprocess((one) => (++count, one), z.object({ n, at: date, price: cents }))),
+    ).value
+    void codec.encode({ price: 500, at: AT, n: 1 })
+    count = 0
+    void codec.encode({ price: 700, at: AT, n: 2 })
+    expect(count).toBe(1)
+  })
+
+  it('the caller modifies its value while an async schema runs -> stored as it was sent', async () => {
+    const codec = formatOf(format(z.object({ any: z.any() }).refine(async () => true))).value
+    for (const _time of [1, 2]) {
+      const sent = { any: { n: 1 }, password }
+      const encoding = codec.encode(sent)
+      sent.any.n = 2
+      expect(format().decode(bytesOf(await encoding))).toEqual({ any: { n: 1 } })
+    }
+  })
+
+  it('random schemas and values -> readers get the output, and no unnamed field is stored', () => {
+    const leaves: [z.ZodType, unknown[]][] = [
+      [n, [0, 1]],
+      [cents, [0, 100, 250]],
+      [wholeCents, [0, 10_000, 250]],
+      [name.toLowerCase(), ['a', 'A']],
+      [name.default('free'), [undefined, 'pro']],
+      [cents.prefault(300), [undefined, 900]],
+      [date, [AT, '2024-01-01T00:00:00Z']],
+      [z.coerce.date(), [AT, 5]],
+    ]
+    for (let seed = 0; seed < 150; seed++) {
+      const random = seededRandom(seed)
+      const make = (depth: number): [z.ZodType, () => unknown] => {
+        if (depth === 0) {
+          const [schema, values] = leaves[random.below(leaves.length)]!
+          return [schema, () => values[random.below(values.length)]]
+        }
+        const [[a, makeA], [b, makeB]] = [make(depth - 1), make(random.below(depth))]
+        const object = z.object({ a, b })
+        const makeOne = () => ({ a: makeA(), b: makeB(), ...(random.below(2) === 0 && { password }) })
+        const kind = random.below(4)
+        if (kind === 0) return [z.array(object), () => [makeOne(), makeOne()]]
+        return [kind === 1 ? object.transform((one) => ({ a: one.a, c: one.b })) : object, makeOne]
+      }
+      const [schema, makeValue] = make(1 + random.below(3))
+      const codec = formatOf(format(schema)).value
+      for (const sent of [makeValue(), makeValue(), makeValue()]) {
+        const bytes = bytesOf(codec.encode(sent))
+        expect(codec.decode(bytes), `seed ${seed}`).toEqual(schema.parse(sent))
+        expect(String(bytes), `seed ${seed}`).not.toContain(password)
+      }
+    }
+  })
+})
+
+it('json: a default from the clock that is a Date -> refused, because no text is valid there', () => {
+  const codec = formatOf(json(z.object({ at: z.date().default(() => new Date(time.nowMs)) }))).value
+  expect(() => codec.encode({})).toThrow(/^at: .*anew for each reader/)
+})
+
+describe('a key, or a codec that is called directly', () => {
+  it.each<[string, Codec<any>, unknown, unknown]>([
+    ['case', text(name.toLowerCase()), 'Ada', 'ADA'],
+    ['an async schema', text(name.transform(async (key) => key.toLowerCase())), 'Ada', 'ADA'],
+    ['a number', text(name.transform(Number)), '07', '7'],
+    ['a time', json(z.coerce.date()), '2024-01-01', AT],
+    ['an unnamed field', json(User), { n: 1, password }, { n: 1 }],
+    ['a default', msgpack(z.object({ n: n.default(1) })), {}, { n: 1 }],
+    ['order', json(v.object({ a: v.number(), b: v.number() })), { b: 1, a: 2 }, { a: 2, b: 1 }],
+    [
+      'all that beside a transform',
+      json(z.object({ n, price: cents })),
+      { price: 5, n: 1, password },
+      { n: 1, price: 5 },
+    ],
+  ])('two spellings that differ in %s -> the same bytes', async (_, codec, first, second) => {
+    const bytes = bytesOf(await codec.encode(first))
+    expect(bytesOf(await codec.encode(second))).toEqual(bytes)
+    expect(String(bytes)).not.toContain(password)
+  })
+
+  it('a schema that renames a field -> refused', () => {
+    const codec = json(User.transform((one) => ({ id: one.n })))
+    expect(() => codec.encode({ n: 1 })).toThrow('outside the schema')
+  })
+})
