@@ -165,16 +165,19 @@ export class Router {
     requireOwnRequest(contextOf(this.#options.client))
     const url = new URL(request.url)
     requireAllowedOrigin(request, url, this.#options)
-    const { topic, resource, key, methods } = this.#resolve(url)
+    const { topic, resource, key: givenKey, methods } = this.#resolve(url)
     const serve = methods.get(method)
     if (serve === undefined) {
       const allow = [...methods.keys()].join(', ')
       throw new HttpError('METHOD_NOT_ALLOWED', `This URL takes ${allow}.`, { allow })
     }
-    if (key !== null && topic.context.environment.cpu.encodeUtf8(key).length > LOOKUP_KEY_MAX_BYTES)
+    if (givenKey !== null && topic.context.environment.cpu.encodeUtf8(givenKey).length > LOOKUP_KEY_MAX_BYTES)
       throw badRequest(`A key or path has at most ${LOOKUP_KEY_MAX_BYTES} bytes.`)
     const access = method === 'GET' || method === 'HEAD' ? 'read' : method === 'DELETE' ? 'delete' : 'write'
-    await this.#authorize({ request, topic: topic.name, key, access })
+    await this.#authorize({ request, topic: topic.name, key: givenKey, access })
+    // A key schema runs only for an authorized caller, and the key that it makes is authorized too (HTTP-10).
+    const key = givenKey === null ? null : await topic.storedKeyOf(givenKey)
+    if (key !== givenKey) await this.#authorize({ request, topic: topic.name, key, access })
     requireSupportedInputs(request, url, resource)
     const { shared, isMounted = false } = this.#options
     const { budgets } = shared

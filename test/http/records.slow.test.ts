@@ -43,7 +43,28 @@ describe('POST /records', () => {
         status: 405,
         headers: { allow: 'GET, HEAD, PUT' },
       })
-      expect(await stored(one)).toEqual(['{"cents":1,"note":1.0}'])
+      expect(await stored(one)).toEqual(['{"cents":1}'])
+    }))
+
+  it('a typed topic -> a body is encoded anew only if its schema changes it, and a key has one spelling', () =>
+    playHttp({}, async ({ gateway }) => {
+      const one = gateway((client) => ({
+        streams: [],
+        topics: [
+          client.topic('t', {
+            key: text(z.string().toLowerCase()),
+            value: json(z.object({ id: z.number() })),
+          }),
+        ],
+        authorize: ({ key }) => key !== 'bob',
+      }))
+      await one.post('t/records?key=Ada', '{"id": 9007199254740993}\n{"id":2,"password":"secret"}', LINES)
+      expect(await one.call('GET', 't/keys/ADA')).toMatchObject({ status: 200 })
+      expect(await one.put('t/keys/Bob', '{"id":3}')).toMatchObject({ status: 403 })
+      expect(await one.put('t/keys/ada', '{"id":9007199254740993,"x":1}')).toMatchObject({
+        code: 'INVALID_VALUE',
+      })
+      expect(await stored(one)).toEqual(['{"id": 9007199254740993}', '{"id":2}'])
     }))
 
   it('a delay -> 202, and the record comes later', () =>

@@ -1,5 +1,5 @@
 // One topic that the HTTP handler serves. `ServedTopic` gives the routes the topic's records as plain bytes, and its metadata, which the
-// client calls a *view*. If the topic has codecs, it also checks that a written record can be decoded.
+// client calls a *view*. If the topic has codecs, it also checks that a written record can be decoded, and applies their schemas.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { Client } from '../../client/client.ts'
 import type { ClientContext } from '../../client/cluster/client-context.ts'
@@ -10,8 +10,12 @@ import { findWriteDenial, type KeyWrite } from '../../client/keys/key-permission
 import { fetchFreshTopic } from '../../client/keys/versions.ts'
 import { ReadRoutingCache } from '../../client/session/read-routing-cache.ts'
 import { bytes } from '../../client/typed/codecs/codec.ts'
+import { definitionOf } from '../../client/typed/codecs/codec-definition.ts'
+import { findInexactData } from '../../client/typed/codecs/inexact-data.ts'
 import { RecordDecoder } from '../../client/typed/codecs/record-decoder.ts'
+import type { CodecDefinition } from '../../client/typed/codecs/standard-schema.ts'
 import type { TopicFormat } from '../../client/typed/codecs/topic-codecs.ts'
+import { differences } from '../../client/typed/codecs/value-paths.ts'
 import type { Topic } from '../../client/typed/topic.ts'
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import { REQUEST_TIMEOUT_MS } from './budgets.ts'
@@ -59,6 +63,7 @@ export class ServedTopic {
   /** Whether the topic's readers can handle a deleted key. */
   readonly allowsTombstones: boolean
   readonly #views: TopicViews
+  readonly #format: TopicFormat | null
   readonly #decoder: RecordDecoder | null
 
   /** @param format null if any bytes are allowed */
@@ -69,6 +74,7 @@ export class ServedTopic {
     this.raw = client.topic(name, { value: bytes(), tombstones: true })
     this.allowsTombstones = format?.tombstones ?? true
     this.#views = views
+    this.#format = format
     this.#decoder = format && new RecordDecoder(format)
   }
 
@@ -88,16 +94,39 @@ export class ServedTopic {
     if (denial !== null) throw denial
   }
 
+  /** The key as its schema stores it. An invalid key is left as it is: a read finds nothing for it, and a write is refused. */
+  async storedKeyOf(key: string): Promise<string> {
+    const codec = this.#format?.key
+    const definition = codec && definitionOf(codec)
+    if (definition?.schema === undefined) return key
+    const { format } = definition
+    const given = this.context.environment.cpu.encodeUtf8(key)
+    try {
+      await codec!.decode(given)
+    } catch {
+      return key
+    }
+    try {
+      const encoded = await codec!.encode(format.parse(given))
+      const stored =
+        typeof encoded === 'string' ? encoded : new TextDecoder('utf-8', { fatal: true }).decode(encoded)
+      if (stored !== key) requireExact(format, given, stored)
+      return stored
+    } catch (thrown) {
+      throw this.#invalidError('The key', thrown)
+    }
+  }
+
   /**
-   * Decodes the records as a consumer would. The bytes are then stored as they came, because encoding them again could change them.
+   * Decodes the records as a consumer would, and returns the values to store.
    * @throws VltavaError INVALID_VALUE, CODEC_UNAVAILABLE
    */
   async validate(
     key: string | null,
     values: readonly (Uint8Array | null)[],
     headers: Readonly<Record<string, string>>,
-  ): Promise<void> {
-    if (this.#decoder === null) return
+  ): Promise<readonly (Uint8Array | null)[]> {
+    if (this.#decoder === null) return values
     const { cpu, clock } = this.context.environment
     const record: Omit<ConsumerRecord, 'value'> = {
       topic: this.name,
@@ -108,15 +137,45 @@ export class ServedTopic {
       key: key === null ? null : cpu.encodeUtf8(key),
       headers: Object.entries(headers).map(([name, text]) => ({ key: name, value: cpu.encodeUtf8(text) })),
     }
+    const stored: (Uint8Array | null)[] = []
     for (const [index, value] of values.entries()) {
       try {
         await this.#decoder.decode({ ...record, value })
+        stored.push(value && (await this.#storedValueOf(value)))
       } catch (thrown) {
-        if (isCodecUnavailable(thrown)) throw thrown
-        const what = values.length === 1 ? 'The record' : `Record ${index + 1}`
-        const reason = messageWithCauses((thrown as Error).cause ?? thrown)
-        throw new VltavaError('INVALID_VALUE', `${what} does not fit topic "${this.name}": ${reason}`)
+        throw this.#invalidError(values.length === 1 ? 'The record' : `Record ${index + 1}`, thrown)
       }
     }
+    return stored
   }
+
+  /** The bytes stay as they came unless the schema changes the value, because a signature may cover them. */
+  async #storedValueOf(given: Uint8Array): Promise<Uint8Array> {
+    const codec = this.#format!.value
+    const definition = definitionOf(codec)
+    if (definition?.schema === undefined) return given
+    const { format } = definition
+    const encoded = await codec.encode(format.parse(given))
+    if (differences(format.parse(given), format.parse(encoded)).length === 0) return given
+    requireExact(format, given, encoded)
+    return typeof encoded === 'string' ? this.context.environment.cpu.encodeUtf8(encoded) : encoded
+  }
+
+  #invalidError(what: string, thrown: unknown): unknown {
+    if (isCodecUnavailable(thrown)) return thrown
+    const reason = messageWithCauses((thrown as Error).cause ?? thrown)
+    return new VltavaError('INVALID_VALUE', `${what} does not fit topic "${this.name}": ${reason}`)
+  }
+}
+
+function requireExact(
+  format: CodecDefinition['format'],
+  given: Uint8Array,
+  encoded: string | Uint8Array,
+): void {
+  const problem = findInexactData(format, given, format.parse(encoded))
+  if (problem !== null)
+    throw new TypeError(
+      `the schema changes it, and then ${problem}. Send only what the schema leaves as it is.`,
+    )
 }

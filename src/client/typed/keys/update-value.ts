@@ -1,26 +1,20 @@
 // Encodes what the function of an `update` returns. The result replaces the stored value, so the update is refused if that would lose data
 // which the function never saw, or if readers would get something other than the result.
-import { equalBytes } from '../../../base/bytes.ts'
 import { isDate, toStringTag } from '../../../base/type-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ProducerRecord } from '../../common/records.ts'
 import { definitionOf } from '../codecs/codec-definition.ts'
 import { findHiddenFields } from '../codecs/hidden-fields.ts'
+import { findInexactData } from '../codecs/inexact-data.ts'
 import { valueAt } from '../codecs/loss-probe.ts'
 import { encodeFields } from '../codecs/record-encoder.ts'
-import { readStored, runTrials, TIME_INPUTS, type Trials, trySerialize } from '../codecs/schema-trial.ts'
+import { readStored, runTrials, TIME_INPUTS, type Trials } from '../codecs/schema-trial.ts'
 import { type CodecDefinition, describePath, readerOf } from '../codecs/standard-schema.ts'
 import type { TopicFormat } from '../codecs/topic-codecs.ts'
 import { type Difference, differences, leavesOf, type Path, withValues } from '../codecs/value-paths.ts'
 import type { UpdateOptions } from './key-options.ts'
 
 const FIELDS_IN_MESSAGE_MAX = 10
-
-/** Matches the numbers that a double may not hold: those with about 16 digits or more. */
-const LONG_NUMBER = /[\d.]{16}/
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
-/** Some languages print a double with this many digits, although fewer identify it. */
-const DOUBLE_DIGITS_MAX = 17
 
 type BuiltInFormat = CodecDefinition['format']
 
@@ -44,34 +38,15 @@ export async function encodeUpdate(
     if (problem !== null)
       throw new VltavaError('INVALID_VALUE', `Topic "${topicFormat.topic}": update is refused: ${problem}.`)
   }
-  if (stored !== null) refuse(findInexactData(format, stored, result))
+  const inexact = stored && findInexactData(format, stored, result)
+  if (inexact !== null)
+    refuse(
+      `${inexact}. Use a codec of your own that keeps it, or replace the value with append and ifVersion`,
+    )
   if (schema === undefined) return await encode(result)
   const { input, problem } = await runTrials(checkResult(format, stored, result), readerOf(schema, true))
   refuse(problem)
   return await encode(input)
-}
-
-/** Programs in other languages store data that JavaScript values cannot hold exactly. */
-function findInexactData(format: BuiltInFormat, stored: Uint8Array, result: unknown): string | null {
-  const remedy = 'Use a codec of your own that keeps it, or replace the value with append and ifVersion'
-  if (format.name === 'msgpack') {
-    const repacked = trySerialize(format, format.parse(stored)) as Uint8Array | null
-    if (repacked !== null && equalBytes(repacked, stored)) return null
-    return `the stored MessagePack has a part that this codec would write in another form, such as an integer key, a whole float or nanoseconds. ${remedy}`
-  }
-  const text = format.name === 'json' ? new TextDecoder().decode(stored) : ''
-  if (!LONG_NUMBER.test(text)) return null
-  const returned = new Set(leavesOf(result).map(({ value }) => value))
-  const rounded = text
-    .match(STRING_OR_NUMBER)
-    ?.find((token) => isRounded(token) && returned.has(Number(token)))
-  return rounded === undefined ? null : `it would round the stored number ${rounded}. ${remedy}`
-}
-
-function isRounded(token: string): boolean {
-  if (token.startsWith('"') || String(Number(token)) === token) return false
-  if (/^-?\d+$/.test(token)) return !Number.isSafeInteger(Number(token))
-  return token.replace(/[eE].*|\D/g, '').replace(/^0+|0+$/g, '').length > DOUBLE_DIGITS_MAX
 }
 
 /** Returns the value to encode. If that is invalid, its encoding reports why. */

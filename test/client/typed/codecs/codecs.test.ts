@@ -37,7 +37,7 @@ describe.each(Object.entries(FORMATS))('%s', (_name, format) => {
     await fc.assert(property, { seed: 1 })
   })
 
-  it('defaults and transforms -> applied once, when the record is read', async () => {
+  it('defaults and transforms -> applied once', async () => {
     const schema = z.object({ doubled: z.number().transform((n) => n * 2), unit: z.string().default('kg') })
     expect(await roundTrip(format(schema), { doubled: 2 })).toEqual({ doubled: 4, unit: 'kg' })
   })

@@ -93,7 +93,7 @@ describe.each([json, msgpack])('the values of a topic with %o', (format) => {
   it('no change, or a conversion that was met before -> one validation', () => {
     let count = 0
     const codec = formatOf(
-      format(z.preprocess((one) => (++count, one), z.object({ n, at: date, price: cents }))),
+      format(z.preprocess((one) => (++count > 0 ? one : null), z.object({ n, at: date, price: cents }))),
     ).value
     void codec.encode({ price: 500, at: AT, n: 1 })
     count = 0

@@ -80,7 +80,7 @@ describe('update of data that JavaScript cannot hold exactly', () => {
     'the JSON number %s -> refused, unless it is removed',
     async (number) => {
       const stored = bytesOf(`{"n":1,"id":${number}}`)
-      await expect(update(json(), stored, count)).rejects.toThrow(`round the stored number ${number}`)
+      await expect(update(json(), stored, count)).rejects.toThrow(`${number} would be rounded`)
       expect(String(await update(json(), stored, () => ({ n: 2 })))).toBe('{"n":2}')
     },
   )
