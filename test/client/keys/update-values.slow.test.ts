@@ -48,7 +48,7 @@ describe('a topic with schemas', () => {
     expect((await topic.get(key))?.value).toBe(2)
     expect((await topic.table({ keys: [other] })).get(key)).toBe(2)
     const read: number[] = []
-    for await (const { value } of topic.records({ key: other, follow: false })) read.push(value)
+    for await (const { value } of topic.records({ keys: [other], follow: false })) read.push(value)
     expect(read.at(-1)).toBe(2)
     await topic.erase(other)
     expect(await topic.get(key)).toBeNull()

@@ -1,7 +1,6 @@
 // Finds the value to store when a schema's output is not the same as its input. Readers run the schema on the stored value, so that must
 // give the output again. The output itself is stored where it does. Otherwise each part in which the two differ is stored as the output
 // if it can be, and as the input if not. Fields that the schema hides are never stored, and generated defaults always are.
-import { isDate } from '../../../base/type-checks.ts'
 import { findHiddenFields, without } from './hidden-fields.ts'
 import { valueAt } from './loss-probe.ts'
 import { readStored, TIME_INPUTS, type Trials, timeMsOf, trySerialize } from './schema-trial.ts'
@@ -37,7 +36,10 @@ interface Part extends Difference {
   isRefused: boolean
 }
 
-/** @throws ValidationError if no stored value is right */
+/**
+ * Returns `encoded` itself if the input is stored as it came.
+ * @throws ValidationError if no stored value is right
+ */
 export function* findStoredForm<Encoded>(
   format: Format<Encoded>,
   encoded: Encoded,
@@ -47,7 +49,7 @@ export function* findStoredForm<Encoded>(
 ): Trials<Encoded> {
   const isNow = ({ value }: { readonly value: unknown }): boolean =>
     Math.abs(timeMsOf(value) - nowMs) < NOW_WITHIN_MS
-  const whole = hasOpaque(output) ? null : trySerialize(format, output)
+  const whole = trySerialize(format, output, hasOpaque)
   if (whole === encoded) return encoded
   if (whole !== null) {
     const copy = format.parse(whole)
@@ -117,7 +119,7 @@ export function* findStoredForm<Encoded>(
       fromClock.map(({ path }) => path),
       GENERATED,
     )
-  return serialize(stored)
+  return differences(given, stored).length === 0 ? encoded : serialize(stored)
 }
 
 function toPart<Encoded>(format: Format<Encoded>, difference: Difference): Part {
@@ -125,7 +127,7 @@ function toPart<Encoded>(format: Format<Encoded>, difference: Difference): Part 
   const timeMs = timeMsOf(after)
   // A time that was passed in has an input already.
   const times = Number.isNaN(timeMs) || (before ?? null) !== null ? [] : TIME_INPUTS.map((to) => to(timeMs))
-  const outputs = [after, ...times].filter((one) => !hasOpaque(one) && trySerialize(format, one) !== null)
+  const outputs = [after, ...times].filter((one) => trySerialize(format, one, hasOpaque) !== null)
   // A text may hold JSON, from which the schema strips fields in turn.
   if (typeof before === 'string' && /^\s*[[{]/.test(before) && outputs.length > 0)
     outputs.push(
@@ -164,15 +166,11 @@ function onRead(root: unknown, path: Path, listener: () => void): void {
   Object.defineProperty(parent, path.at(-1)!, { get, set: () => {} })
 }
 
-/** Storing an instance may lose its private fields unnoticed. A value with a cycle cannot be stored either. */
-function hasOpaque(value: unknown, ancestors: unknown[] = []): boolean {
-  if (typeof value !== 'object' || value === null || isDate(value)) return false
-  if (isOpaque(value) || ancestors.includes(value)) return true
-  if (!Array.isArray(value) && !isRecord(value)) return false
-  ancestors.push(value)
-  const isFound = Object.values(value).some((part) => hasOpaque(part, ancestors))
-  ancestors.pop()
-  return isFound
+/** Storing an instance may lose its private fields unnoticed. The value must have no cycle. */
+function hasOpaque(value: unknown): boolean {
+  return (
+    isOpaque(value) || ((Array.isArray(value) || isRecord(value)) && Object.values(value).some(hasOpaque))
+  )
 }
 
 function pathOf({ path = [] }: SchemaIssue): Path {

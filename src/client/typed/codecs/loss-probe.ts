@@ -9,20 +9,28 @@ import { andThen } from '../../../base/async/maybe-async.ts'
 import { type LossCheck, refuse } from './standard-schema.ts'
 import type { Loss } from './value-check.ts'
 
-export const checkLosses: LossCheck = (copy, losses, schema) => {
+export const checkLosses: LossCheck = (losses, { parse }, encoded, { '~standard': standard }, next) => {
+  const copy = parse(encoded)
   const findNoticed = probeLosses(copy, losses)
-  return andThen(schema['~standard'].validate(copy), (probed) => {
+  return andThen(standard.validate(copy), (probed) => {
     refuse(findNoticed(probed.issues ? null : probed.value))
-    // The stored form is valid, but the schema may treat it differently from the original. If the schema refuses the probed copy, any loss
-    // but a method is to blame. Otherwise an item is to blame if its two outputs differ, as when the schema coerces the stored null to 0.
-    return (output: unknown) =>
-      refuse(
-        losses.find(({ kind, path }) =>
-          probed.issues
-            ? kind !== 'method'
-            : kind === 'item' && (valueAt(output, path) ?? null) !== (valueAt(probed.value, path) ?? null),
-        ),
-      )
+    const accept = (): typeof encoded => next(encoded) as typeof encoded
+    if (!probed.issues && !losses.some(({ kind }) => kind === 'item')) return accept()
+    return andThen(standard.validate(parse(encoded)), (stored) => {
+      // If the stored form is valid, the schema may still treat it differently from the original. If the schema refuses the probed copy, any
+      // loss but a method is to blame. Otherwise an item is to blame if its two outputs differ, as when the schema coerces the stored null
+      // to 0.
+      if (!stored.issues)
+        refuse(
+          losses.find(({ kind, path }) =>
+            probed.issues
+              ? kind !== 'method'
+              : kind === 'item' &&
+                (valueAt(stored.value, path) ?? null) !== (valueAt(probed.value, path) ?? null),
+          ),
+        )
+      return accept()
+    })
   })
 }
 

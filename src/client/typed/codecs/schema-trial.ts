@@ -30,12 +30,16 @@ export function runTrials<Result>(
   return current.value
 }
 
-/** Returns null if the format cannot store all of the value. */
-export function trySerialize<Encoded>(format: Format<Encoded>, value: unknown): Encoded | null {
+/** Returns null if the format cannot store all of the value, or if it converts a part and `isUnsafe` objects to that. */
+export function trySerialize<Encoded>(
+  format: Format<Encoded>,
+  value: unknown,
+  isUnsafe?: (value: unknown) => boolean,
+): Encoded | null {
   const check: ValueCheck = { isConverted: false, losses: [] }
   try {
     const encoded = format.serialize(value, check)
-    return check.losses.length === 0 ? encoded : null
+    return check.losses.length > 0 || (check.isConverted && isUnsafe?.(value)) ? null : encoded
   } catch {
     return null
   }

@@ -87,12 +87,14 @@ export type Store<Encoded> = (
   read: Read,
 ) => MaybeAsync<Encoded>
 
-/** Refuses a value if the schema would notice one of its losses. The function that it returns does the same once the output is known. */
-export type LossCheck = (
-  copy: unknown,
+/** Calls `next`, unless the schema would notice one of the losses. */
+export type LossCheck = <Encoded>(
   losses: readonly Loss[],
+  format: Format<Encoded>,
+  encoded: Encoded,
   schema: StandardSchema,
-) => MaybeAsync<(output: unknown) => void>
+  next: (encoded: Encoded) => MaybeAsync<Encoded>,
+) => MaybeAsync<Encoded>
 
 /**
  * Adds a schema to a format. `encode` validates the value in the form that a consumer will get, so that it cannot store a record that the
@@ -111,28 +113,20 @@ export function withSchema<Encoded>(
     const detail = `${name}: needs a Standard Schema, such as one of Zod (3.24 or newer) or Valibot, got ${showValue(schema)}. Write ${name}<Type>() for values that are not checked.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
-  const conversionNote = ` (after conversion by the ${name} codec)`
-  const [readNow, readLater] = [readerOf(schema, false), readerOf(schema, true)]
+  const readNow = readerOf(schema, false)
   let isAsync = false
-  const encodeValid = (
-    encoded: Encoded,
-    value: unknown,
-    note: string,
-    checkOutput?: (output: unknown) => void,
-  ): MaybeAsync<Encoded> => {
-    const input = note !== '' || isAsync ? parse(encoded) : value
-    const accept = (result: ValidationResult<unknown>, read: Read): MaybeAsync<Encoded> => {
-      const output = outputOf(result, note)
-      checkOutput?.(output)
-      return store(format, encoded, input, output, read)
-    }
+  /** Without `given`, the format has converted the value. */
+  const encodeValid = (encoded: Encoded, given?: unknown): MaybeAsync<Encoded> => {
+    const note = given === undefined ? ` (after conversion by the ${name} codec)` : ''
+    const input = note || isAsync ? parse(encoded) : given
     const result = standard!.validate(input)
-    if (!isPromiseLike(result)) return accept(result, readNow)
-    if (isAsync) return result.then((one) => accept(one, readLater))
+    if (!isPromiseLike(result)) return store(format, encoded, input, outputOf(result, note), readNow)
+    if (isAsync)
+      return result.then((one) => store(format, encoded, input, outputOf(one, note), readerOf(schema, true)))
     // The caller may modify its value while an async schema runs, so such a schema starts over with a copy.
     isAsync = true
     result.then(undefined, () => {})
-    return encodeValid(encoded, value, note, checkOutput)
+    return encodeValid(encoded, given)
   }
   const codec: FormatCodec<Encoded> = {
     encode: (value) => {
@@ -140,21 +134,13 @@ export function withSchema<Encoded>(
       const encoded = serialize(value, check)
       const { losses } = check
       if (losses.length > 0) {
-        if (schema && checkLosses)
-          return andThen(
-            checkLosses(parse(encoded), losses, schema),
-            (checkOutput) => encodeValid(encoded, value, conversionNote, checkOutput) as Encoded,
-          )
+        if (schema && checkLosses) return checkLosses(losses, format, encoded, schema, encodeValid)
         // Without a schema, only lost data matters, and not a lost method or an undefined item of an array.
-        refuse(losses.find(({ kind }) => schema !== undefined || kind === 'contents'))
+        refuse(losses.find(({ kind }) => schema ?? kind === 'contents'))
       }
-      return schema ? encodeValid(encoded, value, check.isConverted ? conversionNote : '') : encoded
+      return schema ? encodeValid(encoded, check.isConverted ? undefined : value) : encoded
     },
-    decode: (bytes) => {
-      if (standard === undefined) return parse(bytes)
-      const result = standard.validate(parse(bytes))
-      return isPromiseLike(result) ? result.then((one) => outputOf(one, '')) : outputOf(result, '')
-    },
+    decode: (bytes) => (standard ? andThen(standard.validate(parse(bytes)), outputOf) : parse(bytes)),
   }
   const value = { format, schema }
   for (const one of [codec.encode, codec.decode]) Object.defineProperty(one, '~definition', { value })
@@ -182,7 +168,7 @@ export function refuse(loss: Loss | undefined): void {
   if (loss !== undefined) throw new ValidationError([{ message: loss.message, path: loss.path }], '')
 }
 
-function outputOf(result: ValidationResult<unknown>, note: string): unknown {
+function outputOf(result: ValidationResult<unknown>, note = ''): unknown {
   if (result.issues !== undefined) throw new ValidationError(result.issues, note)
   return result.value
 }

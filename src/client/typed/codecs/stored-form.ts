@@ -1,5 +1,6 @@
 // Makes the codec of a typed topic's values store what input-search.ts finds. That search costs further validations, so it is skipped
-// where its result is known: if the output has the same contents as the input, apart from conversions that the search has met before.
+// where its result is known: if the output has the same contents as the input, apart from conversions and new names that the search
+// has met before.
 import { andThen } from '../../../base/async/maybe-async.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { definitionOf } from './codec-definition.ts'
@@ -9,7 +10,7 @@ import { checkLosses, valueAt } from './loss-probe.ts'
 import { runTrials } from './schema-trial.ts'
 import { type Store, withSchema } from './standard-schema.ts'
 import type { TopicFormat } from './topic-codecs.ts'
-import { differences, isSameLeaf } from './value-paths.ts'
+import { differences, isSameLeaf, type Path } from './value-paths.ts'
 
 /** The most places that a codec remembers. The fields of a record type can have any number of names. */
 const PLACES_MAX = 256
@@ -19,6 +20,8 @@ interface Place {
   readonly fields: Map<string, Place>
   /** The kinds of conversion for which the search has stored the input here. */
   readonly conversions: Set<string | number>
+  /** The name under which the output had this field when the search last stored it under its old name. */
+  newName?: string
 }
 
 type Fields = Readonly<Record<string, unknown>>
@@ -28,25 +31,34 @@ export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFor
   if (definition?.schema === undefined) return topicFormat
   const root = newPlace()
   let placesCount = 0
-  const remember = (input: unknown, output: unknown, stored: unknown): void => {
-    for (const { path, before, after } of differences(input, output)) {
-      const conversion = conversionOf(before, after)
-      if (conversion === null || valueAt(stored, path) !== before || placesCount >= PLACES_MAX) continue
-      let place = root
-      for (const step of path) {
-        if (typeof step === 'number') continue
-        if (!place.fields.has(step)) place.fields.set(step, newPlace())
-        place = place.fields.get(step)!
+  const placeAt = (path: Path): Place | undefined => {
+    let place = root
+    for (const step of path) {
+      if (typeof step === 'number') continue
+      if (!place.fields.has(step)) {
+        if (++placesCount > PLACES_MAX) return undefined
+        place.fields.set(step, newPlace())
       }
-      if (!place.conversions.has(conversion)) placesCount++
-      place.conversions.add(conversion)
+      place = place.fields.get(step)!
+    }
+    return place
+  }
+  const remember = (input: unknown, output: unknown): void => {
+    for (const { path, before, after } of differences(input, output)) {
+      const place = before === undefined ? undefined : placeAt(path)
+      if (place === undefined) continue
+      const conversion = conversionOf(before, after)
+      if (conversion !== null) place.conversions.add(conversion)
+      if (after !== undefined || path.length === 0) continue
+      const [from, to] = [input, output].map((one) => valueAt(one, path.slice(0, -1))) as [Fields, Fields]
+      const name = Object.keys(to).find((key) => !(key in from) && isKnown(before, to[key], undefined))
+      if (name !== undefined) place.newName = name
     }
   }
   const search: Store<string | Uint8Array> = (format, encoded, input, output, read) =>
     andThen(runTrials(findStoredForm(format, encoded, input, output, clock.wallMs()), read), (stored) => {
       // Only a value that is stored as it came could have skipped the search.
-      const parsed = stored.length === encoded.length ? format.parse(stored) : undefined
-      if (parsed !== undefined) remember(input, output, parsed)
+      if (stored === encoded) remember(input, output)
       return stored
     })
   const store: typeof search = (format, encoded, input, output, read) =>
@@ -72,7 +84,16 @@ function isKnown(input: unknown, output: unknown, place: Place | undefined): boo
   for (const key in input) {
     const field = (input as Fields)[key]
     const result = (output as Fields)[key]
-    if (field !== result && !isKnown(field, result, place?.fields.get(key))) return false
+    if (field !== result) {
+      const inner = place?.fields.get(key)
+      const name = result === undefined ? inner?.newName : undefined
+      if (
+        name === undefined
+          ? !isKnown(field, result, inner)
+          : name in input || !isKnown(field, (output as Fields)[name], undefined)
+      )
+        return false
+    }
     surplus--
   }
   for (const key in output) if ((output as Fields)[key] !== undefined) surplus++

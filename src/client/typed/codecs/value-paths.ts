@@ -18,7 +18,8 @@ export interface Leaf {
 
 /** Whether JSON and MessagePack both store the value as its own properties. */
 export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && toStringTag(value) === '[object Object]' && !hasToJson(value)
+  if (typeof value !== 'object' || value === null || hasToJson(value)) return false
+  return Object.getPrototypeOf(value) === Object.prototype || toStringTag(value) === '[object Object]'
 }
 
 /** Whether the value is an instance of a class that may keep its data in private fields, where no comparison sees it. */
@@ -44,9 +45,15 @@ export function differences(first: unknown, second: unknown): Difference[] {
     if (Array.isArray(before) && Array.isArray(after) && before.length === after.length)
       for (let i = 0; i < before.length; i++) visit(before[i], after[i], i)
     else if (isRecord(before) && isRecord(after)) {
-      for (const name of Object.keys(before)) visit(before[name], ownValue(after, name), name)
-      for (const name of Object.keys(after))
-        if (!Object.hasOwn(before, name)) visit(undefined, after[name], name)
+      const [names, laterNames] = [Object.keys(before), Object.keys(after)]
+      let isAligned = names.length === laterNames.length
+      for (let i = 0; i < names.length; i++) {
+        const name = names[i]!
+        isAligned &&= name === laterNames[i]
+        if (before[name] !== after[name]) visit(before[name], ownValue(after, name), name)
+      }
+      if (!isAligned)
+        for (const name of laterNames) if (!Object.hasOwn(before, name)) visit(undefined, after[name], name)
     } else if (!isSameLeaf(before, after)) found.push({ path: [...path], before, after })
     ancestors.pop()
     if (key !== undefined) path.pop()
@@ -66,14 +73,22 @@ export function isSameLeaf(a: unknown, b: unknown): boolean {
 }
 
 /** The parts of a value that have no parts of their own. A time and a byte array count as such. */
-export function leavesOf(value: unknown, path: Path = [], ancestors: readonly unknown[] = []): Leaf[] {
-  if (typeof value !== 'object' || value === null || isDate(value) || isUint8Array(value))
-    return [{ path, value }]
-  if (ancestors.includes(value)) return []
-  const lineage = [...ancestors, value]
-  if (Array.isArray(value)) return value.flatMap((item, i) => leavesOf(item, [...path, i], lineage))
-  if (!isRecord(value)) return leavesOf(contentsOf(value), path, lineage)
-  return Object.keys(value).flatMap((key) => leavesOf(value[key], [...path, key], lineage))
+export function leavesOf(root: unknown, rootPath: Path = []): Leaf[] {
+  const leaves: Leaf[] = []
+  const ancestors: unknown[] = []
+  const visit = (value: unknown, path: Path): void => {
+    if (typeof value !== 'object' || value === null) leaves.push({ path, value })
+    else if (!ancestors.includes(value)) {
+      ancestors.push(value)
+      if (Array.isArray(value)) for (let i = 0; i < value.length; i++) visit(value[i], [...path, i])
+      else if (isRecord(value)) for (const key of Object.keys(value)) visit(value[key], [...path, key])
+      else if (isDate(value) || isUint8Array(value)) leaves.push({ path, value })
+      else visit(contentsOf(value), path)
+      ancestors.pop()
+    }
+  }
+  visit(root, rootPath)
+  return leaves
 }
 
 /** A copy with other values at these paths, whose parents must exist. `undefined` removes a field. */

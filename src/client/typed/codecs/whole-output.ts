@@ -16,11 +16,10 @@ export function storeWhole<Encoded>(
   read: Read,
 ): MaybeAsync<Encoded> {
   if (input === output) return encoded
-  // With the second candidate, '07' and '7' are one key for a schema that reads them as a number.
-  const candidates = [output, typeof output === 'object' ? output : String(output), withInputs(input, output)]
+  const candidates = [output, withInputs(input, output, true), withInputs(input, output, false)]
   const next = (): Encoded | Promise<Encoded> => {
     if (candidates.length === 0)
-      throw new TypeError('no stored form gives what the schema returns; transform it outside the schema')
+      throw new TypeError('the codec cannot store what the schema returns; convert it outside the schema')
     let stored: Encoded
     try {
       stored = format.serialize(candidates.shift(), { isConverted: false, losses: [] })
@@ -35,12 +34,19 @@ export function storeWhole<Encoded>(
   return next()
 }
 
-/** Has the fields of the output in their order, each with its value in the input if there is one. */
-function withInputs(input: unknown, output: unknown): unknown {
-  if (Array.isArray(input)) return input.map((item, i) => withInputs(item, (output as Fields)?.[i]))
+/**
+ * Has the fields of the output in their order, each with its value in the input if there is one.
+ * @param respells whether a text is spelled as its output, so that 'Ada' becomes 'ada', and '07' becomes '7' if it is read as a number
+ */
+function withInputs(input: unknown, output: unknown, respells: boolean): unknown {
+  if (Array.isArray(input)) return input.map((item, i) => withInputs(item, (output as Fields)?.[i], respells))
+  if (respells && typeof input === 'string' && typeof output !== 'object') return String(output)
   if (toStringTag(input) !== '[object Object]') return input === undefined ? output : input
   return Object.fromEntries(
-    Object.entries(output ?? {}).map(([key, field]) => [key, withInputs((input as Fields)![key], field)]),
+    Object.entries(output ?? {}).map(([key, field]) => [
+      key,
+      withInputs((input as Fields)![key], field, respells),
+    ]),
   )
 }
 

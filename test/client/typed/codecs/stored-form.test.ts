@@ -101,6 +101,12 @@ describe.each([json, msgpack])('the values of a topic with %o', (format) => {
     expect(count).toBe(1)
   })
 
+  it('a new name that was met before -> still hides nothing below or beside it', () => {
+    const codec = formatOf(format(z.object({ user: User }).transform(({ user }) => ({ owner: user })))).value
+    for (const sent of [{ user: { n: 1 } }, { user: { n: 1, password } }, { user: { n: 1 }, password }])
+      expect(format().decode(bytesOf(codec.encode(sent)))).toEqual({ user: { n: 1 } })
+  })
+
   it('the caller modifies its value while an async schema runs -> stored as it was sent', async () => {
     const codec = formatOf(format(z.object({ any: z.any() }).refine(async () => true))).value
     for (const _time of [1, 2]) {
@@ -167,6 +173,7 @@ describe('a key, or a codec that is called directly', () => {
       { price: 5, n: 1, password },
       { n: 1, price: 5 },
     ],
+    ['case beside a transform', json(z.tuple([name.toLowerCase(), cents])), ['Ada', 5], ['ADA', 5]],
   ])('two spellings that differ in %s -> the same bytes', async (_, codec, first, second) => {
     const bytes = bytesOf(await codec.encode(first))
     expect(bytesOf(await codec.encode(second))).toEqual(bytes)
