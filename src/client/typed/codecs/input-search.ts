@@ -11,6 +11,7 @@ import {
   isOpaque,
   isRecord,
   isWithin,
+  type Leaf,
   leavesOf,
   lineageOf,
   type Path,
@@ -36,31 +37,42 @@ interface Part extends Difference {
   isRefused: boolean
 }
 
+/** A valid value on its way into a record. */
+export interface Sending<Encoded> {
+  readonly format: Format<Encoded>
+  /** The serialized input. */
+  readonly encoded: Encoded
+  readonly input: unknown
+  readonly output: unknown
+  readonly nowMs: number
+}
+
+/** Serializes the candidate if readers get the output from it, and returns null otherwise. It must have only fields of the output. */
+export function* tryCandidate<Encoded>(
+  { format, encoded, input, output, nowMs }: Sending<Encoded>,
+  candidate: unknown,
+): Trials<Encoded | null> {
+  const stored = trySerialize(format, candidate, hasOpaque)
+  if (stored === null || stored === encoded) return stored
+  const copy = format.parse(stored)
+  // A time that the schema supplies must come from the record now, and not from a clock that has not moved yet.
+  const unread = new Set<Leaf>()
+  for (const { path, before, after } of differences(input, candidate))
+    for (const leaf of before === undefined ? leavesOf(after, path) : []) {
+      if (!isNear(leaf, nowMs)) continue
+      unread.add(leaf)
+      onRead(copy, leaf.path, () => unread.delete(leaf))
+    }
+  const result = yield copy
+  return !result.issues && differences(output, result.value).length === 0 && unread.size === 0 ? stored : null
+}
+
 /**
- * Returns `encoded` itself if the input is stored as it came.
+ * Searches part by part. Returns `encoded` itself if the input is stored as it came.
  * @throws ValidationError if no stored value is right
  */
-export function* findStoredForm<Encoded>(
-  format: Format<Encoded>,
-  encoded: Encoded,
-  input: unknown,
-  output: unknown,
-  nowMs: number,
-): Trials<Encoded> {
-  const isNow = ({ value }: { readonly value: unknown }): boolean =>
-    Math.abs(timeMsOf(value) - nowMs) < NOW_WITHIN_MS
-  const whole = trySerialize(format, output, hasOpaque)
-  if (whole === encoded) return encoded
-  if (whole !== null) {
-    const copy = format.parse(whole)
-    const added = differences(input, output).filter(({ before }) => before === undefined)
-    const times = added.flatMap(({ path, after }) => leavesOf(after, path)).filter(isNow)
-    const unread = new Set(times)
-    for (const time of times) onRead(copy, time.path, () => unread.delete(time))
-    const result = yield copy
-    if (!result.issues && differences(output, result.value).length === 0 && unread.size === 0) return whole
-  }
-
+export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sending<Encoded>): Trials<Encoded> {
+  const isNow = (leaf: Leaf): boolean => isNear(leaf, nowMs)
   // The schema may have modified `input`.
   const given = format.parse(encoded)
   const givenLeaves = leavesOf(given)
@@ -120,6 +132,10 @@ export function* findStoredForm<Encoded>(
       GENERATED,
     )
   return differences(given, stored).length === 0 ? encoded : serialize(stored)
+}
+
+function isNear({ value }: Leaf, nowMs: number): boolean {
+  return Math.abs(timeMsOf(value) - nowMs) < NOW_WITHIN_MS
 }
 
 function toPart<Encoded>(format: Format<Encoded>, difference: Difference): Part {

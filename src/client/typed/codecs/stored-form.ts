@@ -1,16 +1,15 @@
 // Makes the codec of a typed topic's values store what input-search.ts finds. That search costs further validations, so it is skipped
 // where its result is known: if the output has the same contents as the input, apart from conversions and new names that the search
 // has met before.
-import { andThen } from '../../../base/async/maybe-async.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { definitionOf } from './codec-definition.ts'
 import type { AnyCodec } from './contextual-codec.ts'
-import { findStoredForm } from './input-search.ts'
+import { type Sending, searchParts, tryCandidate } from './input-search.ts'
 import { checkLosses, valueAt } from './loss-probe.ts'
-import { runTrials } from './schema-trial.ts'
+import { runTrials, type Trials } from './schema-trial.ts'
 import { type Store, withSchema } from './standard-schema.ts'
 import type { TopicFormat } from './topic-codecs.ts'
-import { differences, isSameLeaf, type Path } from './value-paths.ts'
+import { differences, isOpaque, isRecord, isSameLeaf, ownValue, type Path } from './value-paths.ts'
 
 /** The most places that a codec remembers. The fields of a record type can have any number of names. */
 const PLACES_MAX = 256
