@@ -20,9 +20,10 @@ interface Place {
   /** The kinds of conversion for which the search has stored the input here. */
   readonly conversions: Set<string | number>
   /** The name under which the output had this field when the search last stored it under its old name. */
-  newName?: string
+  newName?: string | undefined
 }
 
+type Encoded = string | Uint8Array
 type Fields = Readonly<Record<string, unknown>>
 
 export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFormat {
@@ -42,26 +43,29 @@ export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFor
     }
     return place
   }
-  const remember = (input: unknown, output: unknown): void => {
+  const remember = ({ format, encoded, input, output }: Sending<Encoded>, stored: Encoded): void => {
+    const parsed = format.parse(stored)
     for (const { path, before, after } of differences(input, output)) {
-      const place = before === undefined ? undefined : placeAt(path)
-      if (place === undefined) continue
-      const conversion = conversionOf(before, after)
-      if (conversion !== null) place.conversions.add(conversion)
-      if (after !== undefined || path.length === 0) continue
+      const conversion = valueAt(parsed, path) === before ? conversionOf(before, after) : null
+      if (conversion !== null) placeAt(path)?.conversions.add(conversion)
+      if (stored !== encoded || after !== undefined || path.length === 0) continue
       const [from, to] = [input, output].map((one) => valueAt(one, path.slice(0, -1))) as [Fields, Fields]
       const name = Object.keys(to).find((key) => !(key in from) && isKnown(before, to[key], undefined))
-      if (name !== undefined) place.newName = name
+      const place = name === undefined ? undefined : placeAt(path)
+      if (place !== undefined) place.newName = name
     }
   }
-  const search: Store<string | Uint8Array> = (format, encoded, input, output, read) =>
-    andThen(runTrials(findStoredForm(format, encoded, input, output, clock.wallMs()), read), (stored) => {
-      // Only a value that is stored as it came could have skipped the search.
-      if (stored === encoded) remember(input, output)
-      return stored
-    })
-  const store: typeof search = (format, encoded, input, output, read) =>
-    isKnown(input, output, root) ? encoded : search(format, encoded, input, output, read)
+  function* search(sending: Sending<Encoded>): Trials<Encoded> {
+    const found = yield* tryCandidate(sending, withKnownInputs(sending.input, sending.output, root))
+    if (found !== null && found !== sending.encoded) return found
+    const stored = found ?? (yield* searchParts(sending))
+    remember(sending, stored)
+    return stored
+  }
+  const store: Store<Encoded> = (format, encoded, input, output, read) =>
+    isKnown(input, output, root)
+      ? encoded
+      : runTrials(search({ format, encoded, input, output, nowMs: clock.wallMs() }), read)
   return {
     ...topicFormat,
     value: withSchema(definition.format, definition.schema, checkLosses, store) as AnyCodec,
@@ -97,6 +101,20 @@ function isKnown(input: unknown, output: unknown, place: Place | undefined): boo
   }
   for (const key in output) if ((output as Fields)[key] !== undefined) surplus++
   return surplus === 0
+}
+
+/** The output, with the input in the places where the search has stored that before. */
+function withKnownInputs(input: unknown, output: unknown, place: Place): unknown {
+  if (typeof input !== 'object') return place.conversions.has(conversionOf(input, output)!) ? input : output
+  if (Array.isArray(input) && Array.isArray(output) && input.length === output.length)
+    return output.map((item, i) => withKnownInputs(input[i], item, place))
+  if (place.fields.size === 0 || !isRecord(output) || isOpaque(output)) return output
+  const copy: Record<string, unknown> = { ...output }
+  for (const key in copy) {
+    const inner = place.fields.get(key)
+    if (inner !== undefined) copy[key] = withKnownInputs(ownValue(input, key), copy[key], inner)
+  }
+  return copy
 }
 
 /**

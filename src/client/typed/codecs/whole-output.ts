@@ -40,7 +40,7 @@ export function storeWhole<Encoded>(
  */
 function withInputs(input: unknown, output: unknown, respells: boolean): unknown {
   if (Array.isArray(input)) return input.map((item, i) => withInputs(item, (output as Fields)?.[i], respells))
-  if (respells && typeof input === 'string' && typeof output !== 'object') return String(output)
+  if (respells && typeof input === 'string' && typeof output !== 'object') return String(output as string)
   if (toStringTag(input) !== '[object Object]') return input === undefined ? output : input
   return Object.fromEntries(
     Object.entries(output ?? {}).map(([key, field]) => [
