@@ -4,7 +4,7 @@ import { groupBy } from '../../../base/group-by.ts'
 import { isDate } from '../../../base/type-checks.ts'
 import { valueAt } from './loss-probe.ts'
 import { readStored, type Trials } from './schema-trial.ts'
-import type { Format } from './standard-schema.ts'
+import type { Format } from './value-check.ts'
 import {
   type Difference,
   differences,

@@ -4,7 +4,8 @@
 import { findHiddenFields, without } from './hidden-fields.ts'
 import { valueAt } from './loss-probe.ts'
 import { readStored, TIME_INPUTS, type Trials, timeMsOf, trySerialize } from './schema-trial.ts'
-import { type Format, type SchemaIssue, ValidationError } from './standard-schema.ts'
+import { type SchemaIssue, ValidationError } from './standard-schema.ts'
+import type { Format } from './value-check.ts'
 import {
   type Difference,
   differences,

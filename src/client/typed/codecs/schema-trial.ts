@@ -2,8 +2,8 @@
 // schema on a changed copy of a value. A series of trials is a generator, so that one text serves synchronous and async schemas.
 import { isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { isDate } from '../../../base/type-checks.ts'
-import type { Format, Read, ValidationResult } from './standard-schema.ts'
-import type { ValueCheck } from './value-check.ts'
+import type { Read, ValidationResult } from './standard-schema.ts'
+import type { Format, ValueCheck } from './value-check.ts'
 
 /** Yields each value to run the schema on, and gets the schema's result back. */
 export type Trials<Result> = Generator<unknown, Result, ValidationResult<unknown>>
@@ -61,7 +61,8 @@ export function* readStored<Encoded>(
 
 /** The time that a Date, an ISO text, or a Unix time in seconds or milliseconds stands for. NaN for other values. */
 export function timeMsOf(value: unknown): number {
-  if (typeof value === 'string') return /^\d{4}-\d\d-\d\d/.test(value) ? Date.parse(value) : Number.NaN
+  if (typeof value === 'string')
+    return /^\d{4}-\d\d-\d\d/.test(value) ? new Date(value).getTime() : Number.NaN
   if (typeof value !== 'number') return isDate(value) ? value.getTime() : Number.NaN
   if (value >= 1e9 && value < 1e10) return value * 1_000
   return value >= 1e12 && value < 1e13 ? value : Number.NaN

@@ -5,7 +5,7 @@ import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/may
 import { brandErrorClass } from '../../../base/error-brand.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { showValue } from '../../common/options.ts'
-import type { Loss, ValueCheck } from './value-check.ts'
+import type { Format, Loss, ValueCheck } from './value-check.ts'
 import { storeWhole } from './whole-output.ts'
 
 /** How many issues an error message lists. The error's `issues` has all of them. */
@@ -50,15 +50,6 @@ export class ValidationError extends Error {
     super(listed.join('; ') + note)
     this.issues = issues
   }
-}
-
-/** A format without a schema. */
-export interface Format<Encoded> {
-  /** The name of the codec's function, for messages. */
-  readonly name: string
-  /** Records in `check` what it converts or cannot store. */
-  readonly serialize: (value: unknown, check: ValueCheck) => Encoded
-  readonly parse: (encoded: Encoded | Uint8Array) => unknown
 }
 
 /**

@@ -82,7 +82,7 @@ function isKnown(input: unknown, output: unknown, place: Place | undefined): boo
     for (let i = 0; i < input.length; i++) if (!isKnown(input[i], output[i], place)) return false
     return true
   }
-  if (input instanceof Date || ArrayBuffer.isView(input)) return isSameLeaf(input, output)
+  if (isTime(input) || ArrayBuffer.isView(input)) return isSameLeaf(input, output)
   let surplus = 0
   for (const key in input) {
     const field = (input as Fields)[key]
@@ -126,8 +126,13 @@ function conversionOf(input: unknown, output: unknown): string | number | null {
   if (typeof input !== 'string') return typeof input
   if (typeof output === 'string') return output.includes(input) ? 'longer' : null
   // The length tells one spelling of a time from another.
-  if (output instanceof Date) return Date.parse(input) === output.getTime() ? input.length : null
+  if (isTime(output)) return new Date(input).getTime() === output.getTime() ? input.length : null
   return typeof output === 'object' && /^\s*[[{]/.test(input) ? null : 'parsed'
+}
+
+/** Faster than `isDate`, which matters because it runs for every object of a record. */
+function isTime(value: NonNullable<unknown>): value is Date {
+  return typeof (value as Partial<Date>).getTime === 'function'
 }
 
 function newPlace(): Place {

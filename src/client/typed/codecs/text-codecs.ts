@@ -3,8 +3,8 @@ import { isWellFormed, LONE_SURROGATE } from '../../../base/unicode.ts'
 import { showValue } from '../../common/options.ts'
 import type { Codec } from './codec.ts'
 import { checkLosses } from './loss-probe.ts'
-import { type Format, type StandardSchema, withSchema } from './standard-schema.ts'
-import { checkJson, type ValueCheck } from './value-check.ts'
+import { type StandardSchema, withSchema } from './standard-schema.ts'
+import { checkJson, type Format, type ValueCheck } from './value-check.ts'
 
 /**
  * The codec for JSON. Sent and consumed values are checked against the schema, which also gives them their type.

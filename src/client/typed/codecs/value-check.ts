@@ -20,6 +20,15 @@ export interface ValueCheck {
   readonly losses: Loss[]
 }
 
+/** A format without a schema. */
+export interface Format<Encoded> {
+  /** The name of the codec's function, for messages. */
+  readonly name: string
+  /** Records in `check` what it converts or cannot store. */
+  readonly serialize: (value: unknown, check: ValueCheck) => Encoded
+  readonly parse: (encoded: Encoded | Uint8Array) => unknown
+}
+
 export function addLoss(check: ValueCheck, what: string, kind: Loss['kind'] = 'contents'): void {
   check.losses.push({ kind, message: `the codec cannot store ${what}; convert it first`, path: [] })
 }

@@ -3,7 +3,7 @@
 // harder cases. The values of a typed topic use stored-form.ts instead, which solves those too.
 import { andThen, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { toStringTag } from '../../../base/type-checks.ts'
-import type { Format, Read } from './standard-schema.ts'
+import type { Format } from './value-check.ts'
 
 type Fields = Readonly<Record<string, unknown>> | undefined
 
@@ -13,7 +13,7 @@ export function storeWhole<Encoded>(
   encoded: Encoded,
   input: unknown,
   output: unknown,
-  read: Read,
+  read: (value: unknown) => MaybeAsync<{ readonly value?: unknown; readonly issues?: unknown }>,
 ): MaybeAsync<Encoded> {
   if (input === output) return encoded
   const candidates = [output, withInputs(input, output, true), withInputs(input, output, false)]
