@@ -45,7 +45,7 @@ export function loadPublicApi(): PublicApi {
       entry,
       name: exported.name,
       note: docOf(exported.declarations?.find(ts.isExportSpecifier)?.parent.parent).summary,
-      symbol: resolveAlias(checker, exported),
+      symbol: documentedSymbol(checker, resolveAlias(checker, exported)),
       isValue: checker.getPropertyOfType(checker.getTypeOfSymbol(module), exported.name) !== undefined,
     }))
   })
@@ -67,4 +67,12 @@ export function loadPublicApi(): PublicApi {
     })
   }
   return { checker, exports }
+}
+
+/** A variant such as `const readerJson = ... as typeof json` has the documentation of the function whose type it takes. */
+function documentedSymbol(checker: ts.TypeChecker, symbol: ts.Symbol): ts.Symbol {
+  const declaration = symbol.valueDeclaration
+  const value = declaration && ts.isVariableDeclaration(declaration) ? declaration.initializer : undefined
+  if (value === undefined || !ts.isAsExpression(value) || !ts.isTypeQueryNode(value.type)) return symbol
+  return checker.getSymbolAtLocation(value.type.exprName) ?? symbol
 }
