@@ -107,10 +107,10 @@ async function postRecords(call: AnyCall, options: HeaderOptions): Promise<Reply
   const isAppend = delay === undefined && (isGuarded || hasKeyIndex(view.configs))
   const body = await readBody(call, () => topic.requireWrite(call.key, isAppend ? 'append' : 'send'))
   const stored = storedHeadersOf(request, options)
-  const write = isLines ? splitLines(call, body, stored) : singleValue(request, body, stored)
-  if (body.length === 0 || write.values.length === 0)
+  const given = isLines ? splitLines(call, body, stored) : singleValue(request, body, stored)
+  if (body.length === 0 || given.values.length === 0)
     throw badRequest('The body is empty. It is the value of the record.')
-  await topic.validate(call.key, write.values, write.headers)
+  const write = { ...given, values: await topic.validate(call.key, given.values, given.headers) }
   const reply = (status: number, receipts: readonly object[], headers = {}): Reply =>
     jsonReply(status, isLines ? receipts : receipts[0], headers)
   if (isAppend) {
@@ -159,8 +159,8 @@ async function putKey(call: Call, options: HeaderOptions): Promise<Reply> {
   const { request, topic, key } = call
   const guards = guardsOf(call, options)
   const body = await readBody(call)
-  const write = singleValue(request, body, storedHeadersOf(request, options))
-  await topic.validate(key, write.values, write.headers)
+  const given = singleValue(request, body, storedHeadersOf(request, options))
+  const write = { ...given, values: await topic.validate(key, given.values, given.headers) }
   const receipt = await append(call, write, guards)
   return jsonReply(200, receiptsOf(receipt)[0], { etag: `"${receipt.version}"` })
 }

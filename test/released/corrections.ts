@@ -7,6 +7,8 @@ const UPDATE_RESULT = 'In generic code, the type of the result now includes the 
 
 /** The tests of the last release's manual that must fail now, by their full names. */
 export const CORRECTED_CLAIMS: Reasons = {
+  'docs/guides/state.md: Change a field, or nothing':
+    'An update refuses a stored value with fields that its schema hides from the function.',
   'src/testing/process/manual-clock.ts: @example': 'ManualClock is no longer exported.',
   'docs/guides/state.md: Read the latest value': 'get is linearizable without the option.',
   'docs/guides/state.md: Append on a condition': 'get is linearizable without the option.',

@@ -34,11 +34,10 @@ import type { ErasureStatus } from '../keys/erasure-status.ts'
 import { Producer } from '../producer/producer.ts'
 import { loadTable, type Table } from '../table/table.ts'
 import { trackIn } from '../transactions/pending-writes.ts'
-import { withKeyWarning } from './codecs/codec-definition.ts'
 import { RecordDecoder, type TypedRecord } from './codecs/record-decoder.ts'
 import type { OutgoingRecord, SendOptions } from './codecs/record-encoder.ts'
+import { withStoredForm } from './codecs/stored-form.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './codecs/topic-codecs.ts'
-import { withUnknownFieldWarning } from './codecs/unknown-fields.ts'
 import { RecordStream, type RecordsOptions } from './common/record-stream.ts'
 import type { Unchanged, UnchangedResult } from './common/unchanged.ts'
 import { WriteLine } from './common/write-line.ts'
@@ -276,8 +275,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     this.name = name
     this.#client = client
     const { context, keys, tracing, sharedProducer } = client
-    const format = withKeyWarning(topicFormat(name, codecs), context.warnings)
-    this.#format = withUnknownFieldWarning(format, context.warnings)
+    this.#format = withStoredForm(topicFormat(name, codecs), context.environment.clock)
     const line = new WriteLine({ topic: name, context, keys, producer: () => producer ?? sharedProducer() })
     this.#line = line
     this.#sender = new TopicSender({ format: this.#format, line, keys: () => this.#keys, context, tracing })
@@ -399,14 +397,14 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
 
   /**
    * Replaces the value of a key with what `change` returns for it, and starts over if another writer came first. At most one result
-   * is stored. A client's updates of one key run one at a time. What `change` leaves equal stays as it is stored, and so do fields that
-   * the schema does not know, unless you set `replace`.
+   * is stored. A client's updates of one key run one at a time.
    * @param change gets null for an absent key. It may run several times, so it should have no side effects. Throw to store nothing;
    * if its value turns out to be stale, it runs again.
    * @returns the receipt with the stored value. If `change` returned `UNCHANGED`, the call stores nothing, and returns the key's value
    * once it has confirmed that the value was current.
-   * @throws VltavaError CONDITION_FAILED after the last of `attempts`; INVALID_VALUE if the result is invalid or would corrupt an
-   * untouched field; otherwise what `change`, `get` or `append` throws
+   * @throws VltavaError CONDITION_FAILED after the last of `attempts`; INVALID_VALUE if the result is invalid, if the schema would
+   * transform it, or if the stored value has fields that the schema hides from `change`; otherwise what `change`, `get` or
+   * `append` throws
    */
   update<Mark extends NonNullable<unknown> = never>(
     key: KeyInput,

@@ -15,7 +15,7 @@ export const CLAIMS: Claims = {
     'State by key': prints('20'),
     'Change a field, or nothing': async ({ client, run }) => {
       await (await indexed(client, 'users')).append('ada', [{ isVerified: false, plan: 'pro' }])
-      const users = client.topic('users', { value: json(z.object({ isVerified: z.boolean() })) })
+      const users = client.topic('users', { value: json(z.looseObject({ isVerified: z.boolean() })) })
       const sample = await run()
       const outcomes = await Promise.all(['ada', 'ada', 'bob'].map((id) => sample.call('verify', users, id)))
       expect(outcomes).toEqual([true, false, false])

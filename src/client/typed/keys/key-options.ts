@@ -65,12 +65,6 @@ export interface UpdateOptions extends WriteOptions {
   readonly id?: string | undefined
   /** How often the function may run before a conflict fails the call. 1 to 10,000, default 100. */
   readonly attempts?: number | undefined
-  /**
-   * With true, the function's result replaces the stored value, as in `append`. With false, fields that the schema does not know
-   * stay and untouched defaults stay absent, and the call fails if it might lose such a field. Default: as with false, but a warning
-   * reports such a loss, and each case in which the function may have meant to replace the value.
-   */
-  readonly replace?: boolean | undefined
 }
 
 /** The options of `topic.get()`. All are optional. */
@@ -152,7 +146,6 @@ export const SEND_ALL_WITH_ID_OPTIONS: OptionTable = { ...CALL_OPTIONS, ...DELAY
 export const UPDATE_OPTIONS: OptionTable = {
   ...ITEM_OPTIONS,
   attempts: integerOption({ min: 1, max: 10_000, fallback: UPDATE_ATTEMPTS_DEFAULT }),
-  replace: booleanOption(false),
   ...CALL_OPTIONS,
 }
 
