@@ -1,7 +1,8 @@
 import type { VNode } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
-import type { UserListing } from '../../src/client/browser.ts'
+import type { DeletedUser, UserListing } from '../../src/client/browser.ts'
+import { describeSchedule } from '../../src/model/timers/schedule.ts'
 import { userNameValidationError } from '../../src/model/users.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
@@ -116,29 +117,63 @@ function GeneratedPassword(props: {
   )
 }
 
+function EndedSchedules(props: {
+  readonly name: string
+  readonly deleted: DeletedUser
+  readonly onClose: () => void
+}): VNode {
+  const { schedules, isComplete } = props.deleted
+  return (
+    <Dialog title={`Deleted ${printableLine(props.name)}`} onClose={props.onClose}>
+      <div class="stack">
+        <p>Its schedules have ended.{!isComplete && ' Not all of them could be listed.'}</p>
+        <ul>
+          {schedules.map(({ topic, timerId, schedule }) => (
+            <li key={`${topic}/${timerId}`}>
+              {printableLine(timerId)} of {topic}: {describeSchedule(schedule!)}
+            </li>
+          ))}
+        </ul>
+        <div class="row end">
+          <button type="button" class="primary" onClick={props.onClose}>
+            Done
+          </button>
+        </div>
+      </div>
+    </Dialog>
+  )
+}
+
 export function DeleteUser({ entry: { name }, onChanged, onClose }: EntryDialogProps<UserListing>): VNode {
   const { users, acls } = useClient().admin
   const principal = `User:${name}`
   const isOwn = usePermissions().principal === principal
+  const [deleted, setDeleted] = useState<DeletedUser | null>(null)
+  // The form closes after a success, which must not take the list of the schedules along.
+  const mayClose = useRef(true)
   const remove = async (field: (name: string) => string): Promise<void> => {
     // The user goes first: without its deny ACLs, a user that still exists could do more than before.
-    await users.delete(name, SHORT_TIMEOUT)
+    const result = await users.delete(name, SHORT_TIMEOUT)
     onChanged()
-    if (field('acls') === '') return
-    await acls.remove({ principal }, SHORT_TIMEOUT).catch((error: Error) => {
-      throw new Error(`The user is deleted, but its ACLs are not: ${error.message}`)
-    })
+    if (field('acls') !== '')
+      await acls.remove({ principal }, SHORT_TIMEOUT).catch((error: Error) => {
+        throw new Error(`The user is deleted, but its ACLs are not: ${error.message}`)
+      })
+    if (result.schedules.length === 0 && result.isComplete) return
+    mayClose.current = false
+    setDeleted(result)
   }
+  if (deleted !== null) return <EndedSchedules name={name} deleted={deleted} onClose={onClose} />
   return (
     <ConfirmDialog
       title={`Delete ${printableLine(name)}`}
       name={name}
       submit="Delete the user"
       onSubmit={remove}
-      onClose={onClose}
+      onClose={() => mayClose.current && onClose()}
     >
-      This ends the user’s connections and tokens{isOwn && ', including those of this page'}. Its ACLs and
-      quotas would apply to a later user of the same name.
+      This ends the user’s schedules, connections and tokens{isOwn && ', including those of this page'}. Its
+      ACLs and quotas would apply to a later user of the same name.
       {!isOwn && (
         <label class="check">
           <input type="checkbox" name="acls" /> Also delete its ACLs

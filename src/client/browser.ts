@@ -198,6 +198,7 @@ export type {
   TimerCount,
   TimerList,
 } from './admin/timers/timer-types.ts'
+export type { DeletedUser } from './admin/timers/user-schedules.ts'
 export type { CreatedToken, CreateTokenOptions, TokenAdmin, TokenScope } from './admin/token-admin.ts'
 export type { TransactionAdmin } from './admin/transaction-admin.ts'
 export type {

@@ -1,5 +1,6 @@
 // SCRAM users as stored in the metadata: derived keys, never the password (RFC 5802, section 3).
 import { bytes, integer, list, oneOf, type Schema, struct, text } from '../base/schema.ts'
+import type { MetadataOffset } from './ids.ts'
 import {
   SCRAM_ITERATIONS_MAX,
   SCRAM_ITERATIONS_MIN,
@@ -32,6 +33,8 @@ export interface User {
   readonly name: string
   /** At least one, and at most one for each mechanism. */
   readonly credentials: readonly ScramCredential[]
+  /** Tells the user from an earlier one of the same name. Absent if a snapshot without it was loaded since. */
+  readonly createdAtOffset?: MetadataOffset | undefined
 }
 
 /** The non-secret part of a user, which clients may list. */

@@ -80,7 +80,7 @@ export interface RemoteStorageOptions
     RemoteReaders,
     Pick<StoreProbeOptions, 'location'>,
     Pick<TieringManagerOptions, 'queueRetention'>,
-    Pick<RestoreContext, 'groups' | 'spareBytes'> {}
+    Pick<RestoreContext, 'groups' | 'timers' | 'spareBytes'> {}
 
 export class RemoteStorage implements BrokerFeature {
   readonly readers: RemoteReaders

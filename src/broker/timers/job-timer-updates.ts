@@ -65,6 +65,11 @@ export async function applyJobTimerUpdates(
     if (add !== null) {
       end += add.batchBytes
       try {
+        if (log.index.kindsOf(topicId, ids[i]!, null).includes('schedule'))
+          throw new VltavaError(
+            'INVALID_RECORD',
+            `The delayed job would replace the schedule ${JSON.stringify(operations[i]!.timerId)}. Give the job or the schedule another id.`,
+          )
         const shortage = shortageFor(topicId, ids[i]!, false)
         if (shortage !== null)
           throw new VltavaError('POLICY_VIOLATION', `The delayed job cannot be stored: ${shortage}.`)

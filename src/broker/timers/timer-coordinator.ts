@@ -3,6 +3,7 @@
 // topic, nothing here runs.
 
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { restoreTimers } from '../../formats/protocol/object-storage/restore-apis.ts'
 import type { countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers/timers.ts'
 import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -109,6 +110,15 @@ export class TimerCoordinator implements BatchConverter {
   async eraseTimers(request: KeyTimersRequest): Promise<KeyTimersResponse> {
     await this.#shards.waitWhileLoading(request.partition, HOLD_MAX_MS)
     return await this.#shards.forPartition(request.partition).eraseTimers(request)
+  }
+
+  async restoreTimers(
+    { partition, topicId, metadataOffset }: RequestOf<typeof restoreTimers>,
+    batches: Uint8Array,
+  ): Promise<void> {
+    await this.#options.whenApplied(metadataOffset, HOLD_MAX_MS)
+    await this.#shards.waitWhileLoading(partition, HOLD_MAX_MS)
+    await this.#shards.forPartition(partition).restoreTimers(topicId, batches)
   }
 
   /** The counts of all loaded partitions that this broker leads. A target can appear once for each. */

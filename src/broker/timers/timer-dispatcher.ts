@@ -20,17 +20,20 @@ import {
   type PartitionWrite,
   planPublication,
 } from '../../core/timers/publication.ts'
+import { isOfDeletedUser } from '../../core/timers/schedule-owner.ts'
 import { idOf } from '../../core/timers/stored-timer.ts'
 import { TargetBackoff } from '../../core/timers/target-backoff.ts'
 import { BLOCKED, type IndexedTimer, TimerSelection } from '../../core/timers/timer-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'
+import { isBeingCreated } from '../../model/object-storage/restore-state.ts'
 import { SCHEDULES_PER_ROUND_MAX } from '../../model/timers/schedule.ts'
 import { planSuccessors } from './due-schedules.ts'
 import { endTimers, publishJobs } from './job-publication.ts'
 import { type Publisher, PublisherPool, type PublisherPoolOptions } from './publisher-pool.ts'
 import type { ScheduleCalculator } from './schedule-calculator.ts'
+import { endSchedulesOfDeletedUsers } from './schedule-sweep.ts'
 import { toTargetTopic, unavailableReason } from './target-topics.ts'
 import type { TimerClock } from './timer-clock.ts'
 import type { TimerLog } from './timer-log.ts'
@@ -151,9 +154,11 @@ export class TimerDispatcher {
     const { environment, timerClock, newestImage } = this.#options
     if (this.#log.hasEnded) return
     this.#retryBlocked()
-    const { topics } = newestImage()
+    const { topics, restores } = newestImage()
     const waiting = [...this.#log.index.tables]
-      .filter(([topicId]) => topics.has(topicId) && !this.#busy.has(topicId))
+      .filter(
+        ([topicId]) => topics.has(topicId) && !isBeingCreated(restores, topicId) && !this.#busy.has(topicId),
+      )
       .map(([topicId, { firstReadyMs }]) => ({ topicId, firstReadyMs }))
       .filter(({ firstReadyMs }) => firstReadyMs !== NEVER)
       .sort((a, b) => a.firstReadyMs - b.firstReadyMs)
@@ -321,14 +326,21 @@ export class TimerDispatcher {
 
   /**
    * Reads the timers, and returns those to publish. A schedule, which is a repeating timer, also gets a successor: the timer of its next
-   * run. Cancelled jobs and runs that are too late write to no target, so they are ended here, without a transaction.
+   * run. Cancelled jobs, runs that are too late and the schedules of deleted users write to no target, so they are ended here, without a
+   * transaction.
    */
   async #prepare(entries: readonly IndexedTimer[], nowMs: number): Promise<readonly DueTimer[]> {
-    const { environment, calculator } = this.#options
+    const { environment, calculator, newestImage } = this.#options
     const { timers, unreadable } = await this.#log.readTimers(entries)
     for (const { entry, error } of unreadable)
       this.#block(entry, `The timer cannot be read: ${error.message}`)
-    const { ready, tooLate, blocked } = await planSuccessors(timers, nowMs, calculator, environment.cpu)
+    const byUser = groupBy(timers, ({ timer }) =>
+      isOfDeletedUser(timer, newestImage(), environment.cpu) ? 'deleted' : 'live',
+    )
+    if (byUser.has('deleted'))
+      await endSchedulesOfDeletedUsers(this.#options, this.#log, byUser.get('deleted')!)
+    const live = byUser.get('live') ?? []
+    const { ready, tooLate, blocked } = await planSuccessors(live, nowMs, calculator, environment.cpu)
     for (const { timer, reason } of blocked) this.#block(timer.entry, reason)
     const skipped = tooLate.filter(({ entry }) => this.#log.mayPublish(entry))
     const isCancelled = ({ timer }: DueTimer): boolean => timer.job?.state === 'cancelled'

@@ -4,16 +4,20 @@
 // A timer's *target* is the topic to which it will be published. The index is in memory, and has one table of timers for each target. A
 // timer is *blocked* if it is due but could not be published, for example because its target did not take it.
 
-import { decodeSchedule, idOf } from '../../core/timers/stored-timer.ts'
+import { isOfDeletedUser } from '../../core/timers/schedule-owner.ts'
+import { decodeSchedule, idOf, storedDoneUntilMs } from '../../core/timers/stored-timer.ts'
 import { TimerIndex } from '../../core/timers/timer-index.ts'
 import { CANCELLED, type IndexedTimer, TimerSelection } from '../../core/timers/timer-table.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { DETAIL_MAX_CHARACTERS } from '../../formats/protocol/error-schema.ts'
 import type { countTimers, listTimers } from '../../formats/protocol/timers/timers.ts'
+import { forEachBatch } from '../../formats/record/batch-reader.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TIMER_LISTED_KEY_MAX_BYTES, TIMER_TARGETS_PER_PARTITION_MAX } from '../../model/limits.ts'
+import { isBeingCreated } from '../../model/object-storage/restore-state.ts'
 import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import type { Shard } from '../coordinator-runtime/coordinator-shards.ts'
 import type { Replay, ShardLoader } from '../coordinator-runtime/shard-loader.ts'
@@ -128,8 +132,9 @@ export class TimerShard implements Shard {
       })
     if (unreadable.length > 0) throw new VltavaError('STORAGE_ERROR', unreadable[0]!.error.message)
     const last = count < entries.length ? entries[count - 1]! : null
-    return {
-      timers: timers.map(({ entry, timer }) => ({
+    const listed = timers
+      .filter(({ timer }) => !isOfDeletedUser(timer, this.#options.newestImage(), cpu))
+      .map(({ entry, timer }) => ({
         topic: topics.get(entry.topicId)!.name,
         id: cpu.decodeUtf8(idOf(timer)),
         dueMs: timer.dueMs,
@@ -137,8 +142,13 @@ export class TimerShard implements Shard {
         key: timer.key?.subarray(0, TIMER_LISTED_KEY_MAX_BYTES) ?? null,
         valueBytes: timer.value?.length ?? null,
         schedule: timer.schedule && decodeSchedule(timer.schedule.definition, cpu),
-      })),
-      next: last && { dueMs: last.dueMs, offset: last.offset },
+      }))
+    const next = last && { dueMs: last.dueMs, offset: last.offset }
+    if (request.principal === undefined) return { timers: listed, next }
+    return {
+      timers: listed.filter(({ schedule }) => schedule?.principal === request.principal),
+      next,
+      endsWithUser: true,
     }
   }
 
@@ -150,6 +160,37 @@ export class TimerShard implements Shard {
   /** The shard must be loaded. */
   eraseTimers(request: KeyTimersRequest): Promise<KeyTimersResponse> {
     return endKeyTimers(this.#options, this.#loaded!.log, request)
+  }
+
+  /**
+   * Stores the timers of a topic that a restore is about to create. Once the topic exists, a late request could bring back a timer that was
+   * published or cancelled, so it is refused. The shard must be loaded.
+   */
+  restoreTimers(topicId: TopicId, payload: Uint8Array): Promise<void> {
+    const { topics, restores } = this.#options.newestImage()
+    if (topics.has(topicId) || !isBeingCreated(restores, topicId))
+      throw new VltavaError(
+        'UNKNOWN_TOPIC_ID',
+        `No restore is about to create a topic with the id ${topicId}.`,
+      )
+    const { log } = this.#loaded!
+    const shortageFor = this.writer.admission(log.index)
+    const batches: Uint8Array[] = []
+    // The log keeps the batches, but the payload's buffer is reused.
+    forEachBatch(payload, (at, sizeBytes) =>
+      batches.push(new Uint8Array(payload.subarray(at, at + sizeBytes))),
+    )
+    for (const batch of batches)
+      for (const cursor = new RecordCursor(batch); cursor.next(); ) {
+        const shortage = shortageFor(
+          topicId,
+          idOf({ storedKey: cursor.key()! }),
+          storedDoneUntilMs(cursor) !== null,
+        )
+        if (shortage !== null)
+          throw new VltavaError('POLICY_VIOLATION', `They cannot be stored: ${shortage}.`)
+      }
+    return log.commitCopies(batches)
   }
 
   /** Selects one more than the limit, to know whether another page follows. */

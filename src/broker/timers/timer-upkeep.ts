@@ -1,6 +1,6 @@
-// The background writes to one partition of the timer topic, one small step at a time. They drop the timers of deleted target topics, split
-// scattered batches (large ones whose timers are due at very different times), and write a daily record that keeps the clock trusted. None
-// of them changes a pending timer of an existing target.
+// The background writes to one partition of the timer topic, one small step at a time. They drop the timers of deleted target topics and
+// the schedules of deleted users, split scattered batches (large ones whose timers are due at very different times), and write a daily
+// record that keeps the clock trusted.
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { buildTombstones, packTimers } from '../../core/timers/stored-timer.ts'
@@ -8,7 +8,9 @@ import { TimerSelection } from '../../core/timers/timer-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'
+import { isBeingCreated } from '../../model/object-storage/restore-state.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import { ScheduleSweep } from './schedule-sweep.ts'
 import type { TimerClock } from './timer-clock.ts'
 import type { TimerCounts } from './timer-dispatcher.ts'
 import type { TimerLog } from './timer-log.ts'
@@ -29,6 +31,7 @@ export class TimerUpkeep {
   readonly #options: TimerUpkeepOptions
   readonly #log: TimerLog
   readonly #loop: TaskLoop
+  readonly #sweep: ScheduleSweep
   /** The deleted targets whose timers are being dropped. */
   readonly #reportedTargets = new Set<TopicId>()
   #isIdle = true
@@ -36,6 +39,7 @@ export class TimerUpkeep {
   constructor(options: TimerUpkeepOptions, log: TimerLog) {
     this.#options = options
     this.#log = log
+    this.#sweep = new ScheduleSweep(options, log)
     const warnings = new RateLimitedLog(options.environment)
     const onFailure = ({ message }: VltavaError): void => {
       if (!log.hasEnded)
@@ -49,7 +53,7 @@ export class TimerUpkeep {
     })
   }
 
-  /** Call after the load, when a target may have been deleted, and when a scattered batch was appended. */
+  /** Call after the load, when a target or a user may have been deleted, and when a scattered batch was appended. */
   wake(): void {
     if (this.#isIdle) this.#loop.wake()
   }
@@ -57,11 +61,13 @@ export class TimerUpkeep {
   /** @returns the pause before the next step. */
   async #step(): Promise<number> {
     const { index, role } = this.#log
-    const { topics } = this.#options.newestImage()
+    const { topics, restores } = this.#options.newestImage()
     // A target that the image lacks was deleted, and is not just too new: the image includes the election of this leader, and so the
-    // creation of every target in its log.
-    const deleted = [...index.tables].filter(([topicId]) => !topics.has(topicId))
-    let hasWorked = false
+    // creation of every target in its log. Only a restore writes timers before their target exists.
+    const deleted = [...index.tables].filter(
+      ([topicId]) => !topics.has(topicId) && !isBeingCreated(restores, topicId),
+    )
+    let hasWorked = await this.#sweep.step()
     for (const [topicId] of deleted) hasWorked = (await this.#dropTimers(topicId)) || hasWorked
     const [scattered] = index.scatteredBatches
     // Wait until the batch is below the last stable offset, because the timers of an open transaction are not in the index yet.
@@ -71,7 +77,7 @@ export class TimerUpkeep {
     }
     if (hasWorked) return 1
     await this.#keepClockTrusted()
-    const hasChanged = topics !== this.#options.newestImage().topics
+    const hasChanged = topics !== this.#options.newestImage().topics || this.#sweep.isDue
     if (index.scatteredBatches.length > 0) return COMMIT_POLL_MS
     return hasChanged || deleted.length > 0 ? RETRY_MS : IDLE_MS
   }

@@ -9,9 +9,16 @@
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { userStampOf } from '../../core/timers/schedule-owner.ts'
+import type { UserStamp } from '../../core/timers/stored-timer.ts'
 import type { TimerIndex } from '../../core/timers/timer-index.ts'
 import { type IntakeContext, type ScheduleUpsert, toStoredBatch } from '../../core/timers/timer-intake.ts'
-import { batchSizeOf, isTransactional, recordsCountOf } from '../../formats/record/batch-format.ts'
+import {
+  batchSizeOf,
+  isTransactional,
+  producerIdOf,
+  recordsCountOf,
+} from '../../formats/record/batch-format.ts'
 import { refusedRecordsOf } from '../../formats/record/record-rules.ts'
 import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -44,6 +51,10 @@ interface Needs {
   readonly upserts: ScheduleUpsert[]
 }
 
+interface TimerAppend extends ConverterAppend {
+  readonly userStamp: UserStamp | null
+}
+
 export interface TimerWriterOptions extends BrokerContext, ScheduleUpsertOptions {
   readonly memory: () => MemoryUse
 }
@@ -74,8 +85,12 @@ export class TimerWriter {
     this.#waits.wake()
   }
 
-  append(append: ConverterAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
-    const { environment, timerClock } = this.#options
+  append(produced: ConverterAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
+    const { environment, timerClock, image, newestImage } = this.#options
+    // Stamp the batch on arrival, because its user may be deleted while it waits.
+    const userStamp =
+      userStampOf(produced.principal, image()) ?? userStampOf(produced.principal, newestImage())
+    const append = { ...produced, userStamp }
     // `refresh` returns a promise while it is asking the controllers for the time. The batch need not wait if an earlier reading exists.
     const knowsTime = timerClock.refresh() === null || timerClock.hasReading
     const isReady = knowsTime && this.#queue === null && this.#log !== null
@@ -94,7 +109,7 @@ export class TimerWriter {
     return result
   }
 
-  async #appendLater(append: ConverterAppend, arrivedAtMs: number): Promise<LeaderAppendResult> {
+  async #appendLater(append: TimerAppend, arrivedAtMs: number): Promise<LeaderAppendResult> {
     const { environment, timerClock, registry } = this.#options
     await this.#waitUntil(() => this.#log !== null, arrivedAtMs + LOAD_WAIT_MAX_MS)
     const refreshed = timerClock.refresh()
@@ -118,7 +133,7 @@ export class TimerWriter {
    * transaction's marker, and keeps further runs of these schedules from starting meanwhile (JOB-08).
    */
   #appendSchedules(
-    append: ConverterAppend,
+    append: TimerAppend,
     upserts: readonly ScheduleUpsert[],
     arrivedAtMs: number,
   ): Promise<LeaderAppendResult> {
@@ -147,7 +162,7 @@ export class TimerWriter {
    * Validates, converts and appends the batch. It appends nothing, and returns `Needs` instead, in two cases: the batch has upserts and
    * `firstRuns` is not given, or a target topic is unknown and `mayWait` is set. Without `mayWait`, an unknown target is an error.
    */
-  #tryAppend(append: ConverterAppend, mayWait: boolean, firstRuns?: FirstRuns): LeaderAppendResult | Needs {
+  #tryAppend(append: TimerAppend, mayWait: boolean, firstRuns?: FirstRuns): LeaderAppendResult | Needs {
     const { batches, acks, isPipelined, transactionVersion } = append
     append.requireWritable()
     const log = this.#requireLog()
@@ -179,7 +194,7 @@ export class TimerWriter {
 
   #convert(
     { index, role }: TimerLog,
-    { batches, permissions, principal }: ConverterAppend,
+    { batches, permissions, principal, userStamp }: TimerAppend,
     decompressed: Uint8Array | undefined,
     { needs, firstRuns }: { readonly needs: Needs; readonly firstRuns: FirstRuns | undefined },
   ): Uint8Array {
@@ -195,9 +210,11 @@ export class TimerWriter {
       )
     // null if the controllers have never confirmed the time. A delay cannot begin then, because the local clock may be behind.
     const confirmedMs = timerClock.delayStartMs()
+    const producerId = isTransactional(batches, 0) ? producerIdOf(batches, 0) : null
     return toStoredBatch(batches, decompressed, {
       cpu: environment.cpu,
       principal: principal.slice(0, PRINCIPAL_MAX_CHARACTERS),
+      userStamp,
       nowMs: confirmedMs ?? Math.ceil(environment.clock.wallMs()),
       isTimeConfirmed: confirmedMs !== null,
       partition: role.partition,
@@ -210,6 +227,7 @@ export class TimerWriter {
         return topic === undefined ? null : toTargetTopic(topic)
       },
       shortageFor: this.admission(index),
+      kindsOf: (topicId, id) => index.kindsOf(topicId, id, producerId),
       firstRunOf(upsert) {
         const run = firstRuns?.get(upsert.recordIndex)
         if (run !== undefined) return run

@@ -12,9 +12,13 @@ export function timersFeature(
     addHandlers(router) {
       router.handle(prepareTimers, async () => ({ body: await timers.prepare() }))
       // A page cannot be filtered afterwards, because its cursor would reveal the due time of a hidden timer.
-      router.handle(listTimers, async ({ body }, permissions) => ({
-        body: await timers.list(body, (topic) => permissions.may('read', 'topic', topic)),
-      }))
+      router.handle(listTimers, async ({ body }, permissions) => {
+        // Whoever may delete a user sees all the schedules that would end with it.
+        const seesAll = body.principal !== undefined && permissions.may('alter', 'cluster')
+        return {
+          body: await timers.list(body, (topic) => seesAll || permissions.may('read', 'topic', topic)),
+        }
+      })
       router.handle(countTimers, async ({ body }) => ({ body: await timers.count(body) }))
     },
     onImage: () => timers.onMetadataImageApplied(),

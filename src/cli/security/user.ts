@@ -1,6 +1,7 @@
 // `vltava user create | update | list | delete`: manages the users that log in with a password (SCRAM).
 import type { Command } from 'commander'
 import { shellQuote } from '../../base/printable.ts'
+import { describeSchedule } from '../../model/timers/schedule.ts'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
@@ -42,7 +43,7 @@ export function addUserCommands(user: Command, terminal: Terminal, run: RunActio
     .addHelpText('after', examples('vltava user list'))
     .action((options: UserOptions) => run(() => list(options, terminal)))
   withConnectionOptions(user.command('delete').argument('<name>', 'the name of the user'))
-    .description('delete a user, which ends its connections and tokens')
+    .description('delete a user, which ends its connections, tokens and schedules')
     .option('--yes', 'confirm that the clients of this user are disconnected; required')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava user delete alice --yes'))
@@ -105,15 +106,32 @@ async function list(options: UserOptions, terminal: Terminal): Promise<number> {
 
 async function remove(name: string, options: UserOptions, terminal: Terminal): Promise<number> {
   if (options.yes !== true)
-    throw new UsageError(`deleting user ${JSON.stringify(name)} stops its clients; add --yes if you mean it`)
-  const aclCount = await withClient(options, terminal, async ({ admin }) => {
+    throw new UsageError(
+      `deleting user ${JSON.stringify(name)} stops its clients and schedules; add --yes if you mean it`,
+    )
+  const { aclCount, schedules, isComplete } = await withClient(options, terminal, async ({ admin }) => {
     // Count the user's ACLs before the deletion, because the caller may be deleting its own user.
     const { length } = await admin.acls.list({ principal: `User:${name}` })
-    await admin.users.delete(name)
-    return length
+    return { aclCount: length, ...(await admin.users.delete(name)) }
   })
-  if (options.json === true) terminal.stdout.write(jsonLine({ name, deleted: true }))
-  else printToStderr(terminal, `Deleted user ${name}.`)
+  if (options.json === true) {
+    const ended = schedules.map(({ topic, timerId, schedule }) => ({ topic, timerId, schedule }))
+    terminal.stdout.write(jsonLine({ name, deleted: true, schedules: ended, isComplete }))
+  } else if (schedules.length === 0) printToStderr(terminal, `Deleted user ${name}.`)
+  else {
+    printToStderr(terminal, `Deleted user ${name}, and ended its ${plural(schedules.length, 'schedule')}.`)
+    const rows = schedules.map(({ topic, timerId, schedule }) => [
+      topic,
+      timerId,
+      describeSchedule(schedule!),
+    ])
+    terminal.stdout.write(table('TOPIC ID SCHEDULE', rows))
+  }
+  if (!isComplete)
+    printToStderr(
+      terminal,
+      'Not all of its schedules could be listed. The brokers log "schedule-ended" for each one that they end.',
+    )
   if (aclCount > 0)
     printToStderr(
       terminal,

@@ -20,6 +20,7 @@ import {
 import { fetchAllPages, REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
 import { startCall } from './admin-call.ts'
 import { TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
+import { type DeletedUser, findUserSchedules } from './timers/user-schedules.ts'
 
 const PASSWORD_OPTION: Option<string> = {
   allowed: 'text that is not empty',
@@ -87,10 +88,11 @@ export class UserAdmin {
   }
 
   /**
-   * Deletes a user. Its ACLs and quotas remain, and apply to a later user of the same name.
+   * Deletes a user, which ends its schedules, and resolves to a list of them. Its ACLs and quotas remain, and apply to a later user of the
+   * same name.
    * @throws VltavaError RESOURCE_NOT_FOUND; POLICY_VIOLATION for the only principal that may change users and ACLs
    */
-  async delete(name: string, options: TimeoutOptions = {}): Promise<void> {
+  async delete(name: string, options: TimeoutOptions = {}): Promise<DeletedUser> {
     const method = 'users.delete'
     throwIfInvalidArgument(
       typeof name === 'string'
@@ -100,10 +102,12 @@ export class UserAdmin {
     )
     // Replacing a user's credentials by none deletes the user.
     const request = { name, mode: 'replace', credentials: [], removed: [] } as const
-    await startCall(this.#context, options, method).run(
-      (call) => call.send(alterUser, request, CONTROLLER),
-      'RESOURCE_NOT_FOUND',
-    )
+    return await startCall(this.#context, options, method).run(async (call) => {
+      // The search comes first: the schedules are gone afterwards, and the caller may be deleting its own user.
+      const deleted = await findUserSchedules(call, name)
+      await call.send(alterUser, request, CONTROLLER)
+      return deleted
+    }, 'RESOURCE_NOT_FOUND')
   }
 
   /** Lists all users, sorted by name. */

@@ -7,20 +7,22 @@ import { type Quota, quotaKey, toQuotaValueList, toQuotaValues } from '../../mod
 import type { ScramCredential, User } from '../../model/users.ts'
 import type { AccessImage } from './cluster-image.ts'
 import type { MetadataRecordOf } from './metadata-records.ts'
+import type { SnapshotRecord } from './snapshot-records.ts'
 
-type AccessRecord = MetadataRecordOf<'user-changed' | 'acl-added' | 'quota-changed'>
+type AccessRecord = Extract<SnapshotRecord, { readonly type: 'user-changed' | 'acl-added' | 'quota-changed' }>
 
 export class AccessDraft {
   readonly #users: [string, User | null][] = []
   readonly #acls: [string, Acl | null][] = []
   readonly #quotas: [string, Quota | null][] = []
 
+  /** The `createdAtOffset` of a user's record counts only if the user is new. */
   apply(record: AccessRecord | MetadataRecordOf<'acl-removed'>): void {
     switch (record.type) {
       case 'user-changed': {
-        const { name } = record
+        const { name, createdAtOffset } = record
         const credentials = record.credentials.map(copyCredential)
-        this.#users.push([name, credentials.length === 0 ? null : { name, credentials }])
+        this.#users.push([name, credentials.length === 0 ? null : { name, credentials, createdAtOffset }])
         return
       }
       case 'acl-added':
@@ -41,8 +43,14 @@ export class AccessDraft {
   }
 
   finish(base: AccessImage): AccessImage {
+    const latest = new Map<string, User | null>()
+    const users = this.#users.map(([name, user]): [string, User | null] => {
+      const before = latest.has(name) ? latest.get(name) : base.users.get(name)
+      latest.set(name, user && { ...user, createdAtOffset: (before ?? user).createdAtOffset })
+      return [name, latest.get(name)!]
+    })
     return {
-      users: copyMapWithChanges(base.users, this.#users),
+      users: copyMapWithChanges(base.users, users),
       acls: copyMapWithChanges(base.acls, this.#acls),
       quotas: copyMapWithChanges(base.quotas, this.#quotas),
     }

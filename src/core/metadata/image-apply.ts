@@ -122,6 +122,8 @@ function applyByType(draft: ImageDraft, record: MetadataRecord, metadataOffset: 
       applyPartitionRecord(draft, record)
       return
     case 'user-changed':
+      draft.access.apply({ ...record, createdAtOffset: metadataOffset })
+      return
     case 'acl-added':
     case 'acl-removed':
     case 'quota-changed':

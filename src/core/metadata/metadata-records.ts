@@ -130,7 +130,7 @@ export const voteChangeSchema = struct({
   formerDirectoryId: nullable(directoryIdSchema),
 })
 
-export const userRecordSchema = struct({
+const userRecordSchema = struct({
   /** The user name, without the `User:` prefix. */
   name: userNameSchema,
   /** At most one credential per SCRAM mechanism. */

@@ -42,6 +42,7 @@ import { lineageSchema } from '../../model/metadata-lineage.ts'
 import { remoteLogSchema } from '../../model/object-storage/remote-log.ts'
 import { rackSchema } from '../../model/rack.ts'
 import { topicReplicationSchema } from '../../model/topic-replication.ts'
+import { credentialsSchema, userNameSchema } from '../../model/users.ts'
 import type { BrokerImage, PartitionImage, VoterImage } from './cluster-image.ts'
 import {
   aclRecordSchema,
@@ -57,7 +58,6 @@ import {
   storeCheckRecordSchema,
   storeOwnershipRecordSchema,
   truncatedLogEndsSchema,
-  userRecordSchema,
   voteChangeSchema,
 } from './metadata-records.ts'
 
@@ -158,7 +158,14 @@ export const snapshotRecordSchema = union({
     brokerId: nullable(nodeIdSchema),
     configs: configsSchema,
   }),
-  'user-changed': userRecordSchema,
+  'user-changed': struct({
+    /** The user name, without the `User:` prefix. */
+    name: userNameSchema,
+    /** At most one credential per SCRAM mechanism. */
+    credentials: credentialsSchema,
+    /** The metadata offset of the user's creation. Releases up to 0.6.0 write none. */
+    createdAtOffset: optional(metadataOffsetSchema),
+  }),
   'acl-added': aclRecordSchema,
   'quota-changed': quotaRecordSchema,
   'group-configs': struct({ groupId: text(GROUP_NAME_MAX_CHARACTERS), configs: configsSchema }),

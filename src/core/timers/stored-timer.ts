@@ -13,7 +13,7 @@ import { readInt32, writeInt32 } from '../../formats/record/batch-format.ts'
 import type { ProducerHeaderFields } from '../../formats/record/batch-sequence.ts'
 import type { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import type { ClusterId, MetadataOffset, Offset, PartitionIndex } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, TIMER_BATCH_BYTES } from '../../model/limits.ts'
 import { JOB_TIMER_STATES } from '../../model/queues/jobs.ts'
 import type { TimerSchedule } from '../../model/timers/schedule.ts'
@@ -40,6 +40,8 @@ const DEFINITION_LENGTH_POSITION = 22
 const DEFINITION_POSITION = 26
 const FREE_BELOW_POSITION = 16
 const JOB_STATE_POSITION = 22
+/** In the JSON array that defines a schedule. */
+const USER_STAMP_INDEX = 6
 
 export interface StoredJob {
   /** `pending`, `cancelled`, or `publishing`, in which case the job's record may be in the target topic already. */
@@ -58,6 +60,9 @@ export interface StoredSchedule {
   readonly definition: Uint8Array
 }
 
+/** A point in a cluster's metadata at which the principal of a schedule was a user (schedule-owner.ts). */
+export type UserStamp = readonly [ClusterId, MetadataOffset]
+
 export interface Timer {
   /** The record's key in the timer topic: the target's topic id and the timer id. `key` is the key of the published record. */
   readonly storedKey: Uint8Array
@@ -71,11 +76,19 @@ export interface Timer {
   readonly job?: StoredJob | undefined
 }
 
-export function encodeSchedule(schedule: TimerSchedule, cpu: ChecksumsAndCodecs): Uint8Array {
+export function encodeSchedule(
+  schedule: TimerSchedule,
+  cpu: ChecksumsAndCodecs,
+  stamp: UserStamp | null = null,
+): Uint8Array {
   const { cron, timeZone, everyMs, skipIfLateMs, principal, skipIfUnfinished } = schedule
-  return cpu.encodeUtf8(
-    JSON.stringify([cron, timeZone, everyMs, skipIfLateMs, principal, ...(skipIfUnfinished ? [true] : [])]),
-  )
+  const appended = stamp === null ? (skipIfUnfinished ? [true] : []) : [skipIfUnfinished === true, stamp]
+  return cpu.encodeUtf8(JSON.stringify([cron, timeZone, everyMs, skipIfLateMs, principal, ...appended]))
+}
+
+/** null if the principal was no user, and in the schedules that releases up to 0.6.0 stored. */
+export function decodeUserStamp(definition: Uint8Array, cpu: ChecksumsAndCodecs): UserStamp | null {
+  return JSON.parse(cpu.decodeUtf8(definition))[USER_STAMP_INDEX] ?? null
 }
 
 export function decodeSchedule(definition: Uint8Array, cpu: ChecksumsAndCodecs): TimerSchedule {

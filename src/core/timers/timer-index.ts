@@ -41,6 +41,8 @@ import { CANCELLED, HELD, type IdHash, type IndexedTimer, NO_KEY, TimerTable } f
 const SCATTERED_BATCH_MIN_BYTES = 4 * TIMER_BATCH_BYTES
 const SCATTERED_SPREAD_MIN_MS = 1_000
 
+export type TimerKind = 'delayed' | 'schedule'
+
 type Seed = readonly [number, number]
 
 /** A record of the timer topic. */
@@ -110,6 +112,25 @@ export class TimerIndex {
 
   findSchedule(topicId: TopicId, id: Uint8Array): ScheduleProgress | null {
     return this.schedules.get(topicId)?.get(this.#hash({ bytes: id, position: 0, length: id.length })) ?? null
+  }
+
+  /**
+   * The kinds of timer that the id may have once the open transactions have ended.
+   * @param producerId the transaction that asks, if any. Its own record supersedes the earlier ones.
+   */
+  kindsOf(topicId: TopicId, id: Uint8Array, producerId: number | null): TimerKind[] {
+    if (!this.tables.has(topicId) && this.#uncommitted.size === 0) return []
+    const hash = { ...this.#hash({ bytes: id, position: 0, length: id.length }), topicId }
+    const open = (this.#uncommitted.get(hash.high) ?? []).filter((change) => isSameTimer(change, hash))
+    const own = open.findIndex((change) => change.producerId === producerId)
+    const kinds = open
+      .slice(Math.max(0, own))
+      .filter(({ dueMs }) => dueMs !== null)
+      .map(({ doneUntilMs }): TimerKind => (doneUntilMs === null ? 'delayed' : 'schedule'))
+    const stored = own < 0 && this.tables.get(topicId)?.get(hash)
+    if (stored && (stored.flags & CANCELLED) === 0)
+      kinds.push(this.schedules.get(topicId)?.timers.get(hash) ? 'schedule' : 'delayed')
+    return kinds
   }
 
   /** Whether a broker's transaction has ended the timer, and may still commit or abort. */
@@ -301,6 +322,6 @@ export class TimerIndex {
   }
 }
 
-function isSameTimer(a: Change, b: Change | IndexedTimer): boolean {
+function isSameTimer(a: Change, b: IdHash & { readonly topicId: TopicId }): boolean {
   return a.middle === b.middle && a.low === b.low && a.topicId === b.topicId
 }

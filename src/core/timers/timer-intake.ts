@@ -3,6 +3,7 @@
 //
 // The key of a client's record is the timer id; without a key, an id is generated. Control headers name the target topic, and give a due
 // time or a schedule. A null value cancels the timer with that id, unless a header asks to publish a tombstone.
+import { toByteString } from '../../base/byte-string.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import {
   BatchBuilder,
@@ -30,8 +31,9 @@ import { isInternalTopicName, topicNameValidationError } from '../../model/topic
 import { quoted, readDueTime } from './due-time.ts'
 import { readSchedule } from './schedule-headers.ts'
 import type { ScheduleProgress } from './schedule-runs.ts'
-import { encodeSchedule, storedKeyOf, type Timer, toStoredRecord } from './stored-timer.ts'
+import { encodeSchedule, storedKeyOf, type Timer, toStoredRecord, type UserStamp } from './stored-timer.ts'
 import { invalid, type Refusal, refusalBy, type TargetTopic } from './target-topic.ts'
+import type { TimerKind } from './timer-index.ts'
 
 const CONTROL_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS))
 /** A consumer may pass on the headers of a published record, but the new record gets its own. */
@@ -49,6 +51,8 @@ export interface ScheduleUpsert {
 export interface IntakeContext {
   /** The sender. */
   readonly principal: string
+  /** null if the sender is no user. */
+  readonly userStamp: UserStamp | null
   readonly cpu: ChecksumsAndCodecs
   /** The time from which delays count. */
   readonly nowMs: number
@@ -64,6 +68,8 @@ export interface IntakeContext {
   findTarget(name: string): TargetTopic | null
   /** Why there is no room for the timer; null if there is. */
   shortageFor(topicId: TopicId, id: Uint8Array, isSchedule: boolean): string | null
+  /** The kinds of timer that a record with this id may replace. */
+  kindsOf(topicId: TopicId, id: Uint8Array): readonly TimerKind[]
   firstRunOf(upsert: ScheduleUpsert): ScheduleProgress | Refusal
 }
 
@@ -117,6 +123,8 @@ class RecordConverter {
   readonly #context: IntakeContext
   readonly #scratch = new Uint8Array(SCRATCH_BYTES)
   readonly #targets = new Map<string, Target | Refusal>()
+  /** The stored keys of the batch's earlier records, each with the kind of its latest record; null for a cancellation. */
+  readonly #kinds = new Map<string, TimerKind | null>()
 
   constructor(context: IntakeContext) {
     this.#context = context
@@ -136,7 +144,7 @@ class RecordConverter {
     }
     const target = this.#target(text(TIMER_HEADERS.topic))
     if ('problem' in target) return target
-    const id = cursor.keyBytes < 0 ? this.#generateId(index) : this.#checkId(cursor.key()!)
+    const id = cursor.keyBytes < 0 ? this.#generateId(target, index) : this.#checkId(cursor.key()!)
     if ('problem' in id) return id
     const storedKey = storedKeyOf(target.encodedId, id)
     // Keep the timestamp between 0 and now. It decides when the timer topic must be compacted, so one in the future, or none (-1), would
@@ -149,6 +157,7 @@ class RecordConverter {
         `has ${TIMER_HEADERS.tombstone}=${quoted(tombstone)}. Only true is allowed, with a null value`,
       )
     if (value === null && tombstone === 'false') {
+      this.#kinds.set(toByteString(storedKey), null)
       if (cursor.keyBytes >= 0) return { key: storedKey, value, timestampMs }
       return invalid(
         `has a null value, which cancels a timer, but no key with its id. To publish a null value, set ${TIMER_HEADERS.tombstone}=true`,
@@ -160,6 +169,8 @@ class RecordConverter {
       return invalid(
         'is a schedule without a key. Give its id as the key, so that sending it again replaces it',
       )
+    const conflict = this.#takeId(target, id, storedKey, schedule === null ? 'delayed' : 'schedule')
+    if (conflict !== null) return conflict
     const key = headers.control.get(TIMER_HEADERS.key) ?? null
     const skipIfUnfinished = text(TIMER_HEADERS.unique) !== null
     const problem = skipIfUnfinished ? uniqueRunsProblem(text, { target, key, schedule }) : null
@@ -196,6 +207,20 @@ class RecordConverter {
     return toStoredRecord(timer, timestampMs, this.#scratch)
   }
 
+  /** Schedules and delayed records share the ids of their target, but a record replaces only a timer of its own kind. */
+  #takeId(target: Target, id: Uint8Array, storedKey: Uint8Array, kind: TimerKind): Refusal | null {
+    const key = toByteString(storedKey)
+    const kinds = this.#kinds.has(key) ? [this.#kinds.get(key)] : this.#context.kindsOf(target.topicId, id)
+    if (kinds.every((other) => (other ?? kind) === kind)) {
+      this.#kinds.set(key, kind)
+      return null
+    }
+    const [own, other] = kind === 'schedule' ? ['schedule', 'delayed record'] : ['delayed record', 'schedule']
+    return invalid(
+      `is a ${own}, but its id ${quoted(this.#context.cpu.decodeUtf8(id))} belongs to a ${other} of ${target.name}. Choose another id, or cancel the ${other} first`,
+    )
+  }
+
   #dueTime(text: (name: string) => string | null): Timing | Refusal {
     const dueMs = readDueTime(text(TIMER_HEADERS.deliverAt), text(TIMER_HEADERS.delay), this.#context.nowMs)
     if (typeof dueMs === 'string') return invalid(dueMs)
@@ -210,7 +235,7 @@ class RecordConverter {
   #firstRun(upsert: ScheduleUpsert): Timing | Refusal {
     const run = this.#context.firstRunOf(upsert)
     if ('problem' in run) return run
-    const definition = encodeSchedule(upsert.schedule, this.#context.cpu)
+    const definition = encodeSchedule(upsert.schedule, this.#context.cpu, this.#context.userStamp)
     return { dueMs: run.dueMs, schedule: { doneUntilMs: run.doneUntilMs, definition } }
   }
 
@@ -254,12 +279,16 @@ class RecordConverter {
     )
   }
 
-  /** An id that is unique by its offset and belongs in this partition, so that the timer can be cancelled like any other. */
-  #generateId(index: number): Uint8Array {
+  /**
+   * An id that is unique by its offset and belongs in this partition, so that the timer can be cancelled like any other. A timer that was
+   * restored from another cluster may have taken it.
+   */
+  #generateId({ topicId }: Target, index: number): Uint8Array {
     const { cpu, baseOffset, partition, partitionsCount } = this.#context
     for (let attempt = 0; ; attempt++) {
       const id = cpu.encodeUtf8(`vltava-${baseOffset + index}-${attempt}`)
-      if (partitionForKey(id, partitionsCount) === partition) return id
+      if (partitionForKey(id, partitionsCount) !== partition) continue
+      if (this.#context.kindsOf(topicId, id).length === 0) return id
     }
   }
 }

@@ -50,6 +50,9 @@ export const backupManifestSchema = struct({
   contents: fileNameSchema,
   /** Makes it a partial backup: the offsets that it lacks because they could not be read. */
   omissions: optional(affectedPartitionsSchema),
+  // Releases up to 0.6.0 stored manifests without this field.
+  /** Whether the cluster notes its later erasures in the store, so that a restore can repeat them. */
+  hasErasureJournal: optional(boolean()),
 })
 
 export type BackupManifest = Infer<typeof backupManifestSchema>

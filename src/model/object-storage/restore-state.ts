@@ -14,6 +14,7 @@ import {
 } from '../../base/schema.ts'
 import { VltavaError } from '../errors.ts'
 import { clusterIdSchema, topicIdSchema } from '../id-schemas.ts'
+import type { TopicId } from '../ids.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
 import { BACKUP_NAME_FORMAT, backupIdSchema } from './backup-state.ts'
 import { storeUrlSchema } from './remote-log.ts'
@@ -104,6 +105,13 @@ export type RestoreState = Infer<typeof restoreStateSchema>
 
 export function isRestoreRunning({ status }: Pick<RestoreState, 'status'>): boolean {
   return status === 'creating' || status === 'copying'
+}
+
+/** Whether the restore of a single topic has reserved this id, and has not created all partitions of the topic yet. */
+export function isBeingCreated(restores: ReadonlyMap<string, RestoreState>, topicId: TopicId): boolean {
+  for (const { status, topic } of restores.values())
+    if (status === 'creating' && topic?.topicId === topicId) return true
+  return false
 }
 
 /** Adds as many of the warnings as fit. */

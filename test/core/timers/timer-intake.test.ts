@@ -30,6 +30,8 @@ const CONTEXT: IntakeContext = {
     name.includes('missing') ? null : { ...TARGET, name, needsKeys: name === 'compacted' },
   shortageFor: () => null,
   principal: 'User:ada',
+  userStamp: null,
+  kindsOf: () => [],
   firstRunOf: () => ({ dueMs: NOW_MS + 7, doneUntilMs: NOW_MS - 7 }),
 }
 

@@ -409,6 +409,7 @@ describe('router', () => {
         'download-history': client,
         'change-in-place-history': peer,
         'restore-group-progress': peer,
+        'restore-timers': peer,
         'commit-remote-log': peer,
         'probe-object-store': peer,
         'bind-object-store': peer,

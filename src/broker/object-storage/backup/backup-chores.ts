@@ -23,6 +23,7 @@ import {
   MANIFEST_NAME,
 } from '../../../io/object-storage/backups/backup-catalog.ts'
 import { MANIFEST_FILE } from '../../../io/object-storage/backups/backup-format.ts'
+import { ErasureJournal } from '../../../io/object-storage/backups/erasure-journal.ts'
 import { isRefusal } from '../../../io/object-storage/store/store-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { describeAffected } from '../../../model/object-storage/backup-damage.ts'
@@ -150,6 +151,7 @@ export class BackupChores {
     if (this.#msUntilScheduled() === 0) chores.push(() => this.#beginScheduled())
     else this.#startFailure = null
     chores.push(() => this.#deleteUnusedFiles())
+    chores.push(() => this.#deleteUnusedErasures())
     for (const chore of chores) {
       if (!this.#isOnDuty) break
       await chore().catch((error: unknown) => this.#onFailure(error, task))
@@ -264,6 +266,18 @@ export class BackupChores {
         this.#warnings.warn('remote-cleanup-failed', { backupId, error })
       }
     }
+  }
+
+  /** Deletes the journaled erasures that concern no backup: none in the metadata, and none that only the store has. */
+  async #deleteUnusedErasures(): Promise<void> {
+    const { stores, environment, image, freshImage } = this.#context
+    const { clusterId, removedBackups } = image()
+    if (removedBackups.length === 0 || this.#deletionsWait) return
+    const catalog = await readyCatalog(this.#context)
+    await new ErasureJournal(stores.own!, clusterId!, environment.cpu).deleteUnused(async () => {
+      const published = [...(await catalog.files(clusterId!))].filter(([, names]) => isPublished(names))
+      return [...(await freshImage()).backups.keys(), ...published.map(([backupId]) => backupId)]
+    })
   }
 
   #onFailure(error: unknown, task: TaskRun): void {

@@ -127,5 +127,6 @@ export function manifestOf(
     partitionCount: partitions.length,
     sizeBytes: partitions.reduce((sum, { range }) => sum + range.sizeBytes, 0),
     ...(omitted.length > 0 && { omissions: summarizeAffected(omitted) }),
+    hasErasureJournal: true,
   }
 }

@@ -11,6 +11,7 @@ import {
   summarizeAffected,
 } from '../../../model/object-storage/backup-damage.ts'
 import { RESTORE_MESSAGE_MAX_CHARACTERS } from '../../../model/object-storage/restore-state.ts'
+import { TIMERS_TOPIC } from '../../../model/topic-name.ts'
 import { type PlanOptions, selectedTopics } from './restore-plan.ts'
 
 interface GapOptions extends PlanOptions {
@@ -31,6 +32,10 @@ export function gapWarnings(
 ): string[] {
   const { backupId, clusterId } = options
   const names = new Map(selectedTopics(contents, options).map(({ topicId, name }) => [topicId, name]))
+  // A topic that keeps its name gets its timers back.
+  const timersTopicId = contents.image.topicIds.get(TIMERS_TOPIC)
+  if (timersTopicId !== undefined && options.topic?.name === options.topic?.originalName)
+    names.set(timersTopicId, TIMERS_TOPIC)
   const omitted = contents.partitions.flatMap(({ topicId, partition, omitted: offsets }) => {
     const topic = names.get(topicId)
     return offsets === undefined || topic === undefined ? [] : [{ topicId, topic, partition, ...offsets }]

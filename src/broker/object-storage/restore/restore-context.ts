@@ -15,6 +15,7 @@ import type { InPlaceChange, RestoreChange } from '../../../model/object-storage
 import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../../groups/group-coordinator.ts'
+import type { TimerCoordinator } from '../../timers/timer-coordinator.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import type { LogUploader } from '../tiering/log-uploader.ts'
 import type { StoreProbe } from '../tiering/store-probe.ts'
@@ -28,6 +29,7 @@ export interface RestoreContext extends BrokerContext {
   readonly uploader: Pick<LogUploader, 'throttle'>
   readonly reader: RemoteLogReader
   readonly groups: Pick<GroupCoordinator, 'offsetsPartitionOf' | 'shareGroups'>
+  readonly timers: Pick<TimerCoordinator, 'prepare' | 'restoreTimers'>
   /** This broker's free space above the disk reserve; null if it is unknown. */
   readonly spareBytes: () => number | null
 }

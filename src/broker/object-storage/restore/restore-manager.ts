@@ -20,6 +20,7 @@ import {
   type RestoreReport,
   reportRestores,
   restoreGroupProgress,
+  restoreTimers,
   startRestore,
 } from '../../../formats/protocol/object-storage/restore-apis.ts'
 import {
@@ -87,6 +88,10 @@ export class RestoreManager {
     })
     router.handle(restoreGroupProgress, async ({ body }) => {
       await storeProgress(context, body)
+      return { body: {} }
+    })
+    router.handle(restoreTimers, async ({ body, payload }) => {
+      await context.timers.restoreTimers(body, payload)
       return { body: {} }
     })
   }

@@ -12,7 +12,7 @@ import {
   type RestoringPartition,
   restoringPartitions,
 } from '../../../core/metadata/object-storage/decide-restore.ts'
-import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
+import type { JournaledErasure } from '../../../io/object-storage/backups/backup-format.ts'
 import { copyRange } from '../../../io/object-storage/log/range-files.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { partitionKey } from '../../../model/ids.ts'
@@ -20,10 +20,13 @@ import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/object-storage/restore-
 import { isRestoreRunning, type RestoreState } from '../../../model/object-storage/restore-state.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
+import type { TopicRestore } from './backup-reads.ts'
+import { readErasures, withErasures } from './repeated-erasures.ts'
 import { catalogAt, commitRestoreChange, type RestoreContext, removePins } from './restore-context.ts'
 import { measureDisks, reservedBytes } from './restore-disks.ts'
 import { planRestore } from './restore-plan.ts'
 import { restoreTopicProgress } from './topic-progress.ts'
+import { restoreTopicTimers } from './topic-timers.ts'
 
 const CHECK_INTERVAL_MS = 250
 const BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 30_000 }
@@ -198,9 +201,11 @@ export class RestoreRunner {
     const catalog = catalogAt(this.#context, restore.url)
     const contents = await catalog.readContents(await catalog.readManifest(restore))
     const steps = planRestore(contents, restore)
+    const single = restore.topic && { ...restore, topic: restore.topic, contents }
+    const erasures = single ? await readErasures(this.#context, single) : []
     for (let index = restore.stepCount; index < steps.length && !this.#context.tasks.isStopped; index++) {
-      const step = steps[index]!
-      const progress = index === 0 ? await this.#restoreProgress(restore, contents) : undefined
+      const progress = single && index === 0 ? await this.#prepareTopic(single, erasures) : undefined
+      const step = single ? await withErasures(this.#context, single, steps[index]!, erasures) : steps[index]!
       const disks =
         step.type === 'topics' && restore.history === 'download-if-fits'
           ? {
@@ -220,16 +225,19 @@ export class RestoreRunner {
   }
 
   /**
-   * Brings back how far the groups had read a topic that is restored by itself. Resolves to undefined for a restore of the whole cluster,
-   * or without groups.
+   * Brings back the timers of a topic that is restored by itself, and how far its groups had read it. Resolves to undefined if there is
+   * nothing to report.
    */
-  async #restoreProgress(
-    { topic, groups, ...restore }: RestoreState,
-    contents: BackupContents,
+  async #prepareTopic(
+    restore: RestoreState & TopicRestore,
+    erasures: readonly JournaledErasure[],
   ): Promise<Awaited<ReturnType<typeof restoreTopicProgress>> | undefined> {
-    if (topic === null || groups === undefined) return undefined
+    const warnings = await restoreTopicTimers(this.#context, restore, erasures)
+    if (restore.groups === undefined)
+      return warnings.length === 0 ? undefined : { groups: { count: 0, names: [] }, warnings }
     try {
-      return await restoreTopicProgress(this.#context, { ...restore, topic, contents })
+      const progress = await restoreTopicProgress(this.#context, restore)
+      return { ...progress, warnings: [...progress.warnings, ...warnings] }
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
       throw new VltavaError(

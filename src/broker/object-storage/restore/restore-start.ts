@@ -39,6 +39,7 @@ import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts
 import type { Permissions } from '../../../security/acl/permissions.ts'
 import { requireFinalized } from '../../cluster/require-finalized.ts'
 import { gapWarnings } from './backup-gaps.ts'
+import { checkErasures } from './erasure-checks.ts'
 import {
   activeBrokerIds,
   catalogAt,
@@ -100,6 +101,7 @@ export async function beginRestore(
 
   const options: PlanOptions = { clusterId, backupId, topic, configs, hasStore }
   const steps = planRestore(contents, options)
+  if (topic !== null) await checkErasures(context, { url, clusterId, backupId, topic, contents })
   const download = request.download || !hasStore
   await checkRequiredSpace(context, steps, { download, hasStore })
   const progress = await planProgress(context, { ...request, clusterId, topic, contents }, permissions)
@@ -110,6 +112,7 @@ export async function beginRestore(
     await requireFinalized(context, contents.image.metadataVersion, 'Restoring the whole of this backup')
   const partitions = parts.flatMap((part) => part.partitions)
   const startedAtMs = environment.clock.wallMs()
+  const knowsErasures = clusterId === image.clusterId && manifest.hasErasureJournal === true
   const isNamed = request.backupId !== null
   await pinAndCommit(context, manifest, {
     type: 'begin',
@@ -131,7 +134,7 @@ export async function beginRestore(
       pin: request.pin ? newPinName(context, restoreId) : null,
       warnings: [
         ...gapWarnings(image, contents, { ...options, isNamed, omissions: manifest.omissions }),
-        ...warningsOf(image, contents, { ...options, inPlace }),
+        ...warningsOf(image, contents, { ...options, inPlace, knowsErasures }),
         ...progress.warnings,
       ],
       status: 'creating',
@@ -291,11 +294,12 @@ async function checkBrokers(
 function warningsOf(
   image: ClusterImage,
   contents: BackupContents,
-  options: PlanOptions & Pick<StartRequest, 'inPlace'>,
+  options: PlanOptions & Pick<StartRequest, 'inPlace'> & { readonly knowsErasures: boolean },
 ): string[] {
   const topics = selectedTopics(contents, options).filter(({ name }) => !isCoordinatorTopic(name))
+  const unchecked = options.knowsErasures ? [] : topics
   // Only a topic with a key index has erasures. The original, if it is still here, may have got its index after the backup.
-  const erasable = topics
+  const erasable = unchecked
     .filter(
       ({ topicId, configs }) =>
         hasKeyIndex(configs) || hasKeyIndex(image.topics.get(topicId)?.configs ?? configs),
@@ -312,7 +316,9 @@ function warningsOf(
     ],
     [
       'Dead letters and retries of keys that were erased after the backup began come back. Before you replay any, repeat those erasures in the source topic. That reaches only a topic with its original name. Otherwise delete this topic once you have taken what you need',
-      topics.flatMap(({ name }) => (options.topic !== null && isCopyOfErasable(name) ? options.topic : [])),
+      unchecked.flatMap(({ name }) =>
+        options.topic !== null && isCopyOfErasable(name) ? options.topic : [],
+      ),
     ],
     [
       'This cluster has no remote.storage.url, so these topics are downloaded in full and are no longer tiered',

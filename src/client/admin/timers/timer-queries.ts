@@ -13,7 +13,7 @@ import { freshestMetadata } from '../metadata-freshness.ts'
 import type { PendingTimer, TimerCount } from './timer-types.ts'
 
 /** Empty before the first delayed record. Throws if ACLs hide them, or the target topic. */
-async function timerPartitions(call: Call, target: string | null): Promise<readonly PartitionIndex[]> {
+export async function timerPartitions(call: Call, target: string | null): Promise<readonly PartitionIndex[]> {
   const { topics } = await freshestMetadata(call, target === null ? [TIMERS_TOPIC] : [target, TIMERS_TOPIC])
   for (const topic of topics) {
     const error = topic.error && fromWireError(topic.error)
@@ -22,7 +22,7 @@ async function timerPartitions(call: Call, target: string | null): Promise<reado
   return topics.find(({ name }) => name === TIMERS_TOPIC)?.partitions.map(({ partition }) => partition) ?? []
 }
 
-function askLeader<Request extends { readonly partition: PartitionIndex }, Response>(
+export function askLeader<Request extends { readonly partition: PartitionIndex }, Response>(
   call: Call,
   api: Api<Request, Response>,
   body: NoInfer<Request>,

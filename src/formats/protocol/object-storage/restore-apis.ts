@@ -16,7 +16,12 @@ import {
   struct,
   text,
 } from '../../../base/schema.ts'
-import { clusterIdSchema, metadataOffsetSchema, topicIdSchema } from '../../../model/id-schemas.ts'
+import {
+  clusterIdSchema,
+  metadataOffsetSchema,
+  partitionIndexSchema,
+  topicIdSchema,
+} from '../../../model/id-schemas.ts'
 import { MESSAGE_MAX_BYTES, TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
 import { backupIdSchema } from '../../../model/object-storage/backup-state.ts'
 import { storeUrlSchema } from '../../../model/object-storage/remote-log.ts'
@@ -337,6 +342,32 @@ export const restoreGroupProgress = defineApi({
   ],
 })
 
+export const restoreTimers = defineApi({
+  key: 199,
+  name: 'restore-timers',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Stores timers for a topic that a restore is about to create, in one partition of `__vltava_timers`. The payload has them as record batches in the stored form. The leader refuses them once the topic exists.',
+  request: struct({
+    partition: partitionIndexSchema,
+    /** The id that the topic will have. */
+    topicId: topicIdSchema,
+    /** The leader waits for this metadata, which has the restore. */
+    metadataOffset: metadataOffsetSchema,
+  }),
+  response: struct({}),
+  errors: [
+    ...COORDINATOR_ERRORS,
+    'UNKNOWN_TOPIC_ID',
+    'POLICY_VIOLATION',
+    'NOT_LEADER_OR_FOLLOWER',
+    'NOT_ENOUGH_REPLICAS',
+  ],
+})
+
 export const RESTORE_APIS = [
   startRestore,
   listRestores,
@@ -347,4 +378,5 @@ export const RESTORE_APIS = [
   downloadHistory,
   changeInPlaceHistory,
   restoreGroupProgress,
+  restoreTimers,
 ] as const

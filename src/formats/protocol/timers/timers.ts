@@ -88,6 +88,8 @@ export const listTimers = defineApi({
     limit: integer(1, TIMER_PAGE_MAX),
     /** Leaves out the timers that do not repeat. */
     schedulesOnly: optional(boolean()),
+    /** Only the schedules of this principal. With `alter` on the cluster, the caller gets those of all targets. */
+    principal: optional(text(PRINCIPAL_MAX_CHARACTERS)),
   }),
   response: struct({
     /** By due time, earliest first. A page can be short, or empty, although more follow. */
@@ -112,6 +114,8 @@ export const listTimers = defineApi({
     ),
     /** null after the last page. */
     next: nullable(cursorSchema),
+    /** Sent in reply to `principal`: this broker ends the schedules of a user that is deleted. */
+    endsWithUser: optional(boolean()),
   }),
   errors: [...SHARD_ERRORS, 'STORAGE_ERROR'],
 })

@@ -145,7 +145,7 @@ export class BackupCatalog {
 
   /** The ids of the restores that have pinned the backup. */
   pins(ref: BackupRef): Promise<string[]> {
-    return this.#namesBelow(pinsPrefix(ref))
+    return namesBelow(this.#store, pinsPrefix(ref))
   }
 
   /**
@@ -160,7 +160,7 @@ export class BackupCatalog {
   /** The names of the files of a cluster's backups, complete or not, by backup id. */
   async files(clusterId: ClusterId): Promise<Map<string, string[]>> {
     const namesByBackup = new Map<string, string[]>()
-    for (const path of await this.#namesBelow(`${clusterId}/backups/`)) {
+    for (const path of await namesBelow(this.#store, `${clusterId}/backups/`)) {
       const [backupId, name, ...deeper] = path.split('/')
       if (backupId && name && deeper.length === 0)
         namesByBackup.set(backupId, [...(namesByBackup.get(backupId) ?? []), name])
@@ -183,21 +183,22 @@ export class BackupCatalog {
   }
 
   async #clusterIds(): Promise<ClusterId[]> {
-    const directories = await this.#namesBelow('', true)
+    const directories = await namesBelow(this.#store, '', true)
     return directories.map((name) => name.slice(0, -1)).filter((name) => CLUSTER_ID_PATTERN.test(name))
   }
+}
 
-  async #namesBelow(prefix: string, shallow = false): Promise<string[]> {
-    const names = new Set<string>()
-    let token: string | null = null
-    do {
-      const page = await this.#store.list(prefix, { token, shallow })
-      for (const key of shallow ? page.directories : page.objects.map((object) => object.key))
-        names.add(key.slice(prefix.length))
-      token = page.nextToken
-    } while (token !== null)
-    return [...names].sort()
-  }
+/** The sorted keys below the prefix, without it; with `shallow`, the directories one level down. */
+export async function namesBelow(store: ObjectStore, prefix: string, shallow = false): Promise<string[]> {
+  const names = new Set<string>()
+  let token: string | null = null
+  do {
+    const page = await store.list(prefix, { token, shallow })
+    for (const key of shallow ? page.directories : page.objects.map((object) => object.key))
+      names.add(key.slice(prefix.length))
+    token = page.nextToken
+  } while (token !== null)
+  return [...names].sort()
 }
 
 /** Whether a directory with these files is offered to restores. */

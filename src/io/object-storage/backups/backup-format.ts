@@ -6,13 +6,16 @@
 // size of a cluster is not bounded by the limits of a single value.
 import { concatBytes, viewOf } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { type Infer, struct, text, union } from '../../../base/schema.ts'
+import { bytes as byteField, type Infer, struct, text, union } from '../../../base/schema.ts'
 import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
 import { imageOfRecords, recordsOfImage } from '../../../core/metadata/image-snapshot.ts'
 import { snapshotRecordSchema } from '../../../core/metadata/snapshot-records.ts'
 import { decodeWire, encodeWire } from '../../../formats/protocol/wire/codec.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
 import type { PartitionKey } from '../../../model/ids.ts'
+import { ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '../../../model/keys.ts'
+import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
 import {
   type BackupPartition,
   backupPartitionSchema,
@@ -27,11 +30,24 @@ const MAGIC = 0x564c424b
 const FORMAT_VERSION = 1
 const HEADER_BYTES = 8
 
+/** An erasure, and where its marker is. */
+const erasureSchema = struct({
+  topic: text(TOPIC_NAME_MAX_CHARACTERS),
+  topicId: topicIdSchema,
+  partition: partitionIndexSchema,
+  offset: offsetSchema,
+  key: byteField(0, LOOKUP_KEY_MAX_BYTES),
+  id: byteField(1, ID_MAX_BYTES),
+})
+
+export type JournaledErasure = Infer<typeof erasureSchema>
+
 const entrySchema = union({
   manifest: struct({ manifest: backupManifestSchema }),
   metadata: struct({ record: snapshotRecordSchema }),
   partition: struct({ partition: backupPartitionSchema }),
   prefix: struct({ key: text<PartitionKey>(100), prefix: stablePrefixSchema }),
+  erasure: struct({ erasure: erasureSchema }),
 })
 
 type Entry = Infer<typeof entrySchema>
@@ -75,6 +91,12 @@ export const CHECKPOINT_FILE: BackupFile<BackupCheckpoint> = {
   toEntries: (prefixes) => Array.from(prefixes, ([key, prefix]) => ({ type: 'prefix', key, prefix })),
   fromEntries: (entries) =>
     new Map(entries.flatMap((entry) => (entry.type === 'prefix' ? [[entry.key, entry.prefix]] : []))),
+}
+
+/** An object of the erasure journal, which lies outside the backups' directories. */
+export const ERASURES_FILE: BackupFile<readonly JournaledErasure[]> = {
+  toEntries: (erasures) => erasures.map((erasure) => ({ type: 'erasure', erasure })),
+  fromEntries: (entries) => entries.flatMap((entry) => (entry.type === 'erasure' ? [entry.erasure] : [])),
 }
 
 /** The ranges whose manifests and objects must stay while the backup does. */

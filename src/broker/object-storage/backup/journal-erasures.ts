@@ -1,0 +1,70 @@
+// Writes erasures to the erasure journal in the object store before they are acknowledged, so that no restore can undo them. A cluster
+// without backups writes nothing.
+import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
+import type { eraseKeys } from '../../../formats/protocol/keys/erasure-apis.ts'
+import { ErasureJournal } from '../../../io/object-storage/backups/erasure-journal.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { toPartitionError } from '../../common/partition-error.ts'
+import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { ObjectStores } from '../reads/object-stores.ts'
+
+type Response = ResponseOf<typeof eraseKeys>
+type Item = Response['partitions'][number]['items'][number]
+
+interface JournalContext extends Pick<BrokerContext, 'environment' | 'newestImage'> {
+  readonly stores: Pick<ObjectStores, 'own'>
+}
+
+/**
+ * Call it once the markers are committed. A backup whose cut lacks a marker is then in the metadata, because a leader applies the metadata
+ * of a cut before it takes part. If the journal cannot be written, the outcome is `unknown`, and the client's retry writes it.
+ */
+export async function journalErasures(
+  context: JournalContext,
+  request: RequestOf<typeof eraseKeys>,
+  response: Response,
+): Promise<Response> {
+  const { environment, stores, newestImage } = context
+  const { clusterId, backups, topics } = newestImage()
+  const backupIds = [...backups.values()]
+    .filter(({ status }) => status !== 'failed')
+    .map(({ backupId }) => backupId)
+  const newestBackupId = backupIds.sort().at(-1)
+  if (newestBackupId === undefined) return response
+  const partitions = response.partitions.map(async (result, p) => {
+    const { topicId, partition, items } = request.partitions[p]!
+    const markers = result.items.flatMap((item, i) =>
+      isCommitted(item) ? [{ topicId, partition, offset: item.baseOffset, ...items[i]! }] : [],
+    )
+    if (markers.length === 0) return result
+    try {
+      const topic = topics.get(topicId)?.name
+      if (topic === undefined) throw new VltavaError('UNKNOWN_TOPIC_ID', 'The topic was deleted meanwhile.')
+      if (stores.own === null)
+        throw new VltavaError(
+          'INVALID_CONFIG',
+          'This broker has no remote.storage.url. Set it, or remove the backups with `vltava backup delete --force`.',
+        )
+      const erasures = markers.map((marker) => ({ ...marker, topic }))
+      await new ErasureJournal(stores.own, clusterId!, environment.cpu).add(
+        newestBackupId,
+        erasures,
+        environment.random,
+      )
+      return result
+    } catch (cause) {
+      if (!(cause instanceof VltavaError)) throw cause
+      const detail = `The key is erased in the topic, but a restore would bring it back, because the erasure was not noted in the object store. Repeat the call once the store works. ${cause.message}`
+      const error = toPartitionError(new VltavaError('REQUEST_TIMED_OUT', detail, { cause }))
+      const items = result.items.map(
+        (item): Item => (isCommitted(item) ? { ...item, outcome: 'unknown', error } : item),
+      )
+      return { ...result, items }
+    }
+  })
+  return { ...response, partitions: await Promise.all(partitions) }
+}
+
+function isCommitted({ outcome }: Item): boolean {
+  return outcome === 'stored' || outcome === 'duplicate'
+}

@@ -1,0 +1,100 @@
+// The erasures that a cluster has carried out since its backups, which a restore must repeat. Their markers do not suffice, because they
+// go with their topic, or expire. So each erasure also leaves an object, named after the newest backup of that time:
+//
+//     <cluster id>/erasures/<backup id>/<checksum of the topic's name>/<random>
+//
+// It concerns that backup and the older ones, and is deleted with the last of them. Backups are ordered by their ids.
+import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import type { Random } from '../../../base/random.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { ClusterId, TopicName } from '../../../model/ids.ts'
+import { newBackupToken } from '../../../model/object-storage/backup-state.ts'
+import type { ObjectStore } from '../store/object-store.ts'
+import { namesBelow } from './backup-catalog.ts'
+import { decodeBackupFile, ERASURES_FILE, encodeBackupFile, type JournaledErasure } from './backup-format.ts'
+
+const CONCURRENT_REQUESTS = 16
+/** The memory for the erasures of one topic during its restore: about half a million short keys. */
+const ERASURES_MAX_BYTES = 256 * 1024 * 1024
+/** An erasure as an object, and as the batch of its marker, without the key. */
+const ERASURE_BYTES = 500
+
+export class ErasureJournal {
+  readonly #store: ObjectStore
+  readonly #prefix: string
+  readonly #cpu: ChecksumsAndCodecs
+
+  constructor(store: ObjectStore, clusterId: ClusterId, cpu: ChecksumsAndCodecs) {
+    this.#store = store
+    this.#prefix = `${clusterId}/erasures/`
+    this.#cpu = cpu
+  }
+
+  /** @param erasures at least one, and all of one topic */
+  add(newestBackupId: string, erasures: readonly JournaledErasure[], random: Random): Promise<void> {
+    const key = this.#directory(newestBackupId, erasures[0]!.topic) + newBackupToken(random)
+    return this.#store.put(key, encodeBackupFile(ERASURES_FILE, erasures, this.#cpu))
+  }
+
+  async hasAnySince(backupId: string): Promise<boolean> {
+    return (await this.#backupIds()).some((id) => id >= backupId)
+  }
+
+  /**
+   * The erasures in any topic of this name since the backup began. The backup may have the markers of the first ones.
+   * @throws VltavaError RESTORE_REFUSED if there are too many; the errors of the store
+   */
+  async since(backupId: string, topic: TopicName): Promise<JournaledErasure[]> {
+    const erasures: JournaledErasure[] = []
+    let sizeBytes = 0
+    for (const later of (await this.#backupIds()).filter((id) => id >= backupId))
+      await this.#forEachKey(this.#directory(later, topic), async (key) => {
+        const bytes = await this.#store.get(key)
+        for (const erasure of bytes === null
+          ? []
+          : decodeBackupFile(ERASURES_FILE, { key, bytes }, this.#cpu)) {
+          if (erasure.topic !== topic) continue
+          erasures.push(erasure)
+          sizeBytes += ERASURE_BYTES + 2 * erasure.key.length
+        }
+        if (sizeBytes > ERASURES_MAX_BYTES)
+          throw new VltavaError(
+            'RESTORE_REFUSED',
+            `Topic ${topic} has had more erasures since backup ${backupId} than a restore can repeat, which is about ${erasures.length}. Choose a later backup, or restore into another cluster and repeat the erasures there.`,
+          )
+      })
+    return erasures
+  }
+
+  /**
+   * Deletes the erasures that concern no backup.
+   * @param readBackupIds is called after the listing, so that its result has every backup that a listed erasure concerns
+   */
+  async deleteUnused(readBackupIds: () => Promise<readonly string[]>): Promise<void> {
+    const listed = await this.#backupIds()
+    if (listed.length === 0) return
+    const kept = await readBackupIds()
+    for (const backupId of listed)
+      if (kept.every((id) => id > backupId))
+        await this.#forEachKey(`${this.#prefix}${backupId}/`, (key) => this.#store.delete(key))
+  }
+
+  async #backupIds(): Promise<string[]> {
+    return (await namesBelow(this.#store, this.#prefix, true)).map((name) => name.slice(0, -1))
+  }
+
+  /** A topic's name may be no valid part of a key. */
+  #directory(backupId: string, topic: TopicName): string {
+    return `${this.#prefix}${backupId}/${(this.#cpu.crc32c(this.#cpu.encodeUtf8(topic)) >>> 0).toString(16)}/`
+  }
+
+  async #forEachKey(prefix: string, visit: (key: string) => Promise<void>): Promise<void> {
+    let token: string | null = null
+    do {
+      const page = await this.#store.list(prefix, { token })
+      await forEachConcurrently(page.objects, CONCURRENT_REQUESTS, ({ key }) => visit(key))
+      token = page.nextToken
+    } while (token !== null)
+  }
+}

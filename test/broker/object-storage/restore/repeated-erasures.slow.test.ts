@@ -1,0 +1,102 @@
+import { expect, it } from 'vitest'
+import { letter, sendAll } from '../../../client/dead-letters/letters.ts'
+import { error } from './restore-stage.ts'
+import { OLD, Site } from './site.ts'
+
+const INDEXED = { 'key.index': 'true' }
+const journal = (site: Site) => site.bucket(OLD).keys(`${site.image.clusterId}/erasures/`)
+
+async function withKeys(
+  keys: readonly string[],
+  { nodes = 1, configs = INDEXED as Record<string, string> } = {},
+) {
+  const site = await Site.start({ url: OLD, nodes })
+  await site.done(site.admin.createTopic({ name: 't', partitions: 2, configs }))
+  for (const key of keys) await site.done(site.topic('t').send(key, { key }))
+  const present = async (name: string) => {
+    const values = await site.done(Promise.all(keys.map((key) => site.topic(name).get(key))))
+    return values.flatMap((record) => record?.value ?? [])
+  }
+  return { site, present }
+}
+
+it('more erasures than one object holds, and a restore in place under a new name -> erased on all replicas, for good', async () => {
+  const keys = Array.from({ length: 40 }, (_, i) => `user-${i}`)
+  const { site, present } = await withKeys(keys, { nodes: 3 })
+  await site.backUp()
+  await site.done(Promise.all(keys.slice(1).map((key) => site.topic('t').erase(key))))
+  await site.restore({ topic: 't', as: 'copy', download: false })
+  expect(await present('copy')).toEqual(['user-0'])
+  await site.restartAll()
+  for (const node of site.virtual.cluster.nodes) node.currentIncarnation!.clock.jumpWall(86_400_000)
+  await site.virtual.pass(31_000)
+  expect(await site.done(site.topic('copy').erasureStatus('user-1'))).toMatchObject({ complete: true })
+  expect((await site.read('copy')).map(({ value }) => value)).toEqual(['user-0'])
+  expect(site.dataKeys('copy')).toEqual([])
+})
+
+it('erasures between two backups, and in an earlier restore -> each backup gets those that it lacks', async () => {
+  const { site, present } = await withKeys(['ada', 'bob', 'cy'])
+  const restore = async (backupId: string) => {
+    await site.done(site.admin.deleteTopic('t'))
+    await site.restore({ topic: 't', backupId })
+    return await present('t')
+  }
+  const first = await site.backUp()
+  await site.done(site.topic('t').erase('ada'))
+  await site.done(site.topic('t').send('ada again', { key: 'ada' }))
+  await site.virtual.pass(2_000)
+  const second = await site.backUp()
+  expect(await restore(second)).toEqual(['ada again', 'bob', 'cy'])
+  await site.done(site.topic('t').erase('bob'))
+  expect(await restore(first)).toEqual(['cy'])
+
+  expect(journal(site)).toHaveLength(2)
+  await site.done(site.admin.backups.delete(first))
+  await site.virtual.until(() => journal(site).length === 1)
+  expect(await restore(second)).toEqual(['ada again', 'cy'])
+  await site.done(site.admin.backups.delete(second))
+  await site.virtual.until(() => journal(site).length === 0)
+})
+
+it('the store is down -> only an erasure after a backup fails, and a restore is refused until it is repeated', async () => {
+  const { site, present } = await withKeys(['ada', 'bob', 'cy'])
+  const failJournal = () => {
+    site.bucket(OLD).intercept = ({ key }) => (key.includes('/erasures/') ? { outcome: 'down' } : undefined)
+  }
+  failJournal()
+  await site.done(site.topic('t').erase('ada'))
+  site.bucket(OLD).heal()
+  await site.backUp()
+  failJournal()
+  await expect(site.done(site.topic('t').erase('bob', { id: 'once' }))).rejects.toThrow(
+    'a restore would bring it back',
+  )
+  site.bucket(OLD).heal()
+  await expect(site.restore({ topic: 't', as: 'copy' })).rejects.toMatchObject(
+    error('RESTORE_REFUSED', 'no note of that erasure'),
+  )
+  await site.done(site.topic('t').erase('bob', { id: 'once' }))
+  await site.restore({ topic: 't', as: 'copy' })
+  expect(await present('copy')).toEqual(['cy'])
+})
+
+it.each(['dlq.t.billing', 'failed'])(
+  '%s has a dead letter whose key is erased after the backup -> refused',
+  async (name) => {
+    const { site } = await withKeys(['ada', 'bob'])
+    await site.done(site.admin.createTopic({ name, partitions: 1 }))
+    await site.done(
+      sendAll(site.client, [
+        letter('ada', { key: 'ada', deadLetterTopic: name, source: { topic: 't', offset: 0 } }),
+      ]),
+    )
+    await site.backUp()
+    await site.done(site.topic('t').erase('bob'))
+    await site.restore({ topic: name, as: 'first' })
+    await site.done(site.topic('t').erase('ada'))
+    await expect(site.restore({ topic: name, as: 'second' })).rejects.toMatchObject(
+      error('RESTORE_REFUSED', 'copies of records that were erased from t'),
+    )
+  },
+)
