@@ -99,6 +99,15 @@ describe('vltava user', () => {
     expect(await vltava('user list', as('eva', password))).toEqual(ends(EXIT.failed, 'password'))
   })
 
+  it('a user with a schedule is deleted -> the schedule is listed', async () => {
+    const { password } = await json<{ password: string }>('user create contractor')
+    await done('topic create payouts')
+    await done('acl add --allow-principal contractor --topic payouts --producer')
+    await done('timer schedule payouts hourly pay --every 1h', as('contractor', password))
+    expect(await done('user delete contractor --yes')).toMatch(/payouts +hourly +every 1h/)
+    await done('acl remove --principal contractor --yes')
+  })
+
   it('a user with SCRAM-SHA-512 alone -> logs in with --sasl-mechanism', async () => {
     const { password } = await json<{ password: string }>('user create long --mechanism scram-sha-512')
     expect(await vltava('topic list', as('long', password))).toEqual(ends(EXIT.failed, 'password'))

@@ -133,7 +133,7 @@ describe('passwords', () => {
     await expect(world.done(operator.admin.tokens.create({ scopes: READ }))).rejects.toThrow('Set login')
   })
 
-  it.each([
+  it.each<[string, () => Promise<unknown>]>([
     ['is deleted', () => operator.admin.users.delete('alice')],
     [
       'gets a new password',

@@ -29,14 +29,17 @@ interface Copy {
   readonly source: CopySource
 }
 
-/** @throws VltavaError RESTORE_REFUSED */
-export async function checkErasures(context: RestoreContext, restore: TopicRestore): Promise<void> {
+/**
+ * Resolves to whether the restore has erasures to repeat.
+ * @throws VltavaError RESTORE_REFUSED
+ */
+export async function checkErasures(context: RestoreContext, restore: TopicRestore): Promise<boolean> {
   const journal = journalOf(context, restore)
-  if (journal === null) return
+  if (journal === null) return false
   // The markers are read first, because an erasure reaches the journal after its marker.
   const markers = await findLaterMarkers(context, restore)
   const erasures = await readErasures(context, restore)
-  planErasures(restore, erasures)
+  const repeated = planErasures(restore, erasures)
   const { topicId, name } = backedUpTopic(restore).topic
   const journaled = new Set(erasures.map((each) => `${each.topicId}/${each.partition}/${each.offset}`))
   if (markers.some(({ partition, offset }) => !journaled.has(`${topicId}/${partition}/${offset}`)))
@@ -45,6 +48,7 @@ export async function checkErasures(context: RestoreContext, restore: TopicResto
       `A key of ${name} was erased after backup ${restore.backupId}, and the object store has no note of that erasure, so a restore cannot repeat it. ${REMEDY}`,
     )
   if (await journal.hasAnySince(restore.backupId)) await checkCopies(context, restore)
+  return repeated.size > 0
 }
 
 /**

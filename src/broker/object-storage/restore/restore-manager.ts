@@ -79,7 +79,7 @@ export class RestoreManager {
     router.handle(cancelRestore, async ({ body }) => ({ body: await this.#cancel(body.restoreId) }))
     router.handle(checkRestoreSource, async ({ body }) => {
       await catalogAt(context, body.url).readManifest(body)
-      return { body: { hasStore: context.stores.own !== null } }
+      return { body: { hasStore: context.stores.own !== null, restoresTopicState: true } }
     })
     router.handle(reportRestores, () => ({ body: this.#report() }))
     router.handle(downloadHistory, async ({ body }) => {

@@ -25,6 +25,7 @@ import {
 import type { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import type { NodeId } from '../../../model/ids.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
 import type { BackupManifest } from '../../../model/object-storage/backup-state.ts'
 import type { RestoreChange, RestoredTopicPart } from '../../../model/object-storage/restore-change.ts'
@@ -35,10 +36,11 @@ import {
   type RestoreState,
 } from '../../../model/object-storage/restore-state.ts'
 import { mayBeFailureTopicOf } from '../../../model/queues/dead-letter-format.ts'
-import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
+import { checkTopicName, isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
 import type { Permissions } from '../../../security/acl/permissions.ts'
 import { requireFinalized } from '../../cluster/require-finalized.ts'
 import { gapWarnings } from './backup-gaps.ts'
+import type { TopicRestore } from './backup-reads.ts'
 import { checkErasures } from './erasure-checks.ts'
 import {
   activeBrokerIds,
@@ -96,12 +98,13 @@ export async function beginRestore(
   const { clusterId, backupId, cutAtMs } = manifest
   const topic = request.topic && { ...request.topic, topicId: newTopicId(image, environment.random) }
   if (topic === null) checkClusterRestore(image, contents, permissions)
-  const hasStore = await checkBrokers(context, image, { url, clusterId, backupId })
+  const { hasStore, outdatedBrokerId } = await checkBrokers(context, image, { url, clusterId, backupId })
   if (hasStore) await context.probe.requireReady()
 
   const options: PlanOptions = { clusterId, backupId, topic, configs, hasStore }
   const steps = planRestore(contents, options)
-  if (topic !== null) await checkErasures(context, { url, clusterId, backupId, topic, contents })
+  if (topic !== null)
+    await checkTopicRestore(context, { url, clusterId, backupId, topic, contents }, outdatedBrokerId)
   const download = request.download || !hasStore
   await checkRequiredSpace(context, steps, { download, hasStore })
   const progress = await planProgress(context, { ...request, clusterId, topic, contents }, permissions)
@@ -266,17 +269,34 @@ function checkClusterRestore(
     )
 }
 
-/** Any broker may lead a restored partition, so each must see the backup. Resolves to whether any has a store of its own. */
+/** Any broker may come to run the restore, so each must be able to repeat its erasures and to bring back its timers. */
+async function checkTopicRestore(
+  context: RestoreContext,
+  restore: TopicRestore,
+  outdatedBrokerId: NodeId | undefined,
+): Promise<void> {
+  const { topic, contents } = restore
+  const hasErasures = await checkErasures(context, restore)
+  const mayHaveTimers = topic.name === topic.originalName && contents.image.topicIds.has(TIMERS_TOPIC)
+  if (outdatedBrokerId === undefined || !(hasErasures || mayHaveTimers)) return
+  throw new VltavaError(
+    'RESTORE_REFUSED',
+    `Broker ${outdatedBrokerId} runs a release whose restores ${hasErasures ? 'bring erased keys back' : "lose a topic's timers"}. Upgrade it first.`,
+  )
+}
+
+/** Any broker may lead a restored partition, so each must see the backup. `hasStore` says whether any has a store of its own. */
 async function checkBrokers(
   context: RestoreContext,
   image: ClusterImage,
   source: RequestOf<typeof checkRestoreSource>,
-): Promise<boolean> {
-  const haveStores = await Promise.all(
-    activeBrokerIds(image).map(async (brokerId) => {
+): Promise<{ readonly hasStore: boolean; readonly outdatedBrokerId: NodeId | undefined }> {
+  const brokerIds = activeBrokerIds(image)
+  const responses = await Promise.all(
+    brokerIds.map(async (brokerId) => {
       try {
         const timeout = { timeoutMs: SOURCE_CHECK_TIMEOUT_MS }
-        return (await context.peers.toBroker(brokerId, checkRestoreSource, source, timeout)).body.hasStore
+        return (await context.peers.toBroker(brokerId, checkRestoreSource, source, timeout)).body
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
         const problem = `Broker ${brokerId} cannot read the backup: ${error.message}`
@@ -288,7 +308,10 @@ async function checkBrokers(
       }
     }),
   )
-  return context.stores.own !== null || haveStores.includes(true)
+  return {
+    hasStore: context.stores.own !== null || responses.some(({ hasStore }) => hasStore),
+    outdatedBrokerId: brokerIds.find((_, i) => responses[i]!.restoresTopicState !== true),
+  }
 }
 
 function warningsOf(

@@ -222,6 +222,8 @@ export const checkRestoreSource = defineApi({
   response: struct({
     /** Whether the broker has a `remote.storage.url`. */
     hasStore: boolean(),
+    /** Whether the broker repeats erasures and brings back timers when it restores a single topic. */
+    restoresTopicState: optional(boolean()),
   }),
   errors: [...SOURCE_ERRORS],
 })

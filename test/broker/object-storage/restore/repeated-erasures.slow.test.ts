@@ -27,12 +27,12 @@ it('more erasures than one object holds, and a restore in place under a new name
   await site.done(Promise.all(keys.slice(1).map((key) => site.topic('t').erase(key))))
   await site.restore({ topic: 't', as: 'copy', download: false })
   expect(await present('copy')).toEqual(['user-0'])
+  await site.virtual.until(() => site.dataKeys('copy').length === 0)
   await site.restartAll()
   for (const node of site.virtual.cluster.nodes) node.currentIncarnation!.clock.jumpWall(86_400_000)
   await site.virtual.pass(31_000)
   expect(await site.done(site.topic('copy').erasureStatus('user-1'))).toMatchObject({ complete: true })
   expect((await site.read('copy')).map(({ value }) => value)).toEqual(['user-0'])
-  expect(site.dataKeys('copy')).toEqual([])
 })
 
 it('erasures between two backups, and in an earlier restore -> each backup gets those that it lacks', async () => {

@@ -41,13 +41,13 @@ it('a topic is restored under its name -> each timer of the backup is published 
   await site.backUp()
   await site.restore({ topic: 't', as: 'copy' })
   await site.virtual.pass(25_000)
-  await site.done(site.admin.deleteTopic('t'))
+  await site.done(site.virtual.cluster.client().client.admin.deleteTopic('t'))
 
   await site.restore({ topic: 't' })
   await site.restartAll()
   await site.virtual.pass(40_000)
-  expect((await site.read('t')).map(({ value }) => value).sort()).toEqual(['before', 'job', 'soon'])
   expect([await idsOf(site, 't'), await idsOf(site, 'copy')]).toEqual([['late', 'rare'], []])
+  expect((await site.read('t')).map(({ value }) => value).sort()).toEqual(['before', 'job', 'soon'])
   expect((await site.read('copy')).map(({ value }) => value)).toEqual(['before'])
 })
 
