@@ -214,7 +214,7 @@ describe('pending timers', () => {
     expect(await stage.trySend([{ id: 'new', delay: '1h' }])).toMatch(
       /^POLICY_VIOLATION: .*memory budget of 20000 bytes/,
     )
-    expect(await stage.trySend([{ id: 't0', every: '1h' }])).toMatch(/^POLICY_VIOLATION/)
+    expect(await stage.trySend([{ id: 'new', every: '1h' }])).toMatch(/^POLICY_VIOLATION/)
     await stage.send({ id: 't0', delay: '2h' }, ...Array.from({ length: 500 }, (_, i) => cancel(`t${i + 1}`)))
     await stage.send({ id: 'new', delay: '1h' })
   })

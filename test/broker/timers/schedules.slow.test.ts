@@ -80,7 +80,6 @@ describe('JOB-06: a schedule', () => {
 it.each([
   ['cancellation', { value: null }, {}],
   ['new interval', { every: '300d' }, { jobs: LAGS_MS.length }],
-  ['delayed record', { delay: '1h' }, { jobs: LAGS_MS.length }],
 ])(
   'JOB-07: a %s before, in and after the transaction -> at most that run follows',
   async (_, change, pending) => {

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
 import { TIMERS_TOPIC } from '../../../../src/model/topic-name.ts'
 import { UNRESTRICTED } from '../../../../src/security/acl/permissions.ts'
 import { timerBatch } from '../../../core/timers/timer-batches.ts'
@@ -23,7 +24,8 @@ async function scheduleAs(site: Site, name: string): Promise<void> {
 
 it('a topic is restored under its name -> each timer of the backup is published once; under another name -> none', async () => {
   const site = await Site.start({ url: OLD, nodes: 3 })
-  const topic = site.topic('t')
+  const sender = site.virtual.cluster.client().client
+  const topic = sender.topic('t', { value: text() })
   await site.done(topic.create({ keyIndex: true, queue: true }))
   await site.done(site.topic('other').create())
   await site.done(site.topic('other').send('other', { delay: '1d', timerId: 'soon' }))
@@ -41,7 +43,7 @@ it('a topic is restored under its name -> each timer of the backup is published 
   await site.backUp()
   await site.restore({ topic: 't', as: 'copy' })
   await site.virtual.pass(25_000)
-  await site.done(site.virtual.cluster.client().client.admin.deleteTopic('t'))
+  await site.done(sender.admin.deleteTopic('t'))
 
   await site.restore({ topic: 't' })
   await site.restartAll()
