@@ -4,9 +4,9 @@
 // The schedule stores a *user stamp*: a point in the metadata at which its principal was a user. If that user is gone later, or was created
 // after that point, the writer has been deleted. A principal from a certificate or a JWT has no user, and its schedules have no stamp.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import type { ClusterId, MetadataOffset } from '../../model/ids.ts'
 import { userNameOf } from '../../model/login.ts'
 import type { User } from '../../model/users.ts'
-import type { ClusterImage } from '../metadata/cluster-image.ts'
 import {
   decodeSchedule,
   decodeUserStamp,
@@ -15,7 +15,12 @@ import {
   type UserStamp,
 } from './stored-timer.ts'
 
-export type UsersImage = Pick<ClusterImage, 'clusterId' | 'metadataOffset' | 'users'>
+/** The part of a metadata image that tells who is a user. */
+export interface UsersImage {
+  readonly clusterId: ClusterId | null
+  readonly metadataOffset: MetadataOffset
+  readonly users: ReadonlyMap<string, User>
+}
 
 /** null if the principal is no user in this image. */
 export function userStampOf(principal: string, image: UsersImage): UserStamp | null {

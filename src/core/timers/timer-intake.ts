@@ -156,13 +156,7 @@ class RecordConverter {
       return invalid(
         `has ${TIMER_HEADERS.tombstone}=${quoted(tombstone)}. Only true is allowed, with a null value`,
       )
-    if (value === null && tombstone === 'false') {
-      this.#kinds.set(toByteString(storedKey), null)
-      if (cursor.keyBytes >= 0) return { key: storedKey, value, timestampMs }
-      return invalid(
-        `has a null value, which cancels a timer, but no key with its id. To publish a null value, set ${TIMER_HEADERS.tombstone}=true`,
-      )
-    }
+    if (value === null && tombstone === 'false') return this.#cancellation(cursor, storedKey, timestampMs)
     const schedule = readSchedule(text, principal)
     if (typeof schedule === 'string') return invalid(schedule)
     if (schedule !== null && cursor.keyBytes < 0)
@@ -205,6 +199,15 @@ class RecordConverter {
     const shortage = this.#context.shortageFor(target.topicId, id, schedule !== null)
     if (shortage !== null) return { code: 'POLICY_VIOLATION', problem: `cannot be stored: ${shortage}` }
     return toStoredRecord(timer, timestampMs, this.#scratch)
+  }
+
+  #cancellation(cursor: RecordCursor, storedKey: Uint8Array, timestampMs: number): RecordInput | Refusal {
+    if (cursor.keyBytes < 0)
+      return invalid(
+        `has a null value, which cancels a timer, but no key with its id. To publish a null value, set ${TIMER_HEADERS.tombstone}=true`,
+      )
+    this.#kinds.set(toByteString(storedKey), null)
+    return { key: storedKey, value: null, timestampMs }
   }
 
   /** Schedules and delayed records share the ids of their target, but a record replaces only a timer of its own kind. */

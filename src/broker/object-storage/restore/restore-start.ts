@@ -119,10 +119,7 @@ export async function beginRestore(
   const isNamed = request.backupId !== null
   await pinAndCommit(context, manifest, {
     type: 'begin',
-    replicaCount: parts.reduce(
-      (most, part) => Math.max(most, part.replicationFactor + part.observerCount),
-      0,
-    ),
+    replicaCount: mostReplicas(parts),
     lastProducerIdBlock: lastProducerIdBlock(contents, environment.random),
     hasAcls: topic === null && contents.image.acls.size > 0,
     restore: {
@@ -148,6 +145,10 @@ export async function beginRestore(
     },
   })
   return restoreId
+}
+
+function mostReplicas(parts: readonly RestoredTopicPart[]): number {
+  return parts.reduce((most, part) => Math.max(most, part.replicationFactor + part.observerCount), 0)
 }
 
 /** The last block that the restored cluster treats as used. The backup's own last block is at most its base plus its metadata offset. */
