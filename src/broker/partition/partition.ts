@@ -157,8 +157,17 @@ export class Partition implements TopicPartition, Tickable {
   readableReplica(fromReplica: boolean): ReadableReplica | null {
     if (this.isCutOff) return null
     if (!fromReplica || this.#role?.kind !== 'follower') return this.leader
+    if (this.#mayLackRestoredMarkers(this.#role)) return null
     this.#role.replica.onConsumerRead()
     return this.#role.replica
+  }
+
+  /** A restore repeats erasures by markers after the backup's records, so a follower serves none of those until it has them all. */
+  #mayLackRestoredMarkers({ stateMachine }: FollowerRole): boolean {
+    const { source, range, restoredEpoch } = this.#remote?.remoteLog ?? {}
+    if (restoredEpoch === undefined || this.keyIndex === null) return false
+    const endOffset = source ? range!.endOffset : stateMachine.leaderHighWatermark
+    return this.log.epochs.latestEpoch < restoredEpoch && this.log.logEndOffset < endOffset
   }
 
   /**

@@ -92,27 +92,30 @@ it('an indexed topic, restored where the default retention is short -> it gets n
   expect(Number(topicNamed(site.image, 'copy').configs.get('retention.ms'))).toBe(-1)
 })
 
-it('topics in which a key may have been erased after the backup -> the restore warns of those, with the remedy', async () => {
-  const site = await Site.start({ url: OLD })
-  await site.fill('indexed', { 'key.index': 'true' }, 1)
-  for (const name of ['plain', 'later', 'dlq.indexed.g', 'dlq.plain.g'])
-    await site.done(site.topic(name).create({ partitions: 1 }))
-  await site.backUp()
-  await site.done(site.topic('indexed').erase('ada'))
-  await site.done(site.admin.alterConfigs({ topic: 'later', set: { 'key.index': 'true' } }))
-  const warningsOf = async (topic: string) => (await site.restore({ topic, as: `${topic}-copy` })).warnings
-  for (const topic of ['indexed', 'later'])
-    expect(await warningsOf(topic)).toEqual([
-      expect.stringMatching(new RegExp(`erased after the backup.*vltava erase.*: ${topic}-copy\\.$`)),
-    ])
-  expect(await warningsOf('dlq.indexed.g')).toEqual([
-    expect.stringMatching(
-      /^Dead letters.*erased after the backup.*delete this topic.*: dlq\.indexed\.g-copy\.$/,
-    ),
+it('topics in which a key may have been erased after the backup -> only another cluster warns of those, with the remedy', async () => {
+  const old = await Site.start({ url: OLD })
+  await old.fill('indexed', { 'key.index': 'true' }, 1)
+  for (const name of ['plain', 'dlq.indexed.g', 'dlq.plain.g'])
+    await old.done(old.topic(name).create({ partitions: 1 }))
+  await old.backUp()
+  expect((await old.restore({ topic: 'indexed', as: 'copy' })).warnings).toEqual([])
+  const site = await Site.start({ url: null, after: old })
+  const warningsOf = async (topic: string) => (await site.restore({ from: OLD, topic })).warnings
+  expect(await warningsOf('indexed')).toEqual([
+    expect.stringMatching(/erased after the backup.*vltava erase.*: indexed\.$/),
   ])
-  await site.done(site.admin.deleteTopic('dlq.indexed.g'))
-  expect((await site.restore({ topic: 'dlq.indexed.g' })).warnings).toEqual([
-    expect.stringMatching(/^Dead letters/),
+  expect(await warningsOf('dlq.indexed.g')).toEqual([
+    expect.stringMatching(/^Dead letters.*erased after the backup.*delete this topic.*: dlq\.indexed\.g\.$/),
   ])
   for (const topic of ['plain', 'dlq.plain.g']) expect(await warningsOf(topic)).toEqual([])
+})
+
+it('a topic gets its key index and an erasure after the backup -> its restore is refused', async () => {
+  const site = await Site.start({ url: OLD })
+  await site.fill('t')
+  await site.backUp()
+  await site.done(site.admin.alterConfigs({ topic: 't', set: { 'key.index': 'true' } }))
+  await site.virtual.pass(5_000)
+  await site.done(site.topic('t').erase('ada'))
+  await expect(site.restore({ topic: 't', as: 'copy' })).rejects.toThrow('the topic has no key index')
 })
