@@ -1,7 +1,6 @@
 // Reads the letters in a replica's own segments, including those of aborted and open transactions, so that erased ones can be removed. A
 // letter is a dead letter or its replay: a copy of another record, with headers that name that source. The result and the progress of a job
 // name the job in the same way, and count as letters too.
-
 import type { RecordCopy } from '../../formats/protocol/keys/erasure-queries.ts'
 import { isControl, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { forEachBatch } from '../../formats/record/batch-reader.ts'
@@ -11,8 +10,8 @@ import type { PartitionLog } from '../../io/storage/partition-log/partition-log.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
-import { type CopySource, parseCopySources } from '../../model/queues/dead-letter-format.ts'
-import { parseResultSource } from '../../model/queues/result-source.ts'
+import type { CopySource } from '../../model/queues/dead-letter-format.ts'
+import { parseCopies } from '../../model/queues/result-source.ts'
 import { hasWorkerTopicPrefix, isInternalTopicName } from '../../model/topic-name.ts'
 
 /** Read or decompressed in one step: a few milliseconds of work. */
@@ -100,10 +99,7 @@ export function sourcesOfLetter(log: PartitionLog, topic: LetterTopic, record: R
     key: record.key(),
     headers: record.headers(log.files.segments.context.cpu),
   }
-  const letters = parseCopySources(stored, !topic.hasKeyIndex).map((source) => ({ key: stored.key, source }))
-  // Workers store results only in a topic with a key index.
-  const job = topic.hasKeyIndex ? parseResultSource(stored) : null
-  return job === null ? letters : [...letters, job]
+  return parseCopies(stored, topic.hasKeyIndex)
 }
 
 /**

@@ -1,7 +1,7 @@
 // Links a stored result or progress record to its job, so that erasing the job's key erases the record too (ADR 117).
 import { fromByteString, toByteString } from '../../base/byte-string.ts'
 import { ID_HEADER, JOB_HEADER, JOB_ID_HEADER, LOOKUP_KEY_MAX_BYTES } from '../keys.ts'
-import type { CopySource } from './dead-letter-format.ts'
+import { type CopySource, parseCopySources } from './dead-letter-format.ts'
 
 /**
  * The key of the job as JSON: a string with one character for each byte, or null if no erasure can reach the job. With it, an erasure finds
@@ -55,6 +55,17 @@ export function parseResultSource({ key, headers }: StoredRecord): ResultSource 
     }
   const text = parseJsonString(jobKey)
   return text === null ? null : { key: fromByteString(text), source }
+}
+
+/** The records whose erasure also erases this one, which may be a dead letter, its replay, or the result or progress of a job. */
+export function parseCopies(
+  record: StoredRecord & { readonly topic: string },
+  hasKeyIndex: boolean,
+): ResultSource[] {
+  const letters = parseCopySources(record, !hasKeyIndex).map((source) => ({ key: record.key, source }))
+  // Workers store results only in a topic with a key index.
+  const job = hasKeyIndex ? parseResultSource(record) : null
+  return job === null ? letters : [...letters, job]
 }
 
 /** Any producer can write the header, so it may be invalid. */

@@ -5,6 +5,7 @@ import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import type { TopicImage } from '../../../core/metadata/cluster-image.ts'
 import { findErasures } from '../../../formats/protocol/keys/erasure-apis.ts'
+import type { RecordCopy } from '../../../formats/protocol/keys/erasure-queries.ts'
 import { decompressStoredBatch } from '../../../formats/record/batch-validation.ts'
 import { RecordCursor } from '../../../formats/record/record-cursor.ts'
 import type { JournaledErasure } from '../../../io/object-storage/backups/backup-format.ts'
@@ -12,7 +13,7 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, TopicName } from '../../../model/ids.ts'
 import { hasKeyIndex } from '../../../model/keys.ts'
 import type { BackupPartition } from '../../../model/object-storage/backup-partition.ts'
-import { type CopySource, parseCopySources } from '../../../model/queues/dead-letter-format.ts'
+import { parseCopies } from '../../../model/queues/result-source.ts'
 import { hasWorkerTopicPrefix } from '../../../model/topic-name.ts'
 import { backedUpTopic, readBackupBatches, type TopicRestore } from './backup-reads.ts'
 import { journalOf, planErasures, readErasures } from './repeated-erasures.ts'
@@ -23,11 +24,6 @@ const CONCURRENT_REQUESTS = 64
 /** As in a log, a topic counts as holding copies if one is among this many first or last records of a partition. */
 const PROBED_RECORDS = 100
 const REMEDY = 'Choose a later backup, or restore into another cluster and repeat the erasures there.'
-
-interface Copy {
-  readonly key: Uint8Array | null
-  readonly source: CopySource
-}
 
 /**
  * Resolves to whether the restore has erasures to repeat.
@@ -82,7 +78,7 @@ async function findLaterMarkers(
   return markers
 }
 
-/** An erasure removes the copies of its records, such as dead letters, from other topics. They have no markers that could be repeated. */
+/** An erasure removes the copies of its records, such as dead letters and job results, from other topics. They have no markers that could be repeated. */
 async function checkCopies(context: RestoreContext, restore: TopicRestore): Promise<void> {
   const { topic, partitions } = backedUpTopic(restore)
   if (!hasWorkerTopicPrefix(topic.name) && !(await holdsCopies(context, restore))) return
@@ -127,7 +123,7 @@ async function* readCopies(
   restore: TopicRestore,
   partition: BackupPartition,
   { from, below } = { from: partition.range.startOffset, below: partition.range.endOffset },
-): AsyncGenerator<Copy> {
+): AsyncGenerator<RecordCopy> {
   const { cpu } = context.environment
   const { topic } = backedUpTopic(restore)
   for await (const batch of readBackupBatches(context, restore, partition, from)) {
@@ -140,7 +136,11 @@ async function* readCopies(
   }
 }
 
-function copiesOf({ name, configs }: TopicImage, record: RecordCursor, cpu: ChecksumsAndCodecs): Copy[] {
+function copiesOf(
+  { name, configs }: TopicImage,
+  record: RecordCursor,
+  cpu: ChecksumsAndCodecs,
+): RecordCopy[] {
   const stored = { topic: name, key: record.key(), headers: record.headers(cpu) }
-  return parseCopySources(stored, !hasKeyIndex(configs)).map((source) => ({ key: stored.key, source }))
+  return parseCopies(stored, hasKeyIndex(configs))
 }

@@ -100,3 +100,18 @@ it.each(['dlq.t.billing', 'failed'])(
     )
   },
 )
+
+it('a topic has the result of a job whose key is erased after the backup -> refused', async () => {
+  const { site } = await withKeys([])
+  const results = site.topic('results')
+  await site.done(results.create({ keyIndex: true }))
+  const worker = site.topic('t').work('workers', ({ value }) => value, { results })
+  const receipt = await site.done(site.topic('t').send('secret', { key: 'ada' }))
+  await site.done(site.topic('t').job({ queue: 'workers', receipt }).result({ results }))
+  await site.done(worker.close())
+  await site.backUp()
+  await site.done(site.topic('t').erase('ada'))
+  await expect(site.restore({ topic: 'results', as: 'copy' })).rejects.toMatchObject(
+    error('RESTORE_REFUSED', 'copies of records that were erased from t'),
+  )
+})
