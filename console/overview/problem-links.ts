@@ -109,7 +109,6 @@ const TARGETS: Readonly<Record<ProblemCode, Target | null>> = {
   'queue-at-limit': 'queue',
   'queue-losing-records': 'queue',
   'queue-holding-records': 'queue',
-  'queue-holding-ids': 'queue',
   'queue-without-workers': 'queue',
   'queue-paused': 'queue',
   'queue-policy-conflict': 'queue',

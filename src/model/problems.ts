@@ -128,10 +128,6 @@ export const PROBLEMS = {
   'queue-at-limit': kind('warning', 'A queue is at a limit, and gets no new records'),
   'queue-losing-records': kind('warning', 'Records were deleted before a queue had finished them'),
   'queue-holding-records': kind('warning', 'A topic keeps records past its retention for its queues'),
-  'queue-holding-ids': kind(
-    'warning',
-    'A queue without workers keeps unique jobs and schedules from running',
-  ),
   'queue-without-workers': kind('notice', 'A queue has a backlog and no worker'),
   'queue-paused': kind('notice', 'A queue is paused'),
   'queue-policy-conflict': kind('warning', 'Workers disagree with the policy of their queue'),

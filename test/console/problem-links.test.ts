@@ -84,7 +84,7 @@ const TABLE: readonly [codes: string, about: About, withSubject: string, without
     'transactions',
   ],
   [
-    'queue-stalled queue-at-limit queue-losing-records queue-holding-records queue-holding-ids queue-without-workers queue-paused queue-policy-conflict queue-key-backlog queues-unchecked dead-letters-stuck',
+    'queue-stalled queue-at-limit queue-losing-records queue-holding-records queue-without-workers queue-paused queue-policy-conflict queue-key-backlog queues-unchecked dead-letters-stuck',
     { subject: { queue: 'q', topic: 't' } },
     'queues/q',
     'queues',

@@ -56,7 +56,6 @@ import { GroupHistories } from './group-histories.ts'
 import { GroupMemory } from './group-memory.ts'
 import { type GroupCounts, GroupShard, type ListedGroup } from './group-shard.ts'
 import { heartbeatDelayMs } from './heartbeat-delay.ts'
-import { HeldIds } from './held-ids.ts'
 import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup } from './log-end-lookup.ts'
 import { type MemberConnection, memberKey } from './member-connection-tracker.ts'
@@ -91,8 +90,6 @@ interface OffsetsRead {
 /** Request methods can throw VltavaError synchronously or reject with it. */
 export class GroupCoordinator {
   readonly counts: GroupCounts = { commits: 0, rebalances: 0 }
-  /** Notes the unfinished jobs whose ids make senders skip further jobs, so that the problem can be reported. */
-  readonly heldIds = new HeldIds()
   readonly memory: GroupMemory
   /** The recent lag of each group, for the console's charts. */
   readonly histories: GroupHistories

@@ -18,6 +18,7 @@ import {
 import type { Connection } from '../../io/net/connection.ts'
 import { mayBeUndone } from '../../model/coordinator-position.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { cancelWithoutQueueError } from '../../model/queues/jobs.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
@@ -88,11 +89,9 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
   })
   router.handle(resetQueue, async ({ body }, permissions) => {
     groups.refuseConsumerGroup(body.groupId)
-    const caller = { protocol: 'native', permissions } as const
-    // A provisional reset changes no offset. It only adds the topics to the queue, so that a job can be cancelled before the queue's first
-    // worker has subscribed to its topic.
-    if (body.isProvisional) await shareGroups.addProvisionalTopics(body.groupId, body.partitions, caller)
-    else await shareGroups.reset(body.groupId, body.partitions, caller)
+    // A client of 0.6.0 asks for this when it cancels a job. Taken for a reset, it would create the queue under a name that nothing checks.
+    if (body.isProvisional) throw cancelWithoutQueueError(body.groupId)
+    await shareGroups.reset(body.groupId, body.partitions, { protocol: 'native', permissions })
     return { body: {} }
   })
   router.handle(deleteQueue, async ({ body: { groupId, topics } }) => {

@@ -196,20 +196,6 @@ export class ShareGroupCoordinator {
     await this.#shards.forKey(groupId).shareGroups.reset(groupId, stamped, this.#callerOf(groupId, caller))
   }
 
-  /**
-   * Lets the group have state in the topics of these partitions before its first worker has joined, so that jobs can be cancelled by then.
-   * Such a topic is *provisional*. Creates the group if needed.
-   */
-  async addProvisionalTopics(
-    groupId: string,
-    partitions: readonly TopicPartition[],
-    caller: Caller,
-  ): Promise<void> {
-    await this.#shards
-      .forKey(groupId)
-      .shareGroups.addProvisionalTopics(groupId, partitions, this.#callerOf(groupId, caller))
-  }
-
   /** Stores a group's or a queue's progress in a topic that a restore is about to create. The restore has checked the ACLs. */
   async restoreProgress(groupId: string, topicId: TopicId, records: readonly GroupRecord[]): Promise<void> {
     await this.#shards.waitWhileLoading(groupId, LOAD_WAIT_MS)

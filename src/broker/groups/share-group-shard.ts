@@ -23,7 +23,7 @@ import {
   type ShareStateWrite,
 } from '../../core/groups/share-states.ts'
 import type { ShareCaller } from '../../core/groups/share-topics.ts'
-import type { PartitionKey, TopicId, TopicPartition } from '../../model/ids.ts'
+import type { PartitionKey, TopicId } from '../../model/ids.ts'
 import type { QueueConfig } from '../../model/queues/queue-config.ts'
 import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -118,24 +118,6 @@ export class ShareGroupShard {
     return apply(groupId, (group, ctx) =>
       group.applyToShareGroup('GROUP_ID_NOT_FOUND', ctx, (share) =>
         share.reset(resets, { ...caller, newStateEpoch: () => this.#newStateEpoch() }, ctx),
-      ),
-    )
-  }
-
-  /**
-   * Adds topics to a queue that no worker has joined for them yet, so that their jobs can already be cancelled. Such a topic is
-   * *provisional* until a member subscribes to it or the queue is reset.
-   */
-  addProvisionalTopics(
-    groupId: string,
-    partitions: readonly TopicPartition[],
-    caller: ShareCaller,
-  ): Promise<void> {
-    const { admitGroup, apply } = this.#options
-    admitGroup(groupId)
-    return apply(groupId, (group, ctx) =>
-      group.applyToShareGroup('GROUP_ID_NOT_FOUND', ctx, (share) =>
-        share.addTopics(partitions, { ...caller, isProvisional: true }, ctx),
       ),
     )
   }

@@ -2,12 +2,10 @@
 // that is furthest behind in each of its logs, and this file responds. It writes nothing, so it also works on a full disk. A shard is the
 // groups of one partition of `__consumer_offsets`.
 //
-// A request can also ask which of some offsets are unfinished, because a job's id can stay taken until every queue has finished the job. A
-// queue is idle if it has such a job and no worker. `heldIds` remembers that job, so that the problem can be reported. A queue is
-// provisional if only the cancellation of a job has named it, and no worker has joined it.
+// A request can also ask which of some offsets are unfinished, because a job's id can stay taken until every queue has finished the job.
 import { groupBy } from '../../base/group-by.ts'
 import type { Group } from '../../core/groups/group.ts'
-import { progressIn, type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
+import { progressIn, type QueueProgress, slowerQueue, withWorkers } from '../../core/queues/queue-progress.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -36,19 +34,13 @@ export async function readSlowestQueues(
   const read = (group: Group): void => {
     const { groupId, share } = group
     const add = (log: RequestedLog, progress: Omit<QueueProgress, 'groupId'>): void => {
-      slowest.set(log, slowerQueue(slowest.get(log) ?? null, { groupId, ...progress }))
+      const hasWorkers = (): boolean => share?.members.subscribedTopics(() => true).has(log.topic) === true
+      const own = { groupId, ...progress }
+      const reported = log.offsets === undefined ? own : withWorkers(own, log.offsets, hasWorkers())
+      slowest.set(log, slowerQueue(slowest.get(log) ?? null, reported))
     }
     for (const topic of share?.topicNames ?? [])
-      for (const log of logsByTopic.get(topic) ?? []) {
-        const progress = progressIn(share!.storedState(log), log, cpu)
-        const { unfinished = [] } = progress
-        const isProvisional = share!.isProvisional(topic)
-        const isIdle =
-          unfinished.length > 0 && !isProvisional && !share!.members.subscribedTopics(() => true).has(topic)
-        if (isIdle)
-          coordinator.heldIds.add(groupId, log.topicId, { partition: log.partition, offset: unfinished[0]! })
-        add(log, { ...progress, isProvisional, idleQueue: isIdle ? { groupId, unfinished } : undefined })
-      }
+      for (const log of logsByTopic.get(topic) ?? []) add(log, progressIn(share!.storedState(log), log, cpu))
     for (const log of retryLogs)
       if (isFormerQueueOf(group, log))
         add(log, { finishedBelow: log.logEndOffset, unfinished: log.offsets && [] })

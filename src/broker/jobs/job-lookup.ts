@@ -1,7 +1,5 @@
 // Serves `find-jobs`, which reports the state of jobs by id or by offset. An id leads to a timer if the job is still delayed, and otherwise
 // through the key index to a record. The queue's share partition then tells what became of that record.
-//
-// A provisional queue is one that a cancellation has created, and that no worker has joined yet (ADR 107).
 import { sliceOf } from '../../core/keys/key-entry.ts'
 import { hasEnded, statusAt } from '../../core/queues/job-status.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -112,8 +110,8 @@ function delayedJob({ state, dueMs, sendId }: JobTimer): Job {
 }
 
 /**
- * The queue's state in the partition; null if the queue does not exist yet. If the queue is missing or provisional, but the topic has
- * another queue that is not, the name is probably a typo, so this throws GROUP_ID_NOT_FOUND.
+ * The queue's state in the partition; null if the topic has no queue yet. If it has only other queues, the name is probably a typo, so
+ * this throws GROUP_ID_NOT_FOUND.
  */
 async function viewQueue(
   context: JobsContext,
@@ -126,13 +124,12 @@ async function viewQueue(
       throw thrown
     })
   const first = await view()
-  if (first?.isProvisional === false) return first
-  // This asks the coordinators about all queues of the partition. Only the existence of a queue that is not provisional matters here.
-  const [slowest] = await pollSlowestQueues(context, [role])
-  if (!slowest || slowest.isProvisional) return first
+  if (first !== null) return first
+  const [anyQueue] = await pollSlowestQueues(context, [role])
+  if (!anyQueue) return null
   // Look again, because the queue that the coordinators have reported may be the requested one, whose first worker has just joined.
   const second = await view()
-  if (second?.isProvisional === false) return second
+  if (second !== null) return second
   throw new VltavaError(
     'GROUP_ID_NOT_FOUND',
     `Topic ${role.limits.topicName} has other queues, but no worker of ${request.groupId} has read it. Start the first one, or check the name with "vltava queue list".`,

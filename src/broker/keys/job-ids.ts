@@ -6,10 +6,12 @@
 // A timer's `freeBelow` is the offset below which its id was free; a later record with that id makes the timer obsolete.
 import { toByteString } from '../../base/byte-string.ts'
 import { equalBytes } from '../../base/bytes.ts'
+import { stuckOffsets } from '../../core/queues/queue-progress.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys/key-apis.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
+import { idleQueueError } from '../../model/queues/jobs.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { pollSlowestQueues } from '../queues/queue-progress-poll.ts'
 import { type JobTimer, type JobTimerRequest, requestJobTimers } from '../timers/job-timer-client.ts'
@@ -49,8 +51,8 @@ export class JobIds {
   readonly #overlapping: Map<string, Promise<TimerResult>>
   readonly #timers = new Map<JobItem, JobTimer>()
   readonly #finished = new Set<Offset>()
-  /** By the offset of an unfinished job: a queue that has yet to finish it, and has no workers. */
-  readonly #idleQueues = new Map<Offset, string>()
+  /** By the offset of a job that only queues without workers have yet to finish: one of those queues, or null if none is known by name. */
+  readonly #idleQueues = new Map<Offset, string | null>()
   readonly #errors = new Map<JobItem, VltavaError>()
   #unsent: {
     readonly requests: JobTimerRequest[]
@@ -138,7 +140,10 @@ export class JobIds {
       const unfinished = new Set(progress?.unfinished ?? offsets)
       for (const offset of offsets) if (!unfinished.has(offset)) this.#finished.add(offset)
       const { idleQueue } = progress ?? {}
-      for (const offset of idleQueue?.unfinished ?? []) this.#idleQueues.set(offset, idleQueue!.groupId)
+      const named = new Set(idleQueue?.unfinished)
+      for (const offset of offsets) this.#idleQueues.delete(offset)
+      for (const offset of progress ? stuckOffsets(progress) : [])
+        this.#idleQueues.set(offset, named.has(offset) ? idleQueue!.groupId : null)
     } catch (cause) {
       const detail = `It is not known whether every queue has finished the job with this id. ${toVltavaError(cause).message}`
       this.#fail(items, new VltavaError('COORDINATOR_NOT_AVAILABLE', detail, { cause }))
@@ -152,10 +157,10 @@ export class JobIds {
     return job?.isUntilFinished === true && this.#finished.has(original.offset)
   }
 
-  /** The queue without workers that keeps the item's id taken, if any. It may never free the id, so the sender must learn of it. */
-  idleQueueOf({ request: { job }, search }: JobItem): ItemResult['idleQueue'] {
+  /** For an item whose id is taken in the log: its refusal if only queues without workers keep the id taken, and otherwise null. */
+  idleQueueRefusal({ request: { job }, search }: JobItem): ItemResult | null {
     const groupId = job?.isUntilFinished ? this.#idleQueues.get(search!.original!.offset) : undefined
-    return groupId === undefined ? undefined : { groupId }
+    return groupId === undefined ? null : toIdleQueueRefusal(this.#role.limits.topicName!, groupId)
   }
 
   /** Whether an earlier attempt of the item has stored its timer. */
@@ -251,11 +256,14 @@ export function withoutHiddenQueues(
   mayDescribe: (groupId: string) => boolean,
 ): ResponseOf<typeof append> {
   const isHidden = ({ idleQueue }: ItemResult): boolean =>
-    idleQueue !== undefined && !mayDescribe(idleQueue.groupId!)
+    typeof idleQueue?.groupId === 'string' && !mayDescribe(idleQueue.groupId)
   if (!response.partitions.some(({ items }) => items.some(isHidden))) return response
-  const hide = (item: ItemResult): ItemResult =>
-    isHidden(item) ? { ...item, idleQueue: { groupId: null } } : item
+  const hide = (item: ItemResult): ItemResult => (isHidden(item) ? toIdleQueueRefusal('', null) : item)
   return { partitions: response.partitions.map((one) => ({ ...one, items: one.items.map(hide) })) }
+}
+
+function toIdleQueueRefusal(topic: string, groupId: string | null): ItemResult {
+  return { ...errorResult('refused', idleQueueError(topic, groupId)), idleQueue: { groupId } }
 }
 
 function isOwn({ sendId }: JobItem, timer: JobTimer): boolean {

@@ -34,8 +34,6 @@ export interface SharePartitionView extends ReadableOffsets {
   readonly current: SharePartitionState
   /** The share partition that this leader runs in memory; null if there is none, or it is out of date. */
   readonly loaded: SharePartitionHost['loaded']
-  /** Whether only the cancellation of a job has named the queue so far, and no worker has joined it. */
-  readonly isProvisional: boolean
 }
 
 export async function viewSharePartition(
@@ -76,7 +74,6 @@ export async function viewSharePartition(
     stored,
     current,
     loaded,
-    isProvisional: response.isProvisional === true,
     logStartOffset,
     readableEndOffset: role.bounds[isolation],
   }

@@ -9,6 +9,7 @@ import {
 } from '../../client/admin/queues/queue-description.ts'
 import type { Client } from '../../client/client.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
+import { WITHOUT_POLICY } from '../../client/queues/queue-terms.ts'
 import { bytes } from '../../client/typed/codecs/codec.ts'
 import type { QueueWorker } from '../../client/typed/workers/queue-worker.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -90,7 +91,7 @@ export class QueueReader {
     const worker = this.#client
       .topic(topic, { key: bytes(), value: bytes(), tombstones: true })
       .work(queue, ({ raw }) => this.#print(raw), {
-        keepOptions: true,
+        ...{ [WITHOUT_POLICY]: true },
         from,
         concurrency: CONCURRENCY,
         limit: Number.isFinite(maxRecords) ? maxRecords : null,

@@ -24,7 +24,7 @@ export class PolicyConflicts {
     for (const oldest of this.#logged) if (this.#logged.size > REMEMBERED_MAX) this.#logged.delete(oldest)
     const detail =
       `A worker of client "${clientId}" has requested ${requested} for ${option}, but the queue uses ${effective}. Give all workers the ` +
-      'same options, start scripts with keepOptions, or keep workers from changing the policy with "vltava queue pin".'
+      'same options, or keep workers from changing the policy with "vltava queue pin".'
     log.warn('queue-options-conflict', { group: options.group, topic, option, requested, effective, detail })
   }
 }

@@ -31,6 +31,7 @@ import {
 } from './queue-health.ts'
 import { QueueMembership } from './queue-membership.ts'
 import { QueuePartitions } from './queue-partitions.ts'
+import type { QueueTerms } from './queue-terms.ts'
 import { ShareFetcher } from './share-fetcher.ts'
 
 /** How long `close` waits for the confirmation of acknowledgements. */
@@ -52,6 +53,8 @@ export class QueueConsumer {
   readonly #skipListening: Timer | undefined
   #removeAbortListener: (() => void) | null = null
   #isPrepared = false
+  /** The result of the first `prepare` that has succeeded. */
+  #terms: QueueTerms | null = null
   #prepareRetryState: RetryState | null = null
   #fatalError: VltavaError | null = null
   /** When running handlers are abandoned; Infinity until the consumer closes. */
@@ -176,7 +179,9 @@ export class QueueConsumer {
         return this.#pool.isIdle ? null : { what: `a handler of queue ${group} is running`, progress }
       },
       subscription: () =>
-        this.#pool.freeSlots > 0 ? { group, topics: topics.map(({ topic }) => topic), owned: null } : null,
+        this.#pool.freeSlots > 0
+          ? { group, topics: (this.#terms?.topics ?? topics).map(({ topic }) => topic), owned: null }
+          : null,
     }
   }
 
@@ -196,7 +201,11 @@ export class QueueConsumer {
   /** Retries the worker's `prepare` step, which creates its topics. Only then does the loop look up partitions and join the queue. */
   async #start(): Promise<void> {
     const { client, options } = this.#context
-    await prepareWorker(client, options.prepare, {
+    const prepare = async (signal: AbortSignal): Promise<void> => {
+      const terms = await options.prepare(signal)
+      this.#terms ??= terms
+    }
+    await prepareWorker(client, prepare, {
       signal: this.#closing.signal,
       onRetry: (state) => {
         this.#prepareRetryState = state
@@ -206,7 +215,7 @@ export class QueueConsumer {
     if (this.isClosing) return
     this.#isPrepared = true
     this.#prepareRetryState = null
-    this.#partitions.retain()
+    this.#partitions.retain(this.#terms!.topics)
     this.#loop.wake()
   }
 
@@ -236,7 +245,7 @@ export class QueueConsumer {
     try {
       const hasChanged = this.#partitions.update(nowMs, metadataUpdated)
       // Join only once all topics are known. Joining creates the group, which a misspelled topic must not leave behind.
-      if (hasChanged && !this.isClosing && this.#partitions.areAllKnown) this.#membership.start()
+      if (hasChanged && !this.isClosing && this.#partitions.areAllKnown) this.#membership.start(this.#terms!)
       return hasChanged
     } catch (thrown) {
       // The loop goes on, because running handlers still need their locks.

@@ -1,12 +1,13 @@
 // What the parts of a queue consumer share, and what it reports to its owner.
 import type { VltavaError } from '../../model/errors.ts'
-import type { QueueOptions, QueueStart } from '../../model/queues/queue-policy.ts'
+import type { QueueStart } from '../../model/queues/queue-policy.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { RetryState } from '../groups/group-context.ts'
 import type { Stall } from '../groups/group-options.ts'
 import type { RecordHandler, WorkerHandlerContext } from '../groups/run-options.ts'
+import type { QueueTerms } from './queue-terms.ts'
 
 /** What follows a failed attempt. After `lock-lost` the broker decides, because it may not count the attempt. */
 export type FailureAction = 'retry' | 'dead-letter' | 'discard' | 'lock-lost'
@@ -27,15 +28,14 @@ export interface QueueSubscription {
   readonly from: QueueStart | null
   /** 0 is the most urgent. A retry topic has the priority of its source. */
   readonly priority: number
-  /** Set if it is not the one of `groupOptions`. */
+  /** Set if it is not the one in the consumer's options for the queue. */
   readonly deadLetterTopic?: string | undefined
 }
 
 export interface QueueConsumerOptions {
   readonly group: string
+  /** The topics that the consumer may read. `prepare` can leave out retry topics. */
   readonly topics: readonly QueueSubscription[]
-  /** null keeps the options that the group has. */
-  readonly groupOptions: QueueOptions | null
   readonly concurrency: number
   /** The number of handler calls after which the consumer closes; may be Infinity. */
   readonly limit: number
@@ -44,7 +44,7 @@ export interface QueueConsumerOptions {
   readonly shutdownTimeoutMs: number
   readonly signal: AbortSignal | null
   /** Runs before the consumer joins, and again after a retriable error. The signal aborts when the consumer closes. */
-  readonly prepare: (signal: AbortSignal) => Promise<void>
+  readonly prepare: (signal: AbortSignal) => Promise<QueueTerms>
   readonly handler: RecordHandler
   /** Whether the handler has no use for erasure markers, so that the leaders need not deliver them. */
   readonly skipsErasures?: boolean

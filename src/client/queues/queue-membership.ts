@@ -13,6 +13,7 @@ import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
 import { nextRetryState, type RetryState } from '../groups/group-context.ts'
 import { PolicyConflicts } from './policy-conflicts.ts'
 import type { QueueContext, QueueMember } from './queue-context.ts'
+import type { QueueTerms } from './queue-terms.ts'
 
 /** How long the coordinator may take to learn of a dead-letter topic that the worker has just created. */
 const DEAD_LETTER_TOPIC_WAIT_MS = 5_000
@@ -22,7 +23,8 @@ export class QueueMembership {
   readonly #context: QueueContext
   readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof queueHeartbeat>>
   readonly #policyConflicts: PolicyConflicts
-  #isStarted = false
+  /** null until the heartbeats start. */
+  #terms: QueueTerms | null = null
   #hasJoined = false
   /**
    * Where the coordinator's log ended when it confirmed the subscription. Each heartbeat sends this position back, so that the coordinator
@@ -63,9 +65,9 @@ export class QueueMembership {
   }
 
   /** Starts the heartbeats. A second call does nothing. */
-  start(): void {
-    if (this.#isStarted) return
-    this.#isStarted = true
+  start(terms: QueueTerms): void {
+    if (this.#terms !== null) return
+    this.#terms = terms
     this.#heartbeats.start(this.#context.fail)
   }
 
@@ -79,19 +81,14 @@ export class QueueMembership {
   }
 
   async #heartbeat(connection: Connection, timeoutMs: number): Promise<ResponseOf<typeof queueHeartbeat>> {
-    const { client, options } = this.#context
-    const { groupOptions } = options
-    const topics = options.topics.map(({ topic, from, deadLetterTopic }) => ({
-      topic,
-      from,
-      deadLetterTopic,
-    }))
+    const { topics, options, leftOut } = this.#terms!
     const request = {
       ...this.member,
-      clientId: client.settings.clientId,
-      topics,
-      options: groupOptions,
+      clientId: this.#context.client.settings.clientId,
+      topics: topics.map(({ topic, from, deadLetterTopic }) => ({ topic, from, deadLetterTopic })),
+      options,
       joinedAt: this.#joinedAt,
+      leftOut,
     }
     return (await connection.request(queueHeartbeat, request, { timeoutMs })).body
   }

@@ -13,7 +13,7 @@ import {
 } from '../cluster/cluster-view.ts'
 import { retryDelayMs } from '../cluster/retry.ts'
 import { nextRetryState, type RetryState } from '../groups/group-context.ts'
-import type { QueueContext } from './queue-context.ts'
+import type { QueueContext, QueueSubscription } from './queue-context.ts'
 import type { QueueProblem } from './queue-health.ts'
 
 export interface QueuePartition {
@@ -81,7 +81,7 @@ const RECOVERY_MS = 3_000
 
 export class QueuePartitions {
   readonly #context: QueueContext
-  readonly #topics: readonly SubscribedTopic[]
+  #topics: readonly SubscribedTopic[]
   #targets: readonly FetchTarget[] = []
   #hasSingleLeader = false
   #epochChangeCount = 0
@@ -133,7 +133,9 @@ export class QueuePartitions {
     }
   }
 
-  retain(): void {
+  /** Starts to follow the topics that the consumer has chosen among those of its options. */
+  retain(chosen: readonly QueueSubscription[]): void {
+    this.#topics = this.#topics.filter(({ name }) => chosen.some(({ topic }) => topic === name))
     for (const { name } of this.#topics) this.#context.client.metadata.retain(name)
   }
 

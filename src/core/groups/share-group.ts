@@ -17,13 +17,14 @@ import {
   type TopicPartition,
 } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import { isRetryTopicOf } from '../../model/queues/dead-letter-format.ts'
+import { isRetryTopicOf, retryTopicName } from '../../model/queues/dead-letter-format.ts'
 import { type QueueConfig, resolveQueuePolicy } from '../../model/queues/queue-config.ts'
 import type {
   QueueOptions,
   QueuePolicy,
   QueuePolicyConflict,
   QueueStart,
+  ResettableOption,
 } from '../../model/queues/queue-policy.ts'
 import { type ShareState, shareStateEpoch } from '../../model/queues/share-state.ts'
 import { checkTopicName, topicNameValidationError } from '../../model/topic-name.ts'
@@ -68,6 +69,8 @@ export interface QueueHeartbeat extends MemberRequest {
   }[]
   /** null leaves the group's policy as it is. */
   readonly options: QueueOptions | null
+  /** The options whose stored values stay. */
+  readonly leftOut?: readonly ResettableOption[] | undefined
   /**
    * Whether the member had joined before the last forced recovery, which may have lost its subscription. If the subscription must be stored
    * again, it counts as made before that recovery, so that `startsByRecovery` applies to it.
@@ -94,8 +97,7 @@ export interface ShareWriteResult extends GrantedPermits {
 }
 
 export type ReadShareState = Omit<LoadedShareState, 'stateEpoch'> &
-  Pick<SharePartitionView, 'stateEpoch' | 'leaderEpoch'> &
-  Pick<ShareTopic, 'isProvisional'>
+  Pick<SharePartitionView, 'stateEpoch' | 'leaderEpoch'>
 
 export class ShareGroup {
   readonly groupId: string
@@ -130,14 +132,6 @@ export class ShareGroup {
     return [...this.#topics.all.keys()]
   }
 
-  /**
-   * Whether the group has this topic only because a job in it was cancelled, which needs a stored state. No member has subscribed to the
-   * topic yet, and no reset has named it.
-   */
-  isProvisional(topic: TopicName): true | undefined {
-    return this.#topics.all.get(topic)?.isProvisional
-  }
-
   storedState({ topicId, partition }: TopicPartition): ShareState | null {
     return this.#states.get(partitionKey(topicId, partition))?.state ?? null
   }
@@ -153,11 +147,9 @@ export class ShareGroup {
     const rack = request.rack ?? known?.rack ?? null
     const metadata = { protocol: 'kafka', clientId, host, rack, topics } as const
     if (known === undefined || !isSameTopicList(known.topics, topics)) {
-      // A topic with native workers keeps its defaults. Kafka's would hand aborted records to those workers, and end their backoff.
-      const native = this.members.subscribedTopics((_, { protocol }) => protocol === 'native')
       const subscriptions = addedTopics(known, topics)
         .filter((topic) => topicNameValidationError(topic) === null)
-        .map((topic) => ({ topic, from: null, options: null, setsDefaults: !native.has(topic) }))
+        .map((topic) => ({ topic, from: null, options: null }))
       this.#subscribe({ memberId, topics }, subscriptions, caller, ctx)
     }
     this.members.put(memberId, metadata, ctx)
@@ -173,7 +165,7 @@ export class ShareGroup {
     caller: ShareCaller,
     ctx: CoordinatorContext,
   ): QueuePolicyConflict[] {
-    const { memberId, clientId, host, options } = request
+    const { memberId, clientId, host, options, leftOut = [] } = request
     const found = this.members.find(memberId)
     const known = found?.protocol === 'native' ? found : undefined
     const startByTopic = new Map(request.topics.map(({ topic, from }) => [topic, from]))
@@ -183,11 +175,13 @@ export class ShareGroup {
     if (subscribes) {
       for (const { deadLetterTopic } of optionsByTopic.values())
         if (deadLetterTopic) requireDeadLetterTopic(deadLetterTopic, ctx.catalog)
+      const sources = new Map(topics.map((topic) => [retryTopicName(topic, this.groupId), topic]))
       const subscriptions = addedTopics(known, topics).map((topic) => ({
         topic: checkTopicName(topic),
         from: startByTopic.get(topic) ?? null,
         options: optionsByTopic.get(topic) ?? null,
-        setsDefaults: options !== null,
+        leftOut,
+        source: sources.get(topic),
         isUndone: request.isUndone,
       }))
       this.#subscribe({ memberId, topics }, subscriptions, caller, ctx)
@@ -197,7 +191,7 @@ export class ShareGroup {
     const requested =
       options === null
         ? []
-        : ownTopics.map((topic) => ({ clientId, topic, options: optionsByTopic.get(topic)! }))
+        : ownTopics.map((topic) => ({ clientId, topic, options: optionsByTopic.get(topic)!, leftOut }))
     this.members.setRequestedOptions(memberId, requested)
     const compared =
       subscribes && options !== null
@@ -244,7 +238,6 @@ export class ShareGroup {
       start,
       startsByRecovery: (topic.startRule?.recoveryCount ?? 0) < (ctx.catalog.recoveryCount ?? 0) || undefined,
       policy,
-      isProvisional: topic.isProvisional,
     }
   }
 
@@ -271,20 +264,15 @@ export class ShareGroup {
     ctx: CoordinatorContext,
   ): void {
     this.requireEmpty('reset it')
-    this.addTopics(resets, caller, ctx)
+    this.#addTopics(resets, caller, ctx)
     if (resets.length > 0) this.#states.reset(resets, caller.newStateEpoch(), ctx)
   }
 
-  addTopics(
-    partitions: readonly TopicPartition[],
-    caller: ShareCaller & Pick<ShareTopic, 'isProvisional'>,
-    ctx: CoordinatorContext,
-  ): void {
+  #addTopics(partitions: readonly TopicPartition[], caller: ShareCaller, ctx: CoordinatorContext): void {
     const names = new Set(partitions.map((one) => requirePartition(one, ctx.catalog).name))
     for (const name of names) checkTopicName(name)
     this.#states.requireSpaceFor(partitions, ctx)
-    const { protocol, isProvisional } = caller
-    const changes = this.#topics.additionChanges(names, { protocol, isProvisional })
+    const changes = this.#topics.additionChanges(names, caller.protocol)
     this.#topics.validate(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
     this.#topics.apply(changes, ctx)
   }
@@ -309,9 +297,7 @@ export class ShareGroup {
     ctx: CoordinatorContext,
   ): void {
     this.#states.requireSpaceFor(states, ctx)
-    const current = this.#topics.all.get(name)
-    const kept =
-      current === undefined || current.isProvisional ? withLimits(topic, this.#topics.limits) : current
+    const kept = this.#topics.all.get(name) ?? withLimits(topic, this.#topics.limits)
     const changes = new Map([[name, { ...kept, startRule: topic.startRule }]])
     this.#topics.validate(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
     this.#topics.apply(changes, ctx)
@@ -392,6 +378,8 @@ export class ShareGroup {
       topic: name,
       topicId,
       policy: resolveQueuePolicy(name, topic, config),
+      discardsFailedJobs:
+        (config.pinned?.deadLetterTopic ?? topic.options.deadLetterTopic) === '' || undefined,
       partitions: partitions.map(({ key }, partition) => {
         const { stateEpoch = null, leaderEpoch = -1, state = null } = this.#states.get(key) ?? {}
         const start = startOf(topic, { topicId, partition })

@@ -14,7 +14,7 @@ import {
   type QueueConfig,
   type QueueProtocol,
 } from '../../model/queues/queue-config.ts'
-import type { QueueOptions, QueueStart } from '../../model/queues/queue-policy.ts'
+import type { QueueOptions, QueueStart, ResettableOption } from '../../model/queues/queue-policy.ts'
 import type { CoordinatorContext } from './context.ts'
 import { HEAP_BYTES_PER_SHARE_TOPIC } from './memory-sizes.ts'
 import type { ShareTopic } from './queues/share-records.ts'
@@ -44,8 +44,10 @@ export interface TopicSubscription {
   readonly isUndone?: boolean | undefined
   /** null keeps the options that the group has for the topic. */
   readonly options: QueueOptions | null
-  /** Native and Kafka clients have different defaults for a queue's options. If true, the topic takes those of the caller's protocol. */
-  readonly setsDefaults: boolean
+  /** The options whose stored values stay. */
+  readonly leftOut?: readonly ResettableOption[] | undefined
+  /** For a retry topic: the topic whose replays it brings. The options that are left out follow that topic. */
+  readonly source?: TopicName | undefined
 }
 
 /** A null value forgets the topic. */
@@ -82,9 +84,9 @@ export class ShareTopics {
   }
 
   /**
-   * The changes for a member's new subscriptions. Its options replace those of the subscribed topics, and its limits those of all topics.
-   * If an operator has *pinned* the queue's options, existing ones stay. The first subscription of a topic sets its *start rule*, which
-   * says where it begins.
+   * The changes for a member's new subscriptions. The options that it states replace those of the subscribed topics, and its limits those
+   * of all topics. If an operator has *pinned* the queue's options, existing ones stay. The first subscription of a topic sets its *start
+   * rule*, which says where it begins.
    */
   subscriptionChanges(
     subscriptions: readonly TopicSubscription[],
@@ -97,14 +99,17 @@ export class ShareTopics {
     const limits = overrideLimits(this.limits ?? {}, requested ?? {})
     for (const [name, topic] of this.#topics)
       if (!isSameLimits(topic.options, limits)) changes.set(name, withLimits(topic, limits))
-    for (const { topic, from, options, setsDefaults, isUndone } of subscriptions) {
+    for (const { topic, from, options, leftOut = [], source = topic, isUndone } of subscriptions) {
       const before = this.#topics.get(topic)
       const info = catalog.byName(topic)
       if (isPinned && before?.startRule) continue
-      const ordersByKey = (options?.ordersByKey ?? before?.options.ordersByKey) || undefined
+      const stored = (this.#topics.get(source) ?? before)?.options
+      const merged = options === null ? stored : mergeOptions(stored, options, leftOut, caller.config)
+      const ordersByKey = (options?.ordersByKey ?? stored?.ordersByKey) || undefined
       const after: ShareTopic = {
-        protocol: setsDefaults || !before?.startRule ? caller.protocol : before.protocol,
-        options: { ...(options ?? before?.options ?? NO_QUEUE_OPTIONS), ordersByKey, ...limits },
+        // Kafka's defaults deliver aborted records and have no backoff. They give way to a native worker's, and never come back.
+        protocol: options !== null || !before?.startRule ? caller.protocol : before.protocol,
+        options: { ...(merged ?? NO_QUEUE_OPTIONS), ordersByKey, ...limits },
         startRule: before?.startRule ?? {
           topicId: info?.topicId ?? null,
           partitionCount: info?.partitions.length ?? 0,
@@ -120,17 +125,11 @@ export class ShareTopics {
     return changes
   }
 
-  /** Adds topics that no member has subscribed to. A *provisional* topic is one that only the cancellation of a job has named. */
-  additionChanges(
-    names: Iterable<TopicName>,
-    added: Pick<ShareTopic, 'protocol' | 'isProvisional'>,
-  ): TopicChanges {
-    const topic = withLimits({ ...added, options: NO_QUEUE_OPTIONS, startRule: null }, this.limits)
+  /** Adds topics that no member has subscribed to. */
+  additionChanges(names: Iterable<TopicName>, protocol: QueueProtocol): TopicChanges {
+    const topic = withLimits({ protocol, options: NO_QUEUE_OPTIONS, startRule: null }, this.limits)
     const changes: TopicChanges = new Map()
-    for (const name of names) {
-      const before = this.#topics.get(name)
-      if (before === undefined || (before.isProvisional && !added.isProvisional)) changes.set(name, topic)
-    }
+    for (const name of names) if (!this.#topics.has(name)) changes.set(name, topic)
     return changes
   }
 
@@ -188,6 +187,22 @@ export class ShareTopics {
       return
     authorizeDeadLetters(topic, target, options.deadLetterTopic === null ? 'config' : 'option')
     if (after.has(target)) throw deadLetterCycleError(this.#groupId, target)
+  }
+}
+
+/** @param stored undefined for a topic that is new to the queue */
+function mergeOptions(
+  stored: QueueOptions | undefined,
+  requested: QueueOptions,
+  leftOut: readonly ResettableOption[],
+  config: QueueConfig,
+): QueueOptions {
+  // Where nobody has decided what becomes of failed jobs, the worker's default applies, which keeps them.
+  const isDecided = stored !== undefined && (stored.deadLetterTopic ?? config.deadLetterTopic) !== null
+  const kept = leftOut.filter((name) => name !== 'deadLetterTopic' || isDecided)
+  return {
+    ...requested,
+    ...Object.fromEntries(kept.map((name) => [name, (stored ?? NO_QUEUE_OPTIONS)[name]])),
   }
 }
 

@@ -13,8 +13,10 @@ export interface QueueProgress {
   readonly finishedBelow: Offset
   /** Those of the requested offsets that any queue may still deliver. */
   readonly unfinished?: readonly Offset[] | undefined
-  /** Whether only the cancellation of a job has named the queue so far, and no worker has joined it. */
-  readonly isProvisional?: boolean | undefined
+  /** Those of `unfinished` that a queue with workers has not finished. */
+  readonly awaited?: readonly Offset[] | undefined
+  /** Those of the requested offsets that at least one queue has finished. */
+  readonly finished?: readonly Offset[] | undefined
   /** A queue without workers that has not finished some of the requested offsets. It need not be the slowest. */
   readonly idleQueue?: { readonly groupId: string; readonly unfinished: readonly Offset[] } | undefined
 }
@@ -48,13 +50,59 @@ function load(state: ShareState | null, log: LogShape, cpu: SnapshotContext['cpu
   }
 }
 
-/**
- * Combines the progress of two queues; null stands for no queue. The name of a provisional queue may be a typo, so it counts only while the
- * topic has no regular queue.
- */
+/** Adds what `stuckOffsets` needs to the progress of one queue in the requested `offsets`. */
+export function withWorkers(
+  progress: QueueProgress,
+  offsets: readonly Offset[],
+  hasWorkers: boolean,
+): QueueProgress {
+  const { groupId, unfinished = [] } = progress
+  return {
+    ...progress,
+    awaited: hasWorkers ? unfinished : [],
+    finished: without(offsets, unfinished),
+    idleQueue: hasWorkers || unfinished.length === 0 ? undefined : { groupId, unfinished },
+  }
+}
+
+/** Combines the progress of two queues; null stands for no queue. */
 export function slowerQueue(a: QueueProgress | null, b: QueueProgress | null): QueueProgress | null {
   if (a === null || b === null) return a ?? b
-  if (!a.isProvisional !== !b.isProvisional) return a.isProvisional ? b : a
-  const unfinished = a.unfinished && [...new Set([...a.unfinished, ...(b.unfinished ?? [])])]
-  return { ...(b.finishedBelow < a.finishedBelow ? b : a), unfinished, idleQueue: a.idleQueue ?? b.idleQueue }
+  return {
+    ...(b.finishedBelow < a.finishedBelow ? b : a),
+    unfinished: union(a.unfinished, b.unfinished),
+    awaited: union(awaitedIn(a), awaitedIn(b)),
+    finished: union(finishedIn(a), finishedIn(b)),
+    idleQueue: a.idleQueue ?? b.idleQueue,
+  }
+}
+
+/**
+ * The jobs that one queue has finished, and that are unfinished only in queues without workers. Nothing tells whether those queues are
+ * abandoned or their workers are down. So another job with the same id can be neither dropped, which the first queue would miss, nor stored,
+ * which would give the others the id twice.
+ */
+export function stuckOffsets(progress: QueueProgress): Offset[] {
+  const finished = new Set(finishedIn(progress))
+  return without(progress.unfinished ?? [], awaitedIn(progress) ?? []).filter((offset) =>
+    finished.has(offset),
+  )
+}
+
+// A coordinator of 0.6.0 reports only `idleQueue`. It may have another queue that has finished those jobs, so they count as stuck.
+function awaitedIn({ awaited, unfinished, idleQueue }: QueueProgress): readonly Offset[] | undefined {
+  return awaited ?? (unfinished && without(unfinished, idleQueue?.unfinished ?? []))
+}
+
+function finishedIn({ finished, idleQueue }: QueueProgress): readonly Offset[] | undefined {
+  return finished ?? idleQueue?.unfinished
+}
+
+function union(a: readonly Offset[] | undefined, b: readonly Offset[] | undefined): Offset[] | undefined {
+  return (a ?? b) && [...new Set([...(a ?? []), ...(b ?? [])])]
+}
+
+function without(offsets: readonly Offset[], excluded: readonly Offset[]): Offset[] {
+  const set = new Set(excluded)
+  return offsets.filter((offset) => !set.has(offset))
 }

@@ -1,6 +1,7 @@
 // Names and limits for jobs that applications look up or cancel by an id of their own choice (ADR 107). The key index turns the id into an
 // offset, and the state of the queue tells what became of that offset.
 import { operand, shellQuote } from '../../base/printable.ts'
+import { VltavaError } from '../errors.ts'
 
 export const JOB_STATUS_STATES = [
   'delayed',
@@ -62,14 +63,26 @@ export interface BackoffOverrides {
 
 export const QUEUE_ORDER_EVENT = 'queue-order-at-risk'
 
-export const HELD_IDS_EVENT = 'queue-holding-ids'
-
 /**
- * The remedy for a queue without workers, whose unfinished jobs keep their ids from being used again.
- * @param queue null if ACLs hide its name
+ * The refusal of a job whose id only a queue without workers keeps taken.
+ * @param queue null if its name is unknown, or ACLs hide it
  */
-export function heldIdsAdvice(topic: string, queue: string | null): string {
-  if (queue === null) return 'An operator finds its name and the remedy with "vltava cluster health".'
-  const command = `vltava queue delete --topic ${shellQuote(topic)} ${operand(shellQuote(queue))}`
-  return `Start a worker of that queue. If another queue has replaced it, give up its unfinished jobs with: ${command}`
+export function idleQueueError(topic: string, queue: string | null): VltavaError {
+  const name = queue === null ? 'a queue of its topic' : `queue ${JSON.stringify(queue)}`
+  const command =
+    queue === null
+      ? '"vltava queue delete". An operator finds it with "vltava queue list".'
+      : `this command: vltava queue delete --topic ${shellQuote(topic)} ${operand(shellQuote(queue))}`
+  return new VltavaError(
+    'POLICY_VIOLATION',
+    `The job was not stored, because ${name} has no worker, and has not finished the earlier job with that id. Start a worker of that queue. If another queue has replaced it, give up its unfinished jobs with ${command}`,
+  )
+}
+
+/** A cancellation is stored in its queue. Under a name that no worker will use, it would be confirmed and the job would still run. */
+export function cancelWithoutQueueError(queue: string): VltavaError {
+  return new VltavaError(
+    'GROUP_ID_NOT_FOUND',
+    `The job was not cancelled, because its topic has no queue ${JSON.stringify(queue)}. Start the queue's first worker, or create the queue with "vltava queue reset".`,
+  )
 }

@@ -1,5 +1,5 @@
-// Resolves a queue's policy, which is the settings in effect for one of its topics. Each setting comes from the options with which a native
-// worker joined, else from the group's configs, else from the default of the members' protocol. The group config comes first for the order
+// Resolves a queue's policy, which is the settings in effect for one of its topics. Each setting comes from the options that native workers
+// have stated, else from the group's configs, else from the default of the members' protocol. The group config comes first for the order
 // by key and for the limits, and for every setting if an operator has pinned the policy.
 import type { TopicName } from '../ids.ts'
 import type { IsolationLevel } from '../transactions/transaction.ts'

@@ -30,6 +30,22 @@ export interface QueueOptions {
   readonly rateLimit?: QueueRateLimit | undefined
 }
 
+/**
+ * The options for which null means the group config or the default. So a worker that leaves one of them out says that separately, and the
+ * queue keeps its value.
+ */
+export const RESETTABLE_OPTIONS = [
+  'deliveryCountLimit',
+  'lockDurationMs',
+  'backoffMs',
+  'backoffMaxMs',
+  'backoffJitterPercent',
+  'deadLetterTopic',
+  'isolation',
+] as const
+
+export type ResettableOption = (typeof RESETTABLE_OPTIONS)[number]
+
 /** How a queue treats the records of one topic. */
 export interface QueuePolicy {
   /** The most deliveries of a record, including the first. */

@@ -23,7 +23,7 @@ const DEAD_LETTER_TOPICS_MAX = 100
 export async function measureQueueProblems(broker: BrokerNode): Promise<readonly NodeFinding[]> {
   const { chosen, isTruncated } = queuesToMeasure(broker)
   const queues = await broker.groups.shareGroups.measure(chosen)
-  const findings = queues.flatMap((queue) => [...queueProblems(queue, broker.groups.heldIds)])
+  const findings = queues.flatMap((queue) => [...queueProblems(queue)])
   if (isTruncated) {
     findings.push({
       code: 'queues-unchecked',

@@ -6,7 +6,6 @@
 // such as too many locks. A `blockage` is any other reason why workers get none of the waiting records.
 
 import { plural } from '../../base/number-text.ts'
-import type { HeldIds, HeldJob } from '../../broker/groups/held-ids.ts'
 import type { SharePartitionProgress } from '../../broker/groups/share-progress.ts'
 import { losingQueueFinding } from '../../broker/queues/retention-losses.ts'
 import { queueCommand, stuckQueueRemedy } from '../../client/admin/health/conditions.ts'
@@ -14,7 +13,6 @@ import { describeConflict, describeHold } from '../../client/admin/queues/policy
 import { describePauseReason } from '../../client/admin/queues/queue-description.ts'
 import type { ShareGroupView, ShareTopicView } from '../../core/groups/queues/share-views.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import { heldIdsAdvice } from '../../model/queues/jobs.ts'
 import type { SharePauseReason } from '../../model/queues/share-state.ts'
 
 /**
@@ -33,10 +31,7 @@ const LIMIT_ADVICE: Readonly<Record<SharePauseReason, string>> = {
 export type MeasuredQueue = ShareGroupView<SharePartitionProgress>
 type MeasuredTopic = ShareTopicView<SharePartitionProgress>
 
-export function* queueProblems(
-  queue: MeasuredQueue,
-  heldIds: Pick<HeldIds, 'latest'>,
-): Iterable<NodeFinding> {
+export function* queueProblems(queue: MeasuredQueue): Iterable<NodeFinding> {
   if (queue.topics.some(({ policy }) => policy.isPaused))
     yield {
       code: 'queue-paused',
@@ -53,11 +48,7 @@ export function* queueProblems(
       subject: { queue: queue.groupId, topic: topic.topic },
       command: queueCommand(queue.groupId),
     }
-    const findings = [
-      ...heldIdProblems(queue, topic, heldIds.latest(queue.groupId, topic.topicId)),
-      ...topicProblems(queue, topic),
-      ...policyProblems(queue, topic),
-    ]
+    const findings = [...topicProblems(queue, topic), ...policyProblems(queue, topic)]
     for (const finding of findings) yield { ...names, ...finding }
   }
 }
@@ -70,22 +61,6 @@ export function isPartlyMeasured({ topics }: MeasuredQueue): boolean {
         undeliveredCount === null && backlog === undefined && (status !== null || start.type === 'beginning'),
     ),
   )
-}
-
-/** Reports a queue without workers whose unfinished `job` has made a sender skip another job with the same id. */
-function* heldIdProblems(
-  { groupId, members }: MeasuredQueue,
-  { topic, partitions }: MeasuredTopic,
-  job: HeldJob | undefined,
-): Iterable<NodeFinding> {
-  if (job === undefined || members.some(({ topics }) => topics.includes(topic))) return
-  const { status, backlog } = partitions[job.partition] ?? {}
-  if (job.offset < Math.max(status?.startOffset ?? 0, backlog?.logStartOffset ?? 0)) return
-  yield {
-    code: 'queue-holding-ids',
-    message: `Queue ${JSON.stringify(groupId)} has no worker, and its unfinished jobs in topic ${topic} keep their ids taken, so new jobs and scheduled runs with those ids are skipped`,
-    advice: heldIdsAdvice(topic, groupId),
-  }
 }
 
 function* policyProblems(

@@ -44,7 +44,7 @@ it('conflicts in every heartbeat -> one warning for each, with the remedy', asyn
   ]
   await queue.run(11_000)
   expect(queue.harness.log.named('queue-options-conflict').map(({ fields }) => fields['detail'])).toEqual([
-    expect.stringMatching(/"mailer" has requested 50 for retry.attempts.* uses 5\..*keepOptions.*queue pin/),
+    expect.stringMatching(/"mailer" has requested 50 for retry.attempts.* uses 5\..*queue pin/),
     expect.stringMatching(/uses 3\./),
   ])
 })

@@ -3,6 +3,7 @@ import { deferred } from '../../../src/base/async/deferred.ts'
 import type { RequestOf } from '../../../src/formats/protocol/api.ts'
 import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import { findCoordinator } from '../../../src/formats/protocol/groups/membership.ts'
+import { describeQueue } from '../../../src/formats/protocol/queues/queue-admin.ts'
 import { leaveQueue, queueHeartbeat } from '../../../src/formats/protocol/queues/queue-membership.ts'
 import {
   closeShareSession,
@@ -13,7 +14,7 @@ import { type QueueRecord, type QueueWorker, type QueueWorkerOptions, text } fro
 import type { Router } from '../../../src/io/net/router.ts'
 import type { ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import type { QueuePolicyConflict } from '../../../src/model/queues/queue-policy.ts'
+import type { QueuePolicy, QueuePolicyConflict } from '../../../src/model/queues/queue-policy.ts'
 import { batchOf, record } from '../../formats/record/batches.ts'
 import type { FakeTopic } from '../fake-cluster.ts'
 import { type Harness, makeHarness, type Watched, watch } from '../harness.ts'
@@ -59,6 +60,8 @@ export class ScriptedQueue {
   onAcknowledge: (one: Acknowledgement) => ErrorName | null | Promise<ErrorName | null> = () => null
   heartbeatError: ErrorName | null = null
   conflicts: readonly QueuePolicyConflict[] = []
+  /** What the queue has before the worker joins; null if it does not exist. */
+  policy: QueuePolicy | null = null
   worker!: QueueWorker
   done!: Watched<void>
   #lockId = 0
@@ -76,7 +79,7 @@ export class ScriptedQueue {
     const hold = ({ offset, signal }: QueueRecord<string>): Promise<void> =>
       new Promise((finish, fail) => void this.jobs.set(offset, { signal, finish, fail }))
     this.worker = this.harness.client.topic('jobs', { value: text() }).work('senders', handler ?? hold, {
-      ...(options.keepOptions !== true && { deadLetter: false }),
+      deadLetter: false,
       onError: (error, { offset, action }) =>
         this.failures.push({ offset, action, error: error as VltavaError }),
       onAcknowledged: ({ type, offset, outcome }) => this.outcomes.push(`${type} ${offset} ${outcome}`),
@@ -128,6 +131,11 @@ export class ScriptedQueue {
     router.handle(findCoordinator, () => ({
       body: { brokerId: 3, topicId: 'offsets'.padEnd(22, '0'), partition: 0, leaderEpoch: 0 },
     }))
+    router.handle(describeQueue, () => {
+      if (this.policy === null) throw new VltavaError('GROUP_ID_NOT_FOUND')
+      const topic = { topic: 'jobs', topicId: this.topic.topicId, policy: this.policy, partitions: [] }
+      return { body: { members: [], topics: [topic] } }
+    })
     router.handle(queueHeartbeat, ({ body }) => {
       this.heartbeats.push(body)
       if (this.heartbeatError !== null) throw new VltavaError(this.heartbeatError)

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type QueueWorkerOptions, text } from '../../../src/index.ts'
+import { TestShareGroup } from '../../core/groups/test-share-group.ts'
 import { makeHarness, watch } from '../harness.ts'
 import { scriptedQueue } from './scripted-queue.ts'
 
@@ -24,8 +25,12 @@ describe('the options of work()', () => {
       { topics: [JOBS], options: { ...LEFT_OUT, deliveryCountLimit: 2, deadLetterTopic: '' } },
     ],
     [
-      { keepOptions: true, from: 'end' },
-      { topics: [{ topic: 'jobs', from: { type: 'end' } }], options: null },
+      { from: 'end', isolation: null, retry: { attempts: null, jitter: 0 } },
+      {
+        topics: [{ topic: 'jobs', from: { type: 'end' } }],
+        options: LEFT_OUT,
+        leftOut: ['lockDurationMs', 'backoffMs', 'backoffMaxMs'],
+      },
     ],
     [
       {
@@ -47,11 +52,25 @@ describe('the options of work()', () => {
         },
       },
     ],
-  ])('%j -> the heartbeat leaves the others to the group config', async (options, heartbeat) => {
+  ])('%j -> what the heartbeat states', async (options, heartbeat) => {
     const queue = await scriptedQueue()
     await queue.start(options)
     await queue.run(1_000)
     expect(queue.heartbeats).toMatchObject([heartbeat])
+  })
+
+  it('the queue exists -> what is left out has its value, for a coordinator that would store it', async () => {
+    const queue = await scriptedQueue()
+    const kept = { deliveryCountLimit: 8, lockDurationMs: 9_000, deadLetterTopic: 'failed' }
+    const group = new TestShareGroup()
+    group.work('a')
+    queue.policy = { ...group.policy, ...kept }
+    await queue.start({ deadLetter: undefined, retry: { backoff: '10m' } })
+    await queue.run(1_000)
+    expect(queue.heartbeats).toMatchObject([
+      { topics: [JOBS, RETRY_TOPIC], options: { ...kept, backoffMs: 600_000, backoffMaxMs: 600_000 } },
+    ])
+    expect([...queue.harness.cluster.topics.keys()]).not.toContain('dlq.jobs.senders')
   })
 
   it.each<[unknown, unknown, RegExp]>([
@@ -77,8 +96,6 @@ describe('the options of work()', () => {
     ['g', { rateLimit: { max: 5, duration: 1_000 } }, /no option "duration"; there are max, per/],
     ['g', { rateLimit: 10 }, /"rateLimit" must be false or an object/],
     ['g', { retry: { jitter: 50 } }, /"jitter" must be a number from 0 to 1/],
-    ['g', { keepOptions: true, orderByKey: false }, /"orderByKey" changes the group's options/],
-    ['g', { keepOptions: true, deadLetter: false }, /"deadLetter" changes the group's options/],
   ])('group %j with %j -> throws at once', async (group, options, message) => {
     const { client, cluster, clock } = await makeHarness({ brokers: 1 })
     const jobs = client.topic('jobs', { value: text() })

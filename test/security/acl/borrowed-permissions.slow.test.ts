@@ -172,7 +172,7 @@ describe.each([true, false])("Q-23: a user who may read the queue's topic: %s", 
         shop.admin.groups.alterConfigs({ group: name, set: { 'errors.deadletterqueue.topic.name': 'mine' } }),
       reset: () => root.admin.queues.reset({ queue: name, topics: [name], to: 'beginning' }),
       async join() {
-        await using worker = root.topic(name, { value: text() }).work(name, () => {}, { keepOptions: true })
+        await using worker = root.topic(name, { value: text() }).work(name, () => {}, { deadLetter: false })
         await Promise.race([worker.ready(), worker.done])
       },
     }

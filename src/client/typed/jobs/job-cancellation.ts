@@ -6,14 +6,11 @@
 //
 // Each request names one offset or one send, so a repeated request cannot hit a later job with the same id. The attempt returns an error,
 // instead of throwing it, to be tried again.
-import { resetQueue } from '../../../formats/protocol/queues/queue-admin.ts'
 import { cancelDelayedJob, cancelQueueJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { isUnfinished } from '../../../model/queues/jobs.ts'
+import { cancelWithoutQueueError, isUnfinished } from '../../../model/queues/jobs.ts'
 import { atJobLeader } from '../../admin/queues/job-calls.ts'
 import type { Call } from '../../cluster/call.ts'
-import { Coordinator } from '../../cluster/coordinator.ts'
-import { fetchTopic } from '../../cluster/routes.ts'
 import {
   type FoundJob,
   fetchStatus,
@@ -70,27 +67,15 @@ function warnIfUnknownId({ context }: Call, job: JobQuery['job']): void {
   context.warnings.warn('job-not-found', job.topic, detail)
 }
 
-/**
- * Resolves to 1 if this call has cancelled the record, and otherwise to 0. A cancellation is stored in the queue's state, so the queue is
- * created if no worker has done that yet. It is then marked as *provisional*, because its name may be a typo.
- */
+/** Resolves to 1 if this call has cancelled the record, and otherwise to 0. */
 async function cancelRecord(
   call: Call,
   queue: string,
   { status, location, hasQueue }: FoundJob,
 ): Promise<number> {
-  const { topic, partition, offset } = location
+  const { offset } = location
   if (offset === null || !needsCancellation(status.state)) return 0
-  if (!hasQueue) {
-    const detail = `The topic has no queue yet, so the cancellation creates "${queue}". It holds only for workers with that name.`
-    call.context.warnings.warn('queue-created', topic, detail)
-    const partitions = [{ topicId: (await fetchTopic(call, topic)).topic.topicId, partition, startOffset: 0 }]
-    await call.send(
-      resetQueue,
-      { groupId: queue, partitions, isProvisional: true },
-      new Coordinator(call.context, queue, { create: true }),
-    )
-  }
+  if (!hasQueue) throw cancelWithoutQueueError(queue)
   const range = { firstOffset: offset, lastOffset: offset, includesBackoff: true, includesActive: true }
   const { cancelledCount } = await atJobLeader(call, queue, location, (send, id) =>
     send(cancelQueueJobs, { ...id, ...range }),

@@ -94,7 +94,7 @@ export function toQueueCallbacks(
   const routes = new Map(
     options.consumer.topics.map(({ topic, priority }) => {
       const deliver = createQueueDeliver({ ...parts, decoder: parts.decoders[priority]! }, parts.resultWriter)
-      return [topic, { source: options.sources[priority]!.topic, deliver }]
+      return [topic, { source: options.topics[priority]!, deliver }]
     }),
   )
   const logCallbackError = (thrown: unknown): void =>

@@ -1,5 +1,4 @@
-// The options of `work()` that set a queue's order and limits. Unlike the queue's other options, these keep their stored value if a worker
-// leaves them out. So a worker that does not know of a limit cannot remove it by accident (JOB-20).
+// The options of `work()` that set a queue's order and limits.
 import type { Duration } from '../../../base/units.ts'
 import { SHARE_LIMIT_MAX } from '../../../model/limits.ts'
 import type { QueueOptions, QueueRateLimit } from '../../../model/queues/queue-policy.ts'

@@ -4,7 +4,12 @@ import { VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { SHARE_DELIVERY_COUNT_MAX } from '../../../model/limits.ts'
-import type { QueueOptions, QueueStart } from '../../../model/queues/queue-policy.ts'
+import {
+  type QueueOptions,
+  type QueueStart,
+  RESETTABLE_OPTIONS,
+  type ResettableOption,
+} from '../../../model/queues/queue-policy.ts'
 import { ISOLATION_LEVELS } from '../../../model/transactions/transaction.ts'
 import { isStartPosition } from '../../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../../common/abort.ts'
@@ -24,8 +29,15 @@ import { callbackOption } from '../../consumer/consumer-options.ts'
 import type { Stall } from '../../groups/group-options.ts'
 import { RUN_OPTIONS } from '../../groups/run-options.ts'
 import type { QueueConsumerOptions } from '../../queues/queue-context.ts'
+import {
+  type QueueTerms,
+  type StoredTopic,
+  storedDeadLetter,
+  WITHOUT_POLICY,
+  withEffectiveValues,
+} from '../../queues/queue-terms.ts'
 import { RESULTS_OPTION, type ResultsTopic } from '../jobs/job-result-format.ts'
-import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
+import { resolveFailureTopics } from './failure-topics.ts'
 import { LIMIT_OPTIONS, toLimitOptions } from './queue-worker-limits.ts'
 import { type QueueSource, toSubscriptions } from './queue-worker-topics.ts'
 import { requireGroupName, WORKER_OPTIONS } from './worker-options.ts'
@@ -84,15 +96,15 @@ function optionalInteger(min: number, max: number): Option<number | null> {
 }
 
 const QUEUE_RETRY_OPTIONS = {
-  /** Maximum deliveries per record, including the first. 1 to 1,000. Default: the group config, or else 5. */
+  /** Maximum deliveries per record, including the first. 1 to 1,000. Default: what the queue has, at first the group config or else 5. */
   attempts: optionalInteger(1, SHARE_DELIVERY_COUNT_MAX),
-  /** The wait before the first retry. It doubles each time. At most `'24h'`. Default: the group config, or else `'1s'`. */
+  /** The wait before the first retry. It doubles each time. At most `'24h'`. Default: what the queue has, at first the group config or else `'1s'`. */
   backoff: durationOption({ min: 0, max: '24h', fallback: null }),
-  /** The longest wait between attempts. At most `'24h'`. Default: the group config, or else `'5m'`; never less than `backoff`. */
+  /** The longest wait between attempts. At most `'24h'`. Default: what the queue has, at first the group config or else the longer of `'5m'` and `backoff`. */
   maxBackoff: durationOption({ min: 0, max: '24h', fallback: null }),
   /**
    * Shortens each backoff by a random part of up to this fraction, so that jobs that failed together are not retried together. 0 to 1,
-   * in steps of 0.01. Default: the group config, or else 0.
+   * in steps of 0.01. Default: what the queue has, at first the group config or else 0.
    */
   jitter: customOption<number | null>({
     fallback: null,
@@ -101,12 +113,12 @@ const QUEUE_RETRY_OPTIONS = {
   }),
 } as const
 
-/** How a queue retries a record whose handler throws. */
+/** How a queue retries a record whose handler throws. `null` returns an option to the group config, or else to its first value. */
 export type QueueRetryOptions = OptionsInput<typeof QUEUE_RETRY_OPTIONS>
 
-/** The options that apply to the whole group. */
+/** The options that apply to the whole queue. One that a worker leaves out keeps its value (JOB-20). */
 const GROUP_WIDE_OPTIONS = {
-  /** How the broker retries a record whose handler throws. Default: 5 attempts, with a backoff from 1 s up to 5 minutes. */
+  /** How the broker retries a record whose handler throws. Default: what the queue has, at first 5 attempts with a backoff from 1 s up to 5 minutes. */
   retry: customOption<QueueRetryOptions>({
     fallback: {},
     allowed: WORKER_OPTIONS.retry.allowed,
@@ -115,15 +127,19 @@ const GROUP_WIDE_OPTIONS = {
   /**
    * Where a record goes after its last attempt: with `true` to `dlq.<topic>.<group>`, or to the topic with this name. The worker
    * creates that topic if it is missing, and also a retry topic, from which it reads replayed records. `false` discards the record.
-   * Default true.
+   * Default: what the queue has, at first `true`.
    */
   deadLetter: customOption<boolean | string>({ ...WORKER_OPTIONS.deadLetter, fallback: true }),
   /**
    * How long a record stays locked without a renewal. The worker renews locks by itself, so this limits only how long the event
-   * loop may be blocked or the worker unreachable. `'1s'` to `'1h'`. Default: the group config, or else `'30s'`.
+   * loop may be blocked or the worker unreachable. `'1s'` to `'1h'`. Default: what the queue has, at first (or with `null`) the
+   * group config or else `'30s'`.
    */
   lockDuration: durationOption({ min: '1s', max: '1h', fallback: null }),
-  /** `'read_uncommitted'` also delivers records of open and aborted transactions. Default: the group config, or else `'read_committed'`. */
+  /**
+   * `'read_uncommitted'` also delivers records of open and aborted transactions. Default: what the queue has, at first (or with `null`) the
+   * group config or else `'read_committed'`.
+   */
   isolation: choiceOption([...ISOLATION_LEVELS, null], null),
   ...LIMIT_OPTIONS,
 } as const
@@ -132,11 +148,6 @@ const QUEUE_WORKER_OPTIONS = {
   /** Maximum concurrent handlers of this worker. Without `orderByKey`, records run in no particular order. 1 to 10,000, default 1. */
   concurrency: RUN_OPTIONS.concurrency,
   ...GROUP_WIDE_OPTIONS,
-  /**
-   * Leaves the group's `retry`, `deadLetter`, `lockDuration`, `isolation`, order and limits as they are, for a script that joins an
-   * existing queue. The worker then creates no topics and gets no replayed records. Default false: the worker that joined last sets them.
-   */
-  keepOptions: booleanOption(false),
   /** Where a new queue starts: `'beginning'`, `'end'` or a `Date`. Default: the group config, or else `'beginning'`. */
   from: customOption<'beginning' | 'end' | Date | null>({
     fallback: null,
@@ -187,7 +198,11 @@ export interface ResolvedQueueWorkerOptions
   extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged' | 'results' | 'resultsByKey'> {
   readonly group: string
   /** The topics of the worker, the most urgent first. */
-  readonly sources: readonly QueueSource[]
+  readonly topics: readonly string[]
+  /** How the worker joins a queue that has these topics. */
+  readonly plan: (
+    stored: ReadonlyMap<string, StoredTopic>,
+  ) => QueueTerms & { readonly sources: readonly QueueSource[] }
   readonly consumer: Omit<QueueConsumerOptions, 'prepare' | 'handler' | 'onFailure' | 'onAcknowledged'>
 }
 
@@ -199,13 +214,7 @@ export function resolveQueueWorkerOptions(
   requireGroupName(group, 'work')
   checkGroupId(group)
   const options = resolveOptions(QUEUE_WORKER_OPTIONS, given, 'work')
-  const { concurrency, keepOptions, timeout, limit, signal, onError, onAcknowledged } = options
-  const [conflicting] =
-    Object.entries(given).find(([name, value]) => name in GROUP_WIDE_OPTIONS && value !== undefined) ?? []
-  if (keepOptions && conflicting !== undefined) {
-    const detail = `work: option "${conflicting}" changes the group's options, and keepOptions keeps them. Leave one of the two out.`
-    throw new VltavaError('INVALID_ARGUMENT', detail)
-  }
+  const { concurrency, timeout, limit, signal, onError, onAcknowledged } = options
   const { results, resultsByKey } = options
   if (resultsByKey && results === null)
     throw new VltavaError('INVALID_ARGUMENT', 'work: option "resultsByKey" needs "results".')
@@ -213,15 +222,29 @@ export function resolveQueueWorkerOptions(
     const detail = `work: the worker reads "${results.name}", so it would get its own results as jobs. Give results another topic.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
-  const deadLetter = !keepOptions && options.deadLetter
-  const sources = topics.map((topic) => ({
-    topic,
-    failureTopics: resolveFailureTopics({ call: 'work', topic, group }, deadLetter),
-  }))
+  const hasNoPolicy = WITHOUT_POLICY in given
+  const toSources = (stored: ReadonlyMap<string, StoredTopic>): readonly QueueSource[] =>
+    topics.map((topic) => {
+      const deadLetter = !hasNoPolicy && (given.deadLetter ?? storedDeadLetter(stored.get(topic)) ?? true)
+      return { topic, failureTopics: resolveFailureTopics({ call: 'work', topic, group }, deadLetter) }
+    })
+  const from = toQueueStart(options.from)
+  const stated = toGroupOptions(options)
+  const leftOut = leftOutOptions(given)
+  const plan: ResolvedQueueWorkerOptions['plan'] = (stored) => {
+    const sources = toSources(stored)
+    const deadLetterTopic = sources[0]?.failureTopics?.deadLetter ?? ''
+    const requested = withEffectiveValues({ ...stated, deadLetterTopic }, leftOut, stored.get(topics[0]!))
+    return {
+      sources,
+      topics: toSubscriptions(sources, from),
+      options: hasNoPolicy ? null : requested,
+      leftOut,
+    }
+  }
   const consumer = {
     group,
-    topics: toSubscriptions(sources, toQueueStart(options.from)),
-    groupOptions: keepOptions ? null : toGroupOptions(options, sources[0]!.failureTopics),
+    topics: plan(new Map()).topics,
     concurrency,
     limit: limit ?? Number.POSITIVE_INFINITY,
     handlerTimeoutMs: timeout === null ? Number.POSITIVE_INFINITY : toMs(timeout),
@@ -231,7 +254,8 @@ export function resolveQueueWorkerOptions(
   }
   return {
     group,
-    sources,
+    topics,
+    plan,
     consumer,
     onError,
     onAcknowledged,
@@ -241,7 +265,21 @@ export function resolveQueueWorkerOptions(
   }
 }
 
-function toGroupOptions(options: Resolved, failureTopics: FailureTopics | null): QueueOptions {
+function leftOutOptions(given: QueueWorkerOptions<unknown, unknown, unknown>): ResettableOption[] {
+  const { retry = {} } = given
+  const values = {
+    deliveryCountLimit: retry.attempts,
+    lockDurationMs: given.lockDuration,
+    backoffMs: retry.backoff,
+    backoffMaxMs: retry.maxBackoff,
+    backoffJitterPercent: retry.jitter,
+    deadLetterTopic: given.deadLetter,
+    isolation: given.isolation,
+  }
+  return RESETTABLE_OPTIONS.filter((name) => values[name] === undefined)
+}
+
+function toGroupOptions(options: Resolved): Omit<QueueOptions, 'deadLetterTopic'> {
   const { retry, lockDuration, isolation } = options
   const { attempts, backoff, maxBackoff, jitter } = resolveOptions(QUEUE_RETRY_OPTIONS, retry, 'work: retry')
   return {
@@ -249,7 +287,6 @@ function toGroupOptions(options: Resolved, failureTopics: FailureTopics | null):
     lockDurationMs: lockDuration === null ? null : toMs(lockDuration),
     backoffMs: backoff === null ? null : toMs(backoff),
     backoffMaxMs: maxBackoff === null ? null : toMs(maxBackoff),
-    deadLetterTopic: failureTopics?.deadLetter ?? '',
     isolation,
     ...(jitter !== null && { backoffJitterPercent: Math.round(jitter * 100) }),
     ...toLimitOptions(options),

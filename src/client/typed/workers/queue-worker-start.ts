@@ -2,6 +2,7 @@
 import type { ClientContext } from '../../cluster/client-context.ts'
 import type { LastAttemptGate } from '../../queues/last-attempt-gate.ts'
 import { QueueConsumer } from '../../queues/queue-consumer.ts'
+import { fetchStoredTopics, type QueueTerms } from '../../queues/queue-terms.ts'
 import { RecordDecoder } from '../codecs/record-decoder.ts'
 import type { TopicFormat } from '../codecs/topic-codecs.ts'
 import type { Tracing } from '../common/tracing.ts'
@@ -51,10 +52,12 @@ export function startQueueWorker(
     resultWriter,
     log: context.environment.log,
   })
-  const prepare = async (signal: AbortSignal): Promise<void> => {
+  const prepare = async (signal: AbortSignal): Promise<QueueTerms> => {
     if (resultWriter !== null) await resultWriter.checkTopic(signal)
-    for (const { topic, failureTopics } of resolved.sources)
+    const { sources, ...terms } = resolved.plan(await fetchStoredTopics(context, group, signal))
+    for (const { topic, failureTopics } of sources)
       await prepareQueueTopics(context, topic, failureTopics, signal)
+    return terms
   }
   const consumer: QueueConsumer = client.addQueueConsumer(
     () =>

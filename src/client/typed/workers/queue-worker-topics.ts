@@ -18,7 +18,8 @@ export function toSubscriptions(
   if (sources.length === 0 || sources.length > SHARE_PRIORITIES_MAX)
     throw invalid(`needs 1 to ${SHARE_PRIORITIES_MAX} topics, got ${sources.length}.`)
   const subscriptions = sources.flatMap(({ topic, failureTopics }, priority): QueueSubscription[] => {
-    if (failureTopics === null) return [{ topic, from, priority }]
+    if (failureTopics === null)
+      return [{ topic, from, priority, deadLetterTopic: sources[0]!.failureTopics === null ? undefined : '' }]
     const { deadLetter, retry } = failureTopics
     // A subscription names its dead-letter topic only if that differs from the group's. The retry topic, which brings replayed dead letters
     // back, has the priority of its source, and starts at its beginning so that no replay is skipped.

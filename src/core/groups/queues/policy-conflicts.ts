@@ -3,8 +3,18 @@
 // configs override its workers. A *conflict* is one option for which some workers have requested another value than the policy has.
 import type { TopicName } from '../../../model/ids.ts'
 import { SHARE_POLICY_CONFLICTS_MAX } from '../../../model/limits.ts'
-import { overrideLimits, type QueueConfig, resolveQueuePolicy } from '../../../model/queues/queue-config.ts'
-import type { QueueOptions, QueuePolicy, QueuePolicyConflict } from '../../../model/queues/queue-policy.ts'
+import {
+  NO_QUEUE_OPTIONS,
+  overrideLimits,
+  type QueueConfig,
+  resolveQueuePolicy,
+} from '../../../model/queues/queue-config.ts'
+import type {
+  QueueOptions,
+  QueuePolicy,
+  QueuePolicyConflict,
+  ResettableOption,
+} from '../../../model/queues/queue-policy.ts'
 import { burstSuffix } from '../../../model/queues/rate-limit.ts'
 import type { ShareTopic } from './share-records.ts'
 
@@ -12,6 +22,7 @@ export interface RequestedOptions {
   readonly clientId: string
   readonly topic: TopicName
   readonly options: QueueOptions
+  readonly leftOut: readonly ResettableOption[]
 }
 
 /** Formats each option of a policy as text, for the comparison and for the report. The keys are the names of the options in `work()`. */
@@ -30,8 +41,8 @@ const OPTION_TEXTS: Readonly<Record<string, (policy: QueuePolicy) => string>> = 
 }
 
 /**
- * Compares the current policy with the one that each worker's options would give without a pin. A worker that leaves out the order or a
- * limit agrees with the current value. Workers with the same topic, option and value count as one conflict.
+ * Compares the current policy with the one that each worker's options would give without a pin. A worker that leaves out an option agrees
+ * with its current value. Workers with the same topic, option and value count as one conflict.
  */
 export function findPolicyConflicts(
   requests: Iterable<RequestedOptions>,
@@ -40,12 +51,16 @@ export function findPolicyConflicts(
 ): QueuePolicyConflict[] {
   const conflicts = new Map<string, QueuePolicyConflict>()
   const unpinned = { ...config, pinned: undefined }
-  for (const { clientId, topic, options } of requests) {
+  for (const { clientId, topic, options, leftOut } of requests) {
     const stored = topics.get(topic)
     if (stored === undefined) continue
     const current = resolveQueuePolicy(topic, stored, config)
+    const leftOutOf = (values: QueueOptions | QueuePolicy) =>
+      Object.fromEntries(leftOut.map((name) => [name, values[name]]))
+    const stated = { ...options, ...leftOutOf(NO_QUEUE_OPTIONS) }
     const wanted = {
-      ...resolveQueuePolicy(topic, { options, protocol: 'native' }, unpinned),
+      ...resolveQueuePolicy(topic, { options: stated, protocol: 'native' }, unpinned),
+      ...leftOutOf(current),
       ordersByKey: options.ordersByKey ?? current.ordersByKey,
       ...overrideLimits(current, options),
     }

@@ -67,7 +67,8 @@ const MEMBER_VALUE = struct({
 })
 /**
  * `startRule` says where the queue begins in partitions without a state. `startRecoveryCount` is the number of forced recoveries that the
- * cluster had had when that rule was set. A topic `isProvisional` if only the cancellation of a job has added it to the queue.
+ * cluster had had when that rule was set. Field 6 is skipped and must not be used again: release 0.6.0 set it in a queue that the
+ * cancellation of a job had created. Such a queue opens like one that a reset has created, and so keeps its cancellations.
  */
 const TOPIC_VALUE = struct({
   isNative: bool(),
@@ -85,7 +86,6 @@ const TOPIC_VALUE = struct({
   rateMax: int32({ tag: 3 }),
   ratePerMs: int32({ tag: 4 }),
   rateBurst: int32({ tag: 5 }),
-  isProvisional: bool({ tag: 6 }),
   startRecoveryCount: int32({ tag: 7 }),
 })
 const STATE = struct({
@@ -148,7 +148,7 @@ export function encodeShareValue({ type, value }: ShareRecord | RetryProgressRec
   }
 }
 
-function writeTopic(encoder: Encoder, { protocol, options, startRule, isProvisional }: ShareTopic): Encoder {
+function writeTopic(encoder: Encoder, { protocol, options, startRule }: ShareTopic): Encoder {
   const fields = {
     isNative: protocol === 'native',
     deliveryCountLimit: options.deliveryCountLimit ?? UNSET,
@@ -168,7 +168,6 @@ function writeTopic(encoder: Encoder, { protocol, options, startRule, isProvisio
     rateMax: options.rateLimit?.max,
     ratePerMs: options.rateLimit?.perMs,
     rateBurst: options.rateLimit?.burst,
-    isProvisional,
     startRecoveryCount: startRule?.recoveryCount,
   }
   return encoder.write(TOPIC_VALUE, fields, SHARE_VALUE_VERSION, true)
@@ -266,7 +265,6 @@ function readTopic(body: Decoder): ShareTopic {
       start: toStart(startRule.timestampMs),
       recoveryCount: fields.startRecoveryCount || undefined,
     },
-    isProvisional: fields.isProvisional || undefined,
   }
 }
 

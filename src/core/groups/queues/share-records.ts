@@ -34,17 +34,10 @@ export interface StartRule {
 export interface ShareTopic {
   /** The protocol whose default options apply to the topic. */
   readonly protocol: QueueProtocol
-  /**
-   * The options of the last native worker that joined. The concurrency limit and the rate limit are the same in all topics of the group.
-   */
+  /** What native workers have stated. The concurrency limit and the rate limit are the same in all topics of the group. */
   readonly options: QueueOptions
   /** null until a member subscribes to the topic, as after a reset alone. */
   readonly startRule: StartRule | null
-  /**
-   * Set if this entry exists only because somebody cancelled a job before any worker had subscribed, so the queue's name may be a typo (ADR
-   * 107). A member's subscription or a reset clears it.
-   */
-  readonly isProvisional?: true | undefined
 }
 
 /**

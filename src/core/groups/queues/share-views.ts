@@ -39,6 +39,8 @@ export interface ShareTopicView<Partition = SharePartitionView> {
   readonly topic: TopicName
   readonly topicId: TopicId
   readonly policy: QueuePolicy
+  /** Set if the policy has no dead-letter topic because that was chosen, and not just because nobody has named one. */
+  readonly discardsFailedJobs?: true | undefined
   /** Every partition of the topic, ascending. */
   readonly partitions: readonly Partition[]
 }

@@ -95,6 +95,8 @@ export const describeQueue = defineApi({
           }),
           PARTITIONS_PER_GROUP_MAX,
         ),
+        /** Sent if the policy has no dead-letter topic because that was chosen, and not just because nobody has named one. */
+        discardsFailedJobs: optional(boolean()),
       }),
       TOPICS_PER_GROUP_MAX,
     ),
@@ -135,7 +137,7 @@ export const resetQueue = defineApi({
       }),
       PARTITIONS_PER_GROUP_MAX,
     ),
-    /** Changes no offset, and only adds the topics so that their jobs can be cancelled. The group may have members. Send it only to a cluster that serves `find-jobs`. */
+    /** Only a client of 0.6.0 sends it, to cancel a job in a queue that does not exist. The request is then refused. */
     isProvisional: optional(boolean()),
   }),
   response: struct({}),

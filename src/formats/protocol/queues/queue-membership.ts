@@ -1,8 +1,9 @@
 // The requests with which a worker joins and leaves a queue (a share group) at the group's coordinator. The options that it sends when it
 // joins become the queue's policy: the settings in effect for its topics. The worker gets its records from the partition leaders.
-import { boolean, integer, list, nullable, optional, struct, text } from '../../../base/schema.ts'
+import { boolean, integer, list, nullable, oneOf, optional, struct, text } from '../../../base/schema.ts'
 import { coordinatorPositionSchema } from '../../../model/coordinator-position.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../../model/limits.ts'
+import { RESETTABLE_OPTIONS } from '../../../model/queues/queue-policy.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema, memberIdSchema } from '../groups/group-schemas.ts'
 import {
@@ -50,6 +51,11 @@ export const queueHeartbeat = defineApi({
      * than at the first record that was written after the recovery.
      */
     joinedAt: optional(coordinatorPositionSchema),
+    /**
+     * The fields of `options` that the member has no wish for. The group keeps their values, and takes a `deadLetterTopic` only for a topic
+     * for which nobody has chosen one. A coordinator of 0.6.0 ignores this list, so the member sends the values that are in effect.
+     */
+    leftOut: optional(list(oneOf(RESETTABLE_OPTIONS), RESETTABLE_OPTIONS.length)),
   }),
   response: struct({
     /** The wait until the next heartbeat. */

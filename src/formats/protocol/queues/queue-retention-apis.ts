@@ -73,7 +73,7 @@ export const findSlowestQueues = defineApi({
           finishedBelow: offsetSchema,
           /** Those of `offsets` that any queue in these partitions may still deliver. */
           unfinished: optional(list(offsetSchema, KEYS_PER_REQUEST_MAX)),
-          /** Only cancellations have named the topic's queues in these partitions. Any other queue takes precedence. */
+          /** Only a broker of 0.6.0 sends it. It is ignored. */
           isProvisional: optional(boolean()),
           /** One of the queues that have no worker for the topic, and have not finished all of `offsets`. */
           idleQueue: optional(
@@ -83,6 +83,10 @@ export const findSlowestQueues = defineApi({
               unfinished: list(offsetSchema, KEYS_PER_REQUEST_MAX),
             }),
           ),
+          /** Those of `offsets` that a queue with workers has not finished. A broker of 0.6.0 sends neither this field nor the next. */
+          awaited: optional(list(offsetSchema, KEYS_PER_REQUEST_MAX)),
+          /** Those of `offsets` that at least one queue has finished. */
+          finished: optional(list(offsetSchema, KEYS_PER_REQUEST_MAX)),
         }),
       ),
       SLOWEST_QUEUE_LOGS_MAX,

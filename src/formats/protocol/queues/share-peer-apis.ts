@@ -186,7 +186,7 @@ export const readShareState = defineApi({
     start: queueStartSchema,
     /** How the group treats the records of the topic. */
     policy: queuePolicySchema,
-    /** The group has the topic only because a job was cancelled before its first worker. */
+    /** Only a broker of 0.6.0 sends it. It is ignored. */
     isProvisional: optional(boolean()),
     /** Whether `start` is no later than the first record that was written after the last recovery of the cluster. */
     startsByRecovery: optional(boolean()),
