@@ -2,13 +2,14 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { JobInspector } from '../../../src/broker/queues/job-inspector.ts'
 import { ShareStateClient } from '../../../src/broker/queues/share-state-client.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { expectError, open, queue, run, unique } from './stage.ts'
+import { open, queue, run } from './stage.ts'
 
 describe('cancelling a job', () => {
   it.each([false, true])(
     'before the first worker, ordered: %s -> only the others run, and another queue gets all',
     (orderByKey) =>
-      run(async ({ client, jobs, job, handler, started }) => {
+      run(async ({ client, jobs, job, createQueue, handler, started }) => {
+        await createQueue()
         await jobs.sendAll(['a', 'b', 'c', 'd'].map((id) => ({ id, value: id, key: 'k' })))
         for (const id of ['c', 'a', 'c'])
           expect(await job(id, 'k').cancel()).toMatchObject({ state: 'cancelled', attempt: 0 })
@@ -52,30 +53,6 @@ describe('cancelling a job', () => {
       ),
   )
 
-  it.each(['worker', 'reset'])(
-    'under a name that no worker has -> refused and ignored beside a real queue, until its first %s',
-    (first) =>
-      run(async ({ sim, client, jobs, job, handler, started }) => {
-        const early = jobs.job({ queue: 'early', id: 'a' })
-        const isTaken = async () => (await jobs.send('again', { id: 'a', unique })).duplicate
-        await jobs.send('cancelled', { id: 'a' })
-        for (const one of [early, job('a')]) expect((await one.cancel()).state).toBe('cancelled')
-        expect(await isTaken()).toBe(false)
-        sim.cluster.kill(1)
-        sim.cluster.restart(1)
-
-        await jobs.work(queue, handler, { limit: 1 }).done
-        await expectError(early.cancel(), 'GROUP_ID_NOT_FOUND', 'no worker of early')
-        expect(await isTaken()).toBe(false)
-
-        if (first === 'worker') await jobs.work('early', handler, { limit: 1 }).done
-        else await client.admin.queues.reset({ queue: 'early', topics: ['jobs'], to: 'beginning' })
-        await jobs.work(queue, handler, { limit: 1 }).done
-        expect([await isTaken(), (await early.status()).state]).toEqual([true, 'waiting'])
-        expect(started).not.toContain('cancelled')
-      }),
-  )
-
   it('behind an open transaction -> waiting, and it stays cancelled after the commit', () =>
     run(async ({ client, jobs, job, handler, started }) => {
       const worker = jobs.work(queue, handler, { limit: 2 })
@@ -96,7 +73,8 @@ describe('cancelling a job', () => {
     'a delayed one, %i ms around its due time -> it never starts',
     (aheadMs) =>
       run(
-        async ({ sim, jobs, job, handler, started }) => {
+        async ({ sim, jobs, job, createQueue, handler, started }) => {
+          await createQueue()
           await jobs.send('a', { id: 'a', delay: 3_000 })
           await sim.sleep(3_020 - aheadMs)
           expect((await job('a').cancel()).state).toBe('cancelled')
@@ -109,7 +87,8 @@ describe('cancelling a job', () => {
   )
 
   it('hundreds at once -> the broker refuses none of their lookups', () =>
-    run(async ({ jobs, job }) => {
+    run(async ({ jobs, job, createQueue }) => {
+      await createQueue()
       const admit = vi.spyOn(JobInspector.prototype, 'admit')
       onTestFinished(() => admit.mockRestore())
       const ids = Array.from({ length: 300 }, (_, i) => String(i))
@@ -122,7 +101,8 @@ describe('cancelling a job', () => {
     }))
 
   it('many inside a backlog -> stored as patches, which a restarted broker applies', () =>
-    run(async ({ sim, jobs, job, handler, started }) => {
+    run(async ({ sim, jobs, job, createQueue, handler, started }) => {
+      await createQueue()
       const write = vi.spyOn(ShareStateClient.prototype, 'write')
       onTestFinished(() => write.mockRestore())
       const ids = Array.from({ length: 301 }, (_, i) => String(i))

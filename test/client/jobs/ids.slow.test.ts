@@ -14,10 +14,11 @@ describe('the id of a job', () => {
   ] as const)('with a delay (%#) -> taken while delayed and once published', expectTakenWithDelay)
 
   it('two queues -> taken until both have finished', () =>
-    run(async ({ jobs, handler }) => {
-      const slow = jobs.work('slow', handler)
-      await slow.ready().then(() => slow.close())
+    run(async ({ client, jobs, handler, until }) => {
       const duplicates = [(await jobs.send('a', { id: 'a', unique })).duplicate]
+      const paused = jobs.work('slow', handler)
+      paused.pause()
+      await until(async () => (await client.admin.queues.list()).length === 1)
       for (const name of [queue, 'slow']) {
         await jobs.work(name, handler, { limit: 1 }).done
         duplicates.push((await jobs.send('a', { id: 'a', unique })).duplicate)

@@ -173,7 +173,8 @@ describe('topic.result() and the id of its job', () => {
 describe('cancel() by an id', () => {
   it('the key is left out -> unknown, and a warning that says so', () =>
     run(async ({ sim }) => {
-      const { jobs, job, warnings } = openWatched(sim)
+      const { jobs, job, createQueue, warnings } = openWatched(sim)
+      await createQueue()
       await jobs.send('a', { id: 'a', key: 'k' })
       await jobs.send('b', { id: 'b' })
       await job('b').cancel()

@@ -11,7 +11,10 @@ export function open(client: Client) {
   const jobs = client.topic('jobs', { value: text() })
   const results = client.topic('results', { value: text() })
   const job = (id: string, key?: string) => jobs.job({ queue, id, key })
-  return { client, jobs, results, job }
+  /** Creates a queue without starting a worker. */
+  const createQueue = (name = queue) =>
+    client.admin.queues.reset({ queue: name, topics: ['jobs'], to: 'beginning' })
+  return { client, jobs, results, job, createQueue }
 }
 
 /** A client that collects the details of its warnings. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { queue, run } from './stage.ts'
+import { expectError, queue, run } from './stage.ts'
 
 describe('the status of a job', () => {
   it.each([
@@ -16,4 +16,16 @@ describe('the status of a job', () => {
       expect(await jobs.job({ queue, receipt }).status()).toMatchObject({ ...expected, id: 'a' })
     }),
   )
+})
+
+describe('cancelling a job', () => {
+  it('the queue does not exist -> refused, with or without other queues, and none is created', () =>
+    run(async ({ client, jobs, createQueue }) => {
+      await jobs.send('a', { id: 'a' })
+      const misspelt = jobs.job({ queue: 'typo', id: 'a' })
+      await expectError(misspelt.cancel(), 'GROUP_ID_NOT_FOUND', 'no queue "typo"')
+      await createQueue()
+      await expectError(misspelt.cancel(), 'GROUP_ID_NOT_FOUND', 'no worker of typo')
+      expect(await client.admin.queues.list()).toHaveLength(1)
+    }))
 })

@@ -133,7 +133,7 @@ export class ScriptedQueue {
     }))
     router.handle(describeQueue, () => {
       if (this.policy === null) throw new VltavaError('GROUP_ID_NOT_FOUND')
-      const topic = { topic: 'jobs', topicId: this.topic.topicId, policy: this.policy, partitions: [] }
+      const topic = { topic: 'jobs', topicId: 'jobs'.padEnd(22, '0'), policy: this.policy, partitions: [] }
       return { body: { members: [], topics: [topic] } }
     })
     router.handle(queueHeartbeat, ({ body }) => {

@@ -5,7 +5,9 @@ import {
   type Client,
   PermanentError,
   type QueueRecord,
+  type QueueWorker,
   type QueueWorkerOptions,
+  text,
 } from '../../../src/index.ts'
 import { type Simulation, type SimulationProcess, simulate } from '../../../src/testing/index.ts'
 import { PASSWORD } from '../../security/acl/ruled-cluster.ts'
@@ -93,7 +95,7 @@ describe('topic.work()', () => {
   )
 
   it(
-    'group configs -> apply to the options that are left out, and keepOptions changes none',
+    'group configs -> apply to the options that nobody has stated, and a worker without options changes none',
     staged({}, async (stage, sim) => {
       const { client } = stage
       const set = { 'share.delivery.count.limit': '2', 'share.record.lock.duration.ms': '20000' }
@@ -104,13 +106,42 @@ describe('topic.work()', () => {
       await first.close()
       const actions: string[] = []
       work(client, () => Promise.reject(new Error('down')), {
-        keepOptions: true,
         onError: (_, { action }) => actions.push(action),
       })
       await ordersOf(stage).send({ id: 0 })
       await sim.sleep(3_000)
       expect(actions).toEqual(['retry', 'discard'])
       expect((await client.admin.listTopics()).map(({ name }) => name)).toEqual(['orders', 'refunds'])
+    }),
+  )
+
+  it(
+    'JOB-20: a worker of several topics leaves its options out -> each topic keeps its own, until one is stated',
+    staged({}, async ({ client }) => {
+      const [orders, refunds] = [
+        client.topic('orders', { value: text() }),
+        client.topic('refunds', { value: text() }),
+      ]
+      const policiesAfter = async (worker: QueueWorker) => {
+        await worker.ready().then(() => worker.close())
+        const { topics } = await client.admin.queues.describe('billing')
+        return topics.map(
+          ({ topic, policy }) => `${topic} ${policy.deliveryCountLimit} ${policy.deadLetterTopic}`,
+        )
+      }
+      await policiesAfter(orders.work('billing', () => {}, { retry: { attempts: 8 }, deadLetter: 'failed' }))
+      await policiesAfter(refunds.work('billing', () => {}, { retry: { attempts: 2 }, deadLetter: false }))
+      expect(await policiesAfter(client.work([refunds, orders], 'billing', () => {}))).toEqual([
+        'orders 8 failed',
+        'refunds 2 null',
+        'retry.orders.billing 8 failed',
+      ])
+      expect((await client.admin.listTopics()).map(({ name }) => name)).not.toContain('dlq.orders.billing')
+      expect(
+        await policiesAfter(
+          orders.work('billing', () => {}, { retry: { attempts: null }, deadLetter: true }),
+        ),
+      ).toContain('orders 5 dlq.orders.billing')
     }),
   )
 

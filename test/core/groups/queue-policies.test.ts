@@ -1,8 +1,63 @@
 import { describe, expect, it } from 'vitest'
+import { RESETTABLE_OPTIONS } from '../../../src/model/queues/queue-policy.ts'
 import { TestShareGroup } from './test-share-group.ts'
 
 const CONTROLS = { ordersByKey: true, concurrencyLimit: 7, rateLimit: { max: 10, perMs: 1_000, burst: 30 } }
 const NONE = { ordersByKey: undefined, concurrencyLimit: undefined, rateLimit: undefined }
+
+describe('the options that a worker leaves out', () => {
+  const STATED = {
+    deliveryCountLimit: 8,
+    lockDurationMs: 9_000,
+    backoffMs: 7,
+    backoffMaxMs: 70,
+    backoffJitterPercent: 20,
+    deadLetterTopic: '',
+    isolation: 'read_uncommitted',
+  } as const
+  const POLICY = { ...STATED, deadLetterTopic: null }
+
+  it.each(RESETTABLE_OPTIONS)('JOB-20: all but %s -> only that one returns to its default', (name) => {
+    const fresh = new TestShareGroup()
+    fresh.work('a')
+    const group = new TestShareGroup()
+    group.work('service', STATED)
+    group.failOver()
+    group.work('script', {}, { leftOut: RESETTABLE_OPTIONS })
+    expect([group.policy, group.view.conflicts]).toMatchObject([POLICY, []])
+    group.work('other', {}, { leftOut: RESETTABLE_OPTIONS.filter((one) => one !== name) })
+    expect(group.policy).toMatchObject({ ...POLICY, [name]: name === 'backoffMs' ? 70 : fresh.policy[name] })
+  })
+
+  it.each<[string, (group: TestShareGroup) => void, string | null]>([
+    ['does not exist', () => {}, 'dlq'],
+    ['was created by a reset', (group) => group.reset({ 0: 0 }), 'dlq'],
+    ['was read by a command', (group) => group.work('cli', null), 'dlq'],
+    ['discards failed jobs', (group) => group.work('a', { deadLetterTopic: '' }), null],
+    [
+      'names a topic in its config',
+      (group) => group.configure({ 'errors.deadletterqueue.topic.name': 'own' }).shareBeat('java', 0),
+      'own',
+    ],
+  ])(
+    'the queue %s -> the default dead-letter topic applies only if none was chosen',
+    (_, prepare, expected) => {
+      const group = new TestShareGroup()
+      group.catalog.set('dlq', 1)
+      prepare(group)
+      group.work('script', { deadLetterTopic: 'dlq' }, { leftOut: RESETTABLE_OPTIONS })
+      expect(group.policy.deadLetterTopic).toBe(expected)
+    },
+  )
+
+  it('the retry topic is new to the queue -> it gets the options of its source', () => {
+    const group = new TestShareGroup()
+    group.catalog.set('retry.t.g', 1)
+    group.work('service', STATED)
+    group.work('script', {}, { topics: ['t', 'retry.t.g'], leftOut: RESETTABLE_OPTIONS })
+    expect(group.view.topics.map(({ policy }) => policy)).toMatchObject([POLICY, POLICY])
+  })
+})
 
 describe('order and limits', () => {
   it('JOB-20: workers without the options join last -> they stay until a worker unsets them', () => {

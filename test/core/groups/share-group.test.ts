@@ -429,7 +429,7 @@ describe('the policy', () => {
     expect(test.load().policy).toMatchObject(policy)
   })
 
-  it("a Kafka member joins -> the workers' options stay, and so do their defaults while one of them is a member", () => {
+  it("a Kafka member joins -> the workers' options stay, and so do their defaults", () => {
     const test = new TestShareGroup()
     test.work('w', { deliveryCountLimit: 9 })
     test.shareBeat('a', 0)
@@ -437,7 +437,11 @@ describe('the policy', () => {
     test.leave('w')
     test.shareBeat('b', 0)
     test.work('keeps', null)
-    expect(test.policy).toMatchObject({ deliveryCountLimit: 9, isolation: 'read_uncommitted' })
+    expect(test.policy).toMatchObject({
+      deliveryCountLimit: 9,
+      isolation: 'read_committed',
+      backoffMs: 1_000,
+    })
     test.work('replaces')
     expect(test.policy).toMatchObject({ deliveryCountLimit: 5, isolation: 'read_committed' })
   })

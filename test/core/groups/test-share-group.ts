@@ -11,7 +11,12 @@ import type { ComponentSettings } from '../../../src/core/metadata/settings/node
 import { queueConfigOf } from '../../../src/core/metadata/settings/share-group-configs.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { NO_QUEUE_OPTIONS, type QueueProtocol } from '../../../src/model/queues/queue-config.ts'
-import type { QueueOptions, QueuePolicy, QueueStart } from '../../../src/model/queues/queue-policy.ts'
+import type {
+  QueueOptions,
+  QueuePolicy,
+  QueueStart,
+  ResettableOption,
+} from '../../../src/model/queues/queue-policy.ts'
 import { shareStateAt } from '../../../src/model/queues/share-state.ts'
 import { TestGroup } from './test-group.ts'
 
@@ -45,7 +50,11 @@ export class TestShareGroup extends TestGroup {
   work(
     memberId: string,
     options: Partial<QueueOptions> | null = {},
-    { topics = ['t'], from = null }: { topics?: readonly string[]; from?: QueueStart | null } = {},
+    {
+      topics = ['t'],
+      from = null,
+      leftOut,
+    }: { topics?: readonly string[]; from?: QueueStart | null; leftOut?: readonly ResettableOption[] } = {},
   ): void {
     const request = {
       memberId,
@@ -53,6 +62,7 @@ export class TestShareGroup extends TestGroup {
       host: 'h',
       topics: topics.map((topic) => ({ topic, from })),
       options: options && { ...NO_QUEUE_OPTIONS, ...options },
+      leftOut,
     }
     this.#apply((share, ctx) => share.queueHeartbeat(request, this.#caller('native'), ctx))
   }

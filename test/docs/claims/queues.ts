@@ -97,7 +97,7 @@ export const CLAIMS: Claims = {
   },
   'docs/guides/job-ids.md': {
     'Find a job': async ({ run }) => {
-      for (let i = 0; i < 2; i++) expect((await run()).lines).toEqual(['waiting 1 null', 'cancelled'])
+      for (let i = 0; i < 2; i++) expect((await run()).lines).toEqual(['delayed 1 null', 'cancelled'])
     },
     'Send a job only once': async ({ run, client, cluster }) => {
       expect([(await run()).lines, (await run()).lines]).toEqual([['false'], ['true']])
@@ -113,6 +113,7 @@ export const CLAIMS: Claims = {
       const sample = start()
       await downloads.send('sales', { id: 'export-7', key: 'ada' })
       await sample.printed('export-7 waiting')
+      await client.admin.queues.reset({ queue: 'exporters', topics: ['downloads'], to: 'beginning' })
       await downloads.job({ queue: 'exporters', id: 'export-7', key: 'ada' }).cancel()
       await sample.printed('export-7 waiting', 'export-7 cancelled')
     },

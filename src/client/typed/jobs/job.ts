@@ -114,7 +114,7 @@ export class Job {
    * cancelled for every queue.
    * @returns the status once the cancellation is stored. Its state is not `cancelled` if the job had ended, or is unknown. An id is
    * unknown without the `key` that it was sent with; the client then logs `job-not-found`.
-   * @throws VltavaError as `status` does; POLICY_VIOLATION beyond 20,000 scattered cancellations in the backlog of a partition
+   * @throws VltavaError as `status` does; GROUP_ID_NOT_FOUND if the queue does not exist and the job is not delayed; POLICY_VIOLATION beyond 20,000 scattered cancellations in the backlog of a partition
    */
   async cancel(options: JobCallOptions = {}): Promise<JobStatus> {
     return await this.#startCall(options, 'job.cancel').run(async (call) => {
