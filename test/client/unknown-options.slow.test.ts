@@ -34,6 +34,13 @@ const REFUSED: readonly (readonly [RegExp, (client: Client) => unknown])[] = [
   [/option "ifVersion".*append/, (c) => c.producer().send(record, js({ ifVersion: undefined }))],
   [/option "delay".*second argument/, (c) => callWith(c.producer(), 'send', record, {}, { delay: 1 })],
   [/option "delay".*Only send/, (c) => callWith(c.producer(), 'enqueue', record, () => {}, { delay: 1 })],
+  [/option "delay".*third argument/, (c) => callWith(topicOf(c), 'append', 'k', ['a'], {}, { delay: 1 })],
+  [/option "delay".*third argument/, (c) => callWith(topicOf(c), 'update', 'k', () => 'a', {}, { delay: 1 })],
+  [
+    /option "key".*third argument/,
+    (c) => callWith(topicOf(c), 'schedule', 's', 'a', { every: '1h' }, { key: 'k' }),
+  ],
+  [/option "key".*first argument/, (c) => callWith(topicOf(c), 'job', { queue: 'q', id: 'i' }, { key: 'k' })],
   [/option "timeout".*AbortSignal/, (c) => c.producer().cancelTimer(timer, js({ timeout: 1 }))],
   [
     /option "tx".*tx.cancelTimer/,

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest'
 import type { GroupRecord } from '../../../src/core/groups/group-records.ts'
 import { decodeRecord, encodeRecord, type RecordBytes } from '../../../src/core/groups/record-format.ts'
 import { partitionForCoordinatorKey } from '../../../src/model/coordinator-partition.ts'
+import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-config.ts'
 import { PROFILE } from './test-group.ts'
 
 const groupId = 'úl'
@@ -94,6 +95,16 @@ it('lengths beyond one byte, and a negative epoch -> come back', () => {
   const record = decodeRecord(bytes)!
   expect(record).toMatchObject({ groupId: '€'.repeat(249), value: { epoch: -2 } })
   expect([...(record.value as typeof value).assigned]).toEqual([...assigned])
+})
+
+it('a queue that a cancellation created in release 0.6.0 -> opens like one that a reset created', () => {
+  const stored = bytesOf('03ea000167000174', '000001ffffffffffffffffffffffffffffffff00ffff01060101')
+  expect(decodeRecord(stored)).toEqual({
+    type: 'share-topic',
+    groupId: 'g',
+    topic: 't',
+    value: { protocol: 'native', options: NO_QUEUE_OPTIONS, startRule: null },
+  })
 })
 
 it('a later release: an unknown type -> skipped; an unknown version -> an error', () => {
