@@ -2,7 +2,7 @@
 import type { ClientContext } from '../../cluster/client-context.ts'
 import type { LastAttemptGate } from '../../queues/last-attempt-gate.ts'
 import { QueueConsumer } from '../../queues/queue-consumer.ts'
-import { fetchStoredTopics, type QueueTerms } from '../../queues/queue-terms.ts'
+import { fetchStoredTopics, type QueueTerms, type StoredTopic } from '../../queues/queue-terms.ts'
 import { RecordDecoder } from '../codecs/record-decoder.ts'
 import type { TopicFormat } from '../codecs/topic-codecs.ts'
 import type { Tracing } from '../common/tracing.ts'
@@ -52,9 +52,12 @@ export function startQueueWorker(
     resultWriter,
     log: context.environment.log,
   })
+  // `prepare` runs again after a forced recovery, and must then create the same topics that the worker has joined with.
+  let stored: ReadonlyMap<string, StoredTopic> | undefined
   const prepare = async (signal: AbortSignal): Promise<QueueTerms> => {
     if (resultWriter !== null) await resultWriter.checkTopic(signal)
-    const { sources, ...terms } = resolved.plan(await fetchStoredTopics(context, group, signal))
+    stored ??= await fetchStoredTopics(context, group, signal)
+    const { sources, ...terms } = resolved.plan(stored)
     for (const { topic, failureTopics } of sources)
       await prepareQueueTopics(context, topic, failureTopics, signal)
     return terms
