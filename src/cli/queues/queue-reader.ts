@@ -7,9 +7,9 @@ import {
   type QueueDescription,
   type QueueTopic,
 } from '../../client/admin/queues/queue-description.ts'
+import { WITHOUT_POLICY } from '../../client/admin/queues/stored-options.ts'
 import type { Client } from '../../client/client.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
-import { WITHOUT_POLICY } from '../../client/queues/queue-terms.ts'
 import { bytes } from '../../client/typed/codecs/codec.ts'
 import type { QueueWorker } from '../../client/typed/workers/queue-worker.ts'
 import { toVltavaError } from '../../model/errors.ts'

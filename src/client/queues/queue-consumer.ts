@@ -20,7 +20,7 @@ import type { RetryState } from '../groups/group-context.ts'
 import { prepareWorker } from '../groups/worker-startup.ts'
 import { HandlerPool } from './handler-pool.ts'
 import type { LastAttemptGate } from './last-attempt-gate.ts'
-import type { QueueConsumerOptions, QueueContext } from './queue-context.ts'
+import type { QueueConsumerOptions, QueueContext, QueueTerms } from './queue-context.ts'
 import {
   isStall,
   mainProblem,
@@ -31,7 +31,6 @@ import {
 } from './queue-health.ts'
 import { QueueMembership } from './queue-membership.ts'
 import { QueuePartitions } from './queue-partitions.ts'
-import type { QueueTerms } from './queue-terms.ts'
 import { ShareFetcher } from './share-fetcher.ts'
 
 /** How long `close` waits for the confirmation of acknowledgements. */

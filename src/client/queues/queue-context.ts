@@ -1,13 +1,12 @@
 // What the parts of a queue consumer share, and what it reports to its owner.
 import type { VltavaError } from '../../model/errors.ts'
-import type { QueueStart } from '../../model/queues/queue-policy.ts'
+import type { QueueOptions, QueueStart, ResettableOption } from '../../model/queues/queue-policy.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { RetryState } from '../groups/group-context.ts'
 import type { Stall } from '../groups/group-options.ts'
 import type { RecordHandler, WorkerHandlerContext } from '../groups/run-options.ts'
-import type { QueueTerms } from './queue-terms.ts'
 
 /** What follows a failed attempt. After `lock-lost` the broker decides, because it may not count the attempt. */
 export type FailureAction = 'retry' | 'dead-letter' | 'discard' | 'lock-lost'
@@ -30,6 +29,15 @@ export interface QueueSubscription {
   readonly priority: number
   /** Set if it is not the one in the consumer's options for the queue. */
   readonly deadLetterTopic?: string | undefined
+}
+
+/** What a consumer sends when it joins its queue. */
+export interface QueueTerms {
+  readonly topics: readonly QueueSubscription[]
+  /** null keeps all options of the queue, and gives a new queue none. */
+  readonly options: QueueOptions | null
+  /** The fields of `options` whose stored values stay. */
+  readonly leftOut: readonly ResettableOption[]
 }
 
 export interface QueueConsumerOptions {

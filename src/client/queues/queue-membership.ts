@@ -12,8 +12,7 @@ import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
 import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
 import { nextRetryState, type RetryState } from '../groups/group-context.ts'
 import { PolicyConflicts } from './policy-conflicts.ts'
-import type { QueueContext, QueueMember } from './queue-context.ts'
-import type { QueueTerms } from './queue-terms.ts'
+import type { QueueContext, QueueMember, QueueTerms } from './queue-context.ts'
 
 /** How long the coordinator may take to learn of a dead-letter topic that the worker has just created. */
 const DEAD_LETTER_TOPIC_WAIT_MS = 5_000

@@ -1,6 +1,6 @@
 // A broker or an administrator acts on a destination that a lesser user chose. That must not widen the user's permissions.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { WITHOUT_POLICY } from '../../../src/client/queues/queue-terms.ts'
+import { WITHOUT_POLICY } from '../../../src/client/admin/queues/stored-options.ts'
 import { type Client, type NewAcl, type ReplayDeadLettersOptions, text } from '../../../src/index.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { deadLetterTopicName, retryTopicName } from '../../../src/model/queues/dead-letter-format.ts'
@@ -175,7 +175,7 @@ describe.each([true, false])("Q-23: a user who may read the queue's topic: %s", 
       async join() {
         await using worker = root
           .topic(name, { value: text() })
-          .work(name, () => {}, { ...{ [WITHOUT_POLICY]: true } })
+          .work(name, () => {}, { concurrency: 1, ...{ [WITHOUT_POLICY]: true } })
         await Promise.race([worker.ready(), worker.done])
       },
     }

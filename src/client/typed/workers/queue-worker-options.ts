@@ -11,6 +11,12 @@ import {
   type ResettableOption,
 } from '../../../model/queues/queue-policy.ts'
 import { ISOLATION_LEVELS } from '../../../model/transactions/transaction.ts'
+import {
+  type StoredTopic,
+  storedDeadLetter,
+  WITHOUT_POLICY,
+  withEffectiveValues,
+} from '../../admin/queues/stored-options.ts'
 import { isStartPosition } from '../../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../../common/abort.ts'
 import {
@@ -28,14 +34,7 @@ import { durationOption, toMs } from '../../common/unit-options.ts'
 import { callbackOption } from '../../consumer/consumer-options.ts'
 import type { Stall } from '../../groups/group-options.ts'
 import { RUN_OPTIONS } from '../../groups/run-options.ts'
-import type { QueueConsumerOptions } from '../../queues/queue-context.ts'
-import {
-  type QueueTerms,
-  type StoredTopic,
-  storedDeadLetter,
-  WITHOUT_POLICY,
-  withEffectiveValues,
-} from '../../queues/queue-terms.ts'
+import type { QueueConsumerOptions, QueueTerms } from '../../queues/queue-context.ts'
 import { RESULTS_OPTION, type ResultsTopic } from '../jobs/job-result-format.ts'
 import { resolveFailureTopics } from './failure-topics.ts'
 import { LIMIT_OPTIONS, toLimitOptions } from './queue-worker-limits.ts'

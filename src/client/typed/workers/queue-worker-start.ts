@@ -1,8 +1,10 @@
 // Assembles the queue worker of `topic.work()` and `client.work()`.
+
+import { fetchStoredTopics, type StoredTopic } from '../../admin/queues/stored-options.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import type { LastAttemptGate } from '../../queues/last-attempt-gate.ts'
 import { QueueConsumer } from '../../queues/queue-consumer.ts'
-import { fetchStoredTopics, type QueueTerms, type StoredTopic } from '../../queues/queue-terms.ts'
+import type { QueueTerms } from '../../queues/queue-context.ts'
 import { RecordDecoder } from '../codecs/record-decoder.ts'
 import type { TopicFormat } from '../codecs/topic-codecs.ts'
 import type { Tracing } from '../common/tracing.ts'

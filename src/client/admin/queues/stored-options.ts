@@ -1,21 +1,11 @@
 // Completes what a worker asks of its queue with what the queue has already. The coordinator keeps the options that a worker leaves out,
 // but the worker must know the queue's dead-letter topics before it joins: only a topic that has one also has a retry topic to read.
-import { toVltavaError } from '../../model/errors.ts'
-import type { QueueOptions, ResettableOption } from '../../model/queues/queue-policy.ts'
-import { startCall } from '../admin/admin-call.ts'
-import { fetchQueue } from '../admin/queues/fetch-queue.ts'
-import type { DescribeQueueResponse } from '../admin/queues/queue-description.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
-import type { QueueSubscription } from './queue-context.ts'
-
-/** What a consumer sends when it joins its queue. */
-export interface QueueTerms {
-  readonly topics: readonly QueueSubscription[]
-  /** null keeps all options of the queue, and gives a new queue none. */
-  readonly options: QueueOptions | null
-  /** The fields of `options` whose stored values stay. */
-  readonly leftOut: readonly ResettableOption[]
-}
+import { toVltavaError } from '../../../model/errors.ts'
+import type { QueueOptions, ResettableOption } from '../../../model/queues/queue-policy.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import { startCall } from '../admin-call.ts'
+import { fetchQueue } from './fetch-queue.ts'
+import type { DescribeQueueResponse } from './queue-description.ts'
 
 /**
  * A key in the options of `work()` for `vltava consume --queue`, whose handler never fails a job. Such a worker creates no topics, reads
