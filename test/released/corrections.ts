@@ -3,6 +3,7 @@
 type Reasons = Readonly<Record<string, string>>
 
 const UNUSABLE_PART = 'It is a part of the test cluster that no public call takes or returns.'
+const CANCEL_NEEDS_QUEUE = 'It cancels a job in a queue that does not exist, which is refused.'
 const UPDATE_RESULT = 'In generic code, the type of the result now includes the outcome of UNCHANGED.'
 
 /** The tests of the last release's manual that must fail now, by their full names. */
@@ -13,6 +14,8 @@ export const CORRECTED_CLAIMS: Reasons = {
   'docs/guides/state.md: Read the latest value': 'get is linearizable without the option.',
   'docs/guides/state.md: Append on a condition': 'get is linearizable without the option.',
   'docs/guides/state.md: sh: From the command line': 'get is linearizable without --linearizable.',
+  'docs/guides/job-ids.md: Find a job': CANCEL_NEEDS_QUEUE,
+  "docs/guides/job-ids.md: Show a user's jobs in a page": CANCEL_NEEDS_QUEUE,
 }
 
 /** The names that the last release exported, and that must be gone now. */

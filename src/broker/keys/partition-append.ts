@@ -204,10 +204,11 @@ export class PartitionAppend {
         outcome: 'stored',
       }))
     else if (!jobIds.isFree(item) && !jobIds.hasOwnTimer(item))
-      this.#respondOnceCommitted(item, original!.offset + 1, async () => ({
-        ...(await this.#unerasedDuplicate(item, original!)),
-        idleQueue: jobIds.idleQueueOf(item),
-      }))
+      this.#respondOnceCommitted(
+        item,
+        original!.offset + 1,
+        async () => jobIds.idleQueueRefusal(item) ?? (await this.#unerasedDuplicate(item, original!)),
+      )
     else {
       const pending = jobIds.decideByTimer(item)?.then((result) => {
         this.#results[item.position] = result

@@ -31,6 +31,8 @@ export interface PublishedJobs {
   readonly stored: DueTimer[]
   /** The timers whose job was not stored, because its id was taken. */
   readonly duplicates: DueTimer[]
+  /** The runs of schedules whose id only a queue without workers keeps taken. Their target still takes other timers. */
+  readonly refused: { readonly timer: DueTimer; readonly reason: string }[]
   readonly failed: WriteResult[]
 }
 
@@ -64,7 +66,7 @@ export async function publishJobs(
       entry: log.index.tables.get(write.topicId)!.get(due.entry)!,
     })),
   }))
-  const published: PublishedJobs = { stored: [], duplicates: [], failed: [] }
+  const published: PublishedJobs = { stored: [], duplicates: [], refused: [], failed: [] }
   const inFlight = marked.flatMap(({ timers }) => timers)
   await log.whilePublishingJobs(inFlight, async () => {
     await timeout.run(0, () => committed)
@@ -111,8 +113,10 @@ async function appendJobs(
       const options = { timeoutMs: timeoutMs + RESPONSE_GRACE_MS, payload: [concatBytes(batches)] }
       const [response] = (await peers.toLeader(write, append, request, options)).body.partitions
       if (response!.error !== null) throw fromWireError(response!.error)
-      for (const [i, { error, outcome }] of response!.items.entries())
-        if (error !== null)
+      for (const [i, { error, outcome, idleQueue }] of response!.items.entries())
+        if (error !== null && idleQueue !== undefined)
+          published.refused.push({ timer: timers[i]!, reason: fromWireError(error).message })
+        else if (error !== null)
           published.failed.push({ ...write, timers: [timers[i]!], error: fromWireError(error) })
         else published[outcome === 'stored' ? 'stored' : 'duplicates'].push(timers[i]!)
     } catch (error) {

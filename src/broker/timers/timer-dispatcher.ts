@@ -300,10 +300,11 @@ export class TimerDispatcher {
 
   async #publishJobs(writes: readonly PartitionWrite[], timeoutMs: number, nowMs: number): Promise<void> {
     const { counts } = this.#options
-    const { stored, duplicates, failed } = await publishJobs(this.#options, this.#log, writes, {
+    const { stored, duplicates, refused, failed } = await publishJobs(this.#options, this.#log, writes, {
       timeoutMs,
       timestampMs: nowMs,
     })
+    for (const { timer, reason } of refused) this.#block(timer.entry, reason)
     for (const result of failed) this.#onWritten(result, null)
     this.#countPublished(stored, nowMs)
     for (const due of duplicates) {

@@ -12,7 +12,7 @@ import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { HELD_IDS_EVENT, heldIdsAdvice } from '../../model/queues/jobs.ts'
+import { idleQueueError } from '../../model/queues/jobs.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import { warnIfStateExpires } from '../cluster/expiring-state.ts'
@@ -135,9 +135,10 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
       sent.fail(versionError('names a record beyond the end of the log'), 'none')
     } else if (result.dueMs !== undefined) {
       sent.succeed(this.#delayedReceipt(sent, result))
+    } else if (result.idleQueue !== undefined) {
+      // A broker of 0.6.0 calls the job a duplicate even if the queue that keeps its id taken is abandoned.
+      sent.fail(idleQueueError(topic.name, result.idleQueue.groupId), 'none')
     } else {
-      // `idleQueue` is set if the item is a duplicate of an unfinished job, and a queue without workers keeps that job's id taken.
-      if (result.idleQueue !== undefined) this.#warnOfIdleQueue(topic.name, result.idleQueue.groupId)
       this.#context.lastPositions.advance(topic.topicId, partition, { offset, leaderEpoch })
       // In a conflict, the condition has failed. With `isFinal`, no earlier attempt of the item was stored either, and none still can be.
       if (outcome === 'conflict')
@@ -146,17 +147,6 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
       else
         sent.succeed(this.#receipt(sent, author === 'this-call' ? { ...result, outcome: 'stored' } : result))
     }
-  }
-
-  /** Warns once for each queue, so that a worker's restart does not use up the warning about an abandoned queue. */
-  #warnOfIdleQueue(topic: string, queue: string | null): void {
-    const { warnings, environment } = this.#context
-    const scope = `${topic}/${queue ?? ''}`
-    if (!warnings.isDue(HELD_IDS_EVENT, scope)) return
-    warnings.suppress(HELD_IDS_EVENT, scope)
-    const name = queue === null ? 'a queue that ACLs hide from this client' : `queue ${JSON.stringify(queue)}`
-    const detail = `A job was not stored, because ${name} has no worker, and has not finished the earlier job with that id. ${heldIdsAdvice(topic, queue)}`
-    environment.log.warn(HELD_IDS_EVENT, { topic, queue, detail })
   }
 
   #receipt({ call, target }: Sent, result: ItemResult): AppendReceipt {

@@ -315,7 +315,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     extra?: unknown,
   ): Promise<unknown> {
     const tx = options?.tx
-    const refusal = extra === undefined ? null : refuseThirdArgument(extra, tx, 'send')
+    const refusal = refuseExtraArgument(extra, 'send', ONE_OPTIONS_OBJECT, tx)
     if (refusal !== null) return refusal
     return tx === undefined
       ? this.#sender.send(value, options)
@@ -340,7 +340,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     extra?: unknown,
   ): Promise<unknown> {
     const tx = options?.tx
-    const refusal = extra === undefined ? null : refuseThirdArgument(extra, tx, 'sendAll')
+    const refusal = refuseExtraArgument(extra, 'sendAll', ONE_OPTIONS_OBJECT, tx)
     if (refusal !== null) return refusal
     return tx === undefined
       ? this.#sender.sendAll(records, options)
@@ -355,12 +355,14 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * for a version that is not from this log; INVALID_VALUE, INVALID_ARGUMENT, BUFFER_FULL, ABORTED, CLOSED, or
    * the last error after `timeout`. The records may be stored unless the error is `definite`.
    */
+  append(key: KeyInput | null, values: readonly ValueInput[], options?: AppendOptions): Promise<AppendReceipt>
   append(
     key: KeyInput | null,
     values: readonly ValueInput[],
     options: AppendOptions = {},
+    extra?: unknown,
   ): Promise<AppendReceipt> {
-    return this.#keys.append(key, values, options)
+    return refuseExtraArgument(extra, 'append', THIRD_ARGUMENT) ?? this.#keys.append(key, values, options)
   }
 
   /**
@@ -415,7 +417,9 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     key: KeyInput,
     change: (value: Value | null) => unknown,
     options: UpdateOptions = {},
+    extra?: unknown,
   ): Promise<unknown> {
+    if (extra !== undefined) refuseOptions(extra, 'update', THIRD_ARGUMENT)
     return await new KeyUpdate(this.#keys, change as (value: unknown) => unknown, options).run(key)
   }
 
@@ -429,8 +433,14 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     id: string,
     value: ValueInput,
     options: ScheduleOptions<KeyInput> & ({ readonly cron: string } | { readonly every: Duration }),
+  ): Promise<void>
+  schedule(
+    id: string,
+    value: ValueInput,
+    options: ScheduleOptions<KeyInput>,
+    extra?: unknown,
   ): Promise<void> {
-    return this.#sender.schedule(id, value, options)
+    return refuseExtraArgument(extra, 'schedule', THIRD_ARGUMENT) ?? this.#sender.schedule(id, value, options)
   }
 
   /**
@@ -564,7 +574,9 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * Names a job by its id or its receipt, to get its status or its result, or to cancel it. It sends no request.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID
    */
-  job(options: JobOptions<KeyInput>): Job {
+  job(options: JobOptions<KeyInput>): Job
+  job(options: JobOptions<KeyInput>, extra?: unknown): Job {
+    if (extra !== undefined) refuseOptions(extra, 'job', 'Put all options into the first argument.')
     return new Job(this.#client, this.#keys, options)
   }
 
@@ -637,13 +649,21 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   }
 }
 
+const THIRD_ARGUMENT = 'Put all options into the third argument.'
+
 /**
- * Returns a rejection if the argument has options, which the types of `send` and `sendAll` do not catch. Like any failed send, it fails
- * the transaction.
+ * Returns a rejection if the argument has options, which the types do not catch in JavaScript or in a rest parameter. Like any failed
+ * send, it fails the transaction.
  */
-function refuseThirdArgument(extra: unknown, tx: unknown, call: string): Promise<never> | null {
+function refuseExtraArgument(
+  extra: unknown,
+  call: string,
+  remedy: string,
+  tx?: unknown,
+): Promise<never> | null {
+  if (extra === undefined) return null
   try {
-    refuseOptions(extra, call, ONE_OPTIONS_OBJECT)
+    refuseOptions(extra, call, remedy)
     return null
   } catch (error) {
     return tx === undefined ? Promise.reject(error) : trackIn(tx, call, () => Promise.reject(error))

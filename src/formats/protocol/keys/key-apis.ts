@@ -52,10 +52,10 @@ export const appendResponseSchema = struct({
           dueMs: optional(integer(0, Number.MAX_SAFE_INTEGER)),
           /** With `dueMs`: the header vltava-send-id of that job, by which `find-jobs` tells it from other jobs with its id. */
           sendId: optional(bytes(0, SEND_ID_MAX_BYTES)),
-          /** In a duplicate of an unfinished job: a queue without workers that keeps the id taken. */
+          /** Sent with a refusal because only queues without workers keep the id taken. A broker of 0.6.0 reports a duplicate instead. */
           idleQueue: optional(
             struct({
-              /** null without `describe` on the group. */
+              /** One of those queues; null if it is unknown, or without `describe` on the group. */
               groupId: nullable(groupIdSchema),
             }),
           ),

@@ -43,6 +43,7 @@ describe('the restore of an indexed topic', () => {
     await old.done(old.topic('t').create({ queue: true, keyIndex: true }))
     const jobs = [{ id: 'waiting' }, { id: 'cancelled' }, { id: 'delayed', delay: 30_000 }]
     await old.done(old.topic('t').sendAll(jobs.map((job) => ({ ...job, value: job.id }))))
+    await old.done(old.admin.queues.reset({ queue: 'q', topics: ['t'], to: 'beginning' }))
     await old.done(old.topic('t').job({ queue: 'q', id: 'cancelled' }).cancel())
     await old.backUp()
     const site = await Site.start({ url: NEW, after: old })
