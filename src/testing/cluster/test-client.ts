@@ -33,10 +33,7 @@ interface TestClientContext {
 }
 
 /** The warnings about a mistake in the application or its test. No injected failure causes them. */
-const MISTAKE_EVENTS: ReadonlySet<string> = new Set([
-  'due-time-skipped',
-  ...DIFFERENCE_EVENTS,
-])
+const MISTAKE_EVENTS: ReadonlySet<string> = new Set(['due-time-skipped', ...DIFFERENCE_EVENTS])
 
 export function createMistakeLog(clock: Clock): Log {
   const log = createDefaultLog(clock, warnOnConsole)

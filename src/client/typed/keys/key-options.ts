@@ -6,7 +6,6 @@ import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { APPEND_TIMEOUT_MAX_MS } from '../../../model/keys.ts'
 import { SIGNAL_OPTION } from '../../common/abort.ts'
 import {
-  booleanOption,
   checkOptionName,
   integerOption,
   isNonNegativeInteger,
