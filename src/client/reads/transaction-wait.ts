@@ -18,8 +18,6 @@ export const TRANSACTION_WAIT_OPTION = integerOption({
 /** Most transactions end within milliseconds, so the pause between lookups starts short, and doubles. */
 const FIRST_PAUSE_MS = 10
 const PAUSE_MAX_MS = 500
-/** A commit is acknowledged before its markers are written, so another producer's transaction counts as open only after this long. */
-const MARKER_WAIT_MS = 1_000
 
 /** A partition whose last records an open transaction holds back. */
 export interface BlockedPartition extends TopicPartition {
@@ -40,12 +38,15 @@ export interface PartitionEnd {
   readonly openTransaction?: OpenTransactionReport | undefined
 }
 
-/** The transactions inside whose callbacks the caller runs. */
-export interface OwnTransactions {
-  has(producerId: number): boolean
-  /** The producers of the records that are held back; null if one of the records may be committed. */
-  openWritersOf(blocked: BlockedPartition): Promise<readonly number[] | null>
-}
+/**
+ * Ends the wait early if a transaction blocks the read inside whose callback the caller runs. Resolves to null if the wait goes on.
+ * @param firstEnds the ends of the partitions when the wait began
+ */
+export type OwnTransactions = (
+  blocked: readonly BlockedPartition[],
+  firstEnds: ReadonlyMap<PartitionIndex, PartitionEnd>,
+  waitedMs: number,
+) => Promise<BlockedPartition[] | null>
 
 interface TransactionWait {
   readonly topic: string
@@ -76,21 +77,8 @@ export async function findBlockedPartitions({
     }
     const waitedMs = clock.monotonicMs() - startMs
     const leftMs = timeoutMs - waitedMs
-    // The caller's own transaction cannot end before the read does. Nor may the read wait for all others to end: two such reads could each
-    // wait for the other's transaction.
-    const isOwn = ({ blockedBy }: BlockedPartition): boolean =>
-      blockedBy !== null && own!.has(blockedBy.producerId)
-    if (own !== undefined && blocked.some(isOwn)) {
-      const writers = await Promise.all(
-        blocked.map((one) => {
-          const highWatermark = Math.min(one.highWatermark, first.get(one.partition)!.highWatermark)
-          return own.openWritersOf({ ...one, highWatermark })
-        }),
-      )
-      if (writers.every((ids) => ids?.every((id) => own.has(id) || waitedMs >= MARKER_WAIT_MS)))
-        return blocked.map((one) => ({ ...one, isUncommitted: true }))
-      if (blocked.some((one, i) => isOwn(one) && writers[i] === null)) return blocked
-    }
+    const settled = await own?.(blocked, first, waitedMs)
+    if (settled) return settled
     if (blocked.length === 0 || leftMs <= 0) return blocked
     await sleep(Math.min(pauseMs, PAUSE_MAX_MS, Math.ceil(leftMs)))
     ends = await lookUp()
