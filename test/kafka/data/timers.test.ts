@@ -56,7 +56,10 @@ it('kafkajs schedules, replaces and cancels timers, compressed and in a transact
     .toEqual(['c'])
 
   const weekdays = { 'vltava-cron': '0 9 * * 1-5', 'vltava-time-zone': 'Europe/Prague' }
-  await producers[0].send({ topic, messages: [timer('c', 'digest', weekdays)] })
+  const schedule = { topic, messages: [timer('c', 'digest', weekdays)] }
+  await expect(producers[0].send(schedule)).rejects.toMatchObject({ type: 'INVALID_RECORD' })
+  await producers[0].send({ topic, messages: [timer('c', null)] })
+  await producers[0].send(schedule)
   expect((await client.admin.timers.list()).timers).toMatchObject([
     { timerId: 'c', schedule: { cron: '0 9 * * 1-5', timeZone: 'Europe/Prague' } },
   ])
