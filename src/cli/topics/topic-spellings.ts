@@ -3,7 +3,7 @@
 // advice.
 import type { OptionValues } from 'commander'
 import { NO_PATTERNS, OUTPUT_SPELLINGS } from '../terminal/common-spellings.ts'
-import type { OwnOptions, Spellings, Translate } from '../terminal/option-alias.ts'
+import type { Spellings, Translate } from '../terminal/option-alias.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { parseQuantity } from '../terminal/text-options.ts'
 
@@ -21,10 +21,13 @@ export const TOPIC_SPELLINGS: Spellings = {
   },
 }
 
-function config(flag: string, pair: string, options: OptionValues): OwnOptions {
-  const name = pair.split('=', 1)[0]
-  if ((options['config'] as readonly string[]).some((given) => given.startsWith(`${name}=`)))
-    throw new UsageError(`${flag} and --config both set ${name}; use one of them`)
+function hasConfig(options: OptionValues, name: string): boolean {
+  return (options['config'] as readonly string[]).some((given) => given.startsWith(`${name}=`))
+}
+
+function config(flag: string, pair: string, options: OptionValues): { readonly '--config': string } {
+  const name = pair.split('=', 1)[0]!
+  if (hasConfig(options, name)) throw new UsageError(`${flag} and --config both set ${name}; use one of them`)
   return { '--config': pair }
 }
 
@@ -38,7 +41,10 @@ const RETENTION_SPELLINGS: Readonly<Record<string, Translate>> = {
       throw new UsageError('--retention: must be a time with a unit, such as 7d, or "forever"')
     const spec = { option: '--retention', unit: 'ms', min: 1, max: Number.MAX_SAFE_INTEGER } as const
     const ms = times[0] === 'forever' ? -1 : parseQuantity(times[0]!, spec)
-    return config('--retention', `retention.ms=${ms}`, options)
+    const { '--config': pair } = config('--retention', `retention.ms=${ms}`, options)
+    // The cluster's default size limit would delete what the user asks to keep.
+    const liftsSize = ms === -1 && options['compact'] !== true && !hasConfig(options, 'retention.bytes')
+    return { '--config': liftsSize ? [pair, 'retention.bytes=-1'] : pair }
   },
   '--compact': (_, options) => {
     if (options['queue'] === true)

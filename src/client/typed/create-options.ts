@@ -15,7 +15,7 @@ const CREATE_OPTIONS = {
   partitions: CREATE_TOPIC_OPTIONS.partitions,
   /** Replicas per partition, at most one per broker. Default: 3, or the number of brokers if there are fewer. */
   replicationFactor: CREATE_TOPIC_OPTIONS.replicationFactor,
-  /** How long records are kept, such as `'7d'` or `'forever'`. Sets `retention.ms`. Default: `'forever'`, unless the cluster has another default. */
+  /** How long records are kept, such as `'7d'` or `'forever'`. Sets `retention.ms`; `'forever'` also lifts the cluster's default size limit. Default: no limit, unless the cluster has one. */
   retention: orForever(durationOption({ min: 1, fallback: null })),
   /** How much data each partition keeps, such as `'10GiB'`. Sets `retention.bytes`. Default: no limit. */
   retentionSize: sizeOption({ min: 1, fallback: null }),
@@ -71,6 +71,8 @@ export function toCreateTopicOptions(name: string, given: TopicCreateOptions): C
     )
   // The policy `delete` also brings the cluster's default age limit, which would remove old keys although the caller set only a size limit.
   if (compact && deletes) derived['retention.ms'] ??= '-1'
+  // The cluster's default size limit would delete what the caller asks to keep.
+  if (retention === 'forever' && !compact) derived['retention.bytes'] ??= '-1'
   // Only a count that the caller has passed is compared with that of an existing topic.
   const layout = given.partitions === undefined ? {} : { partitions }
   return { name, ...same, ...layout, configs: { ...derived, ...configs }, timeoutMs: toMs(timeout) }

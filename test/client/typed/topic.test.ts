@@ -13,7 +13,7 @@ describe('topic.create', () => {
     ],
     [
       { retention: 'forever', configs: { 'segment.ms': '60000' } },
-      { 'retention.ms': '-1', 'segment.ms': '60000' },
+      { 'retention.ms': '-1', 'retention.bytes': '-1', 'segment.ms': '60000' },
     ],
     [{ compact: true }, { 'cleanup.policy': 'compact' }],
     [
