@@ -200,10 +200,16 @@ function mergeOptions(
   // Where nobody has decided what becomes of failed jobs, the worker's default applies, which keeps them.
   const isDecided = stored !== undefined && (stored.deadLetterTopic ?? config.deadLetterTopic) !== null
   const kept = leftOut.filter((name) => name !== 'deadLetterTopic' || isDecided)
-  return {
+  const merged = {
     ...requested,
     ...Object.fromEntries(kept.map((name) => [name, (stored ?? NO_QUEUE_OPTIONS)[name]])),
   }
+  // The maximum of an earlier worker must not shorten the backoff that this one states.
+  const isShortened =
+    kept.includes('backoffMaxMs') && (requested.backoffMs ?? 0) > (merged.backoffMaxMs ?? Infinity)
+  return isShortened && !kept.includes('backoffMs')
+    ? { ...merged, backoffMaxMs: requested.backoffMs }
+    : merged
 }
 
 /**

@@ -71,11 +71,11 @@ export function idleQueueError(topic: string, queue: string | null): VltavaError
   const name = queue === null ? 'a queue of its topic' : `queue ${JSON.stringify(queue)}`
   const command =
     queue === null
-      ? '"vltava queue delete". An operator finds it with "vltava queue list".'
-      : `this command: vltava queue delete --topic ${shellQuote(topic)} ${operand(shellQuote(queue))}`
+      ? ' with "vltava queue delete". An operator finds it with "vltava queue list".'
+      : `: vltava queue delete --topic ${shellQuote(topic)} ${operand(shellQuote(queue))}`
   return new VltavaError(
     'POLICY_VIOLATION',
-    `The job was not stored, because ${name} has no worker, and has not finished the earlier job with that id. Start a worker of that queue. If another queue has replaced it, give up its unfinished jobs with ${command}`,
+    `The job was not stored, because ${name} has no worker, and has not finished the earlier job with that id. Start a worker of that queue. If another queue has replaced it, give up its unfinished jobs${command}`,
   )
 }
 

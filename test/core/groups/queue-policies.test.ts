@@ -50,6 +50,17 @@ describe('the options that a worker leaves out', () => {
     },
   )
 
+  it('a stated backoff is above the maximum that was left out -> that maximum does not shorten it', () => {
+    const group = new TestShareGroup()
+    group.work('service', STATED)
+    group.work(
+      'other',
+      { backoffMs: 500 },
+      { leftOut: RESETTABLE_OPTIONS.filter((one) => one !== 'backoffMs') },
+    )
+    expect(group.policy).toMatchObject({ ...POLICY, backoffMs: 500, backoffMaxMs: 500 })
+  })
+
   it('the retry topic is new to the queue -> it gets the options of its source', () => {
     const group = new TestShareGroup()
     group.catalog.set('retry.t.g', 1)
