@@ -118,7 +118,7 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
     )
     .option(
       '-e, --exit-at-end',
-      'stop at the end offsets that the partitions have when the command starts; with --queue, when no record is waiting',
+      'stop at the end offsets that the partitions have when the command starts; with --queue, when no record is waiting, even behind an open transaction',
     )
     .option(
       '--transaction-wait <time>',

@@ -104,6 +104,12 @@ export function resolveReadOptions(given: ReadOptions): ResolvedReadOptions {
       'INVALID_ARGUMENT',
       'read: "key" chooses both the partition and the records. Give it alone, or give "partition" and "keys".',
     )
+  // As with null, a missing key must not turn into a read of all keys.
+  if ('key' in rest && key === undefined && partition === null && keys === undefined)
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      'read: "key" is undefined. To read all keys, leave it out or give "partition".',
+    )
   const timeoutMs = given.timeoutMs ?? options.timeoutMs + (maxWaitMs ?? 0)
   return {
     ...options,

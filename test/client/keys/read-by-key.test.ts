@@ -11,7 +11,13 @@ it('read with a key -> only its records, or a refusal', () =>
     for (const key of keys)
       for (const reader of [client, client.session()])
         expect(valuesOf(await reader.read({ topic: 't', key }))).toEqual([`${key}!`, `${key}!`])
-    for (const options of [{ key: null }, { keys: ['bob'] }, { partition: 0 }, { from: { last: 1 } }]) {
+    for (const options of [
+      { key: null },
+      { key: undefined },
+      { keys: ['bob'] },
+      { partition: 0 },
+      { from: { last: 1 } },
+    ]) {
       const reading = client.read({ topic: 't', key: 'ada', ...options } as ReadOptions)
       expect(await errorOf(reading)).toMatchObject({
         code: 'INVALID_ARGUMENT',
