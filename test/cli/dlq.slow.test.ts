@@ -90,12 +90,15 @@ describe('dlq', () => {
     expect(await lines('list failed')).toEqual(['failed holds up to 1,200 letters, 0 pending.'])
   })
 
-  it('a letter behind an open transaction -> the overview and the listing say so', async () => {
+  it('a letter behind an open transaction -> the overview and the listing fail, and say why', async () => {
     await client.admin.createTopic({ name: 'dlq.held' })
     await client.transaction(async (tx) => {
       await tx.send(letter('open', { deadLetterTopic: 'dlq.held' }))
       for (const line of ['list', 'list dlq.held'])
-        expect((await lines(line)).join()).toContain('hides the letters from partition/offset 0/0')
+        expect(await dlq(line)).toEqual({
+          code: EXIT.failed,
+          text: expect.stringMatching(/offset 0\/0|dlq.held\/0 is blocked/),
+        })
     })
   })
 

@@ -63,10 +63,9 @@ describe('consume --group', () => {
       expect(await consume(`t --group count ${options}`)).toEqual({ code: 0, out, said: '' })
   })
 
-  it('--from end for a new group -> says that it skips the existing records, and only the first time', async () => {
-    const said = expect.stringContaining('group late has no committed offsets in t, so it starts at the end')
-    expect(await consume('t -G late -e --from end')).toEqual({ code: 0, out: '', said })
+  it('--from end for a new group -> skips the existing records, also in the next run', async () => {
     expect(await consume('t -G late -e --from end')).toEqual({ code: 0, out: '', said: '' })
+    expect(await consume('t -G late -e')).toEqual({ code: 0, out: '', said: '' })
   })
 
   it.each([

@@ -111,7 +111,6 @@ describe('warnings', () => {
   it.each([
     [`consume syslog -e -f '.'`, '', '...', 'has no placeholder'],
     ['consume syslog -e -f yaml', '', 'yamlyamlyaml', 'has no placeholder'],
-    [`consume syslog -e -g counter -f '.'`, '', '...', 'committed without being printed'],
     [`consume syslog -c 1 -f '%k{hex}'`, '', 'a{hex}', 'prints {hex} as plain text'],
     ['produce out -H token:YQ== x', '', '', `name is "token:YQ"`],
   ])('%s -> its literal output and exit code 0, after a warning', async (line, input, out, words) => {

@@ -12,7 +12,7 @@ describe.each([null, 'billing'])('GroupConsumer: topics, with the group %s', (gr
     'from end -> new records of all topics, and all of an added partition',
     staged({}, async (stage, sim) => {
       await stage.fill(2)
-      const { consumer, done } = work(sim.client().consumer({ group, topics }))
+      const { consumer, done } = work(sim.client().consumer({ group, topics, from: 'end' }))
       await consumer.ready()
       await stage.client.admin.createPartitions('refunds', 2)
       await Promise.all([stage.fill(1), stage.fill(1, { topic: 'refunds', partition: 1 })])

@@ -15,17 +15,21 @@ interface Running {
 type Start = (client: Client, onValue: (value: unknown) => void, onAssigned?: () => void) => Running
 
 const consume: Start = (client, onValue) =>
-  client.topic('t', FORMAT).consume('g', ({ value }) => onValue(value))
+  client.topic('t', FORMAT).consume('g', ({ value }) => onValue(value), { from: 'end' })
 const work: Start = (client, onValue) =>
   client.topic('t', FORMAT).work('g', ({ value }) => onValue(value), { from: 'end' })
 const withDeadLetters: Start = (client, onValue) =>
-  client.topic('t', FORMAT).consume('g', ({ value }) => onValue(value), { deadLetter: true })
+  client.topic('t', FORMAT).consume('g', ({ value }) => onValue(value), { from: 'end', deadLetter: true })
 const consumeBatches: Start = (client, onValue) =>
-  client.topic('t', FORMAT).consumeBatches('g', (records) => {
-    for (const { value } of records) onValue(value)
-  })
+  client.topic('t', FORMAT).consumeBatches(
+    'g',
+    (records) => {
+      for (const { value } of records) onValue(value)
+    },
+    { from: 'end' },
+  )
 const groupConsumer: Start = (client, onValue, onAssigned) => {
-  const consumer = client.consumer({ group: 'g', topics: ['t'], onAssigned })
+  const consumer = client.consumer({ group: 'g', topics: ['t'], from: 'end', onAssigned })
   // An error shows up among the values, where the test sees it.
   consumer.run(({ value }) => onValue(JSON.parse(new TextDecoder().decode(value!)))).catch(onValue)
   return consumer

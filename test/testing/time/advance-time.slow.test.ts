@@ -12,6 +12,7 @@ describe('advanceTime', () => {
   it('delays and absolute times, also after an advance -> published when due, and not before', async () => {
     await using cluster = await startCluster({ brokers: 1 })
     const jobs = await createTopic(cluster.client())
+    await cluster.client().admin.alterConfigs({ topic: jobs.name, set: { 'retention.ms': '604800000' } })
     for (let year = 0; year < 2; year++) {
       await jobs.send('delay', { delay: '1h' })
       await jobs.send('at', { at: cluster.now() + 2 * HOUR_MS })

@@ -13,6 +13,7 @@ describe('a worker', () => {
       await ordersOf(stage).send({ id: 1 })
       const seen: number[] = []
       const worker = ordersOf(stage).consume('billing', ({ value }) => seen.push(value.id), {
+        from: 'end',
         deadLetter: true,
       })
       await worker.ready()
