@@ -1,15 +1,12 @@
-// Finds the fields of a value that its schema hides from readers. That a field is missing from the output proves nothing, because a
-// transform may have renamed or converted it.
-import { groupBy } from '../../../base/group-by.ts'
-import { isDate } from '../../../base/type-checks.ts'
-import { valueAt } from './loss-probe.ts'
-import { readStored, type Trials } from './schema-trial.ts'
+// Finds the fields of a value that its schema hides from readers. A field that the output lacks counts as hidden, unless it is proven
+// that a transform passes it on: one to one, into a place of the output that no other field affects.
+import { changedPlaces, type Effect, fieldsOf, findEffects, type Places, placesOf } from './field-effects.ts'
+import { readStored, type Trials, timeMsOf } from './schema-trial.ts'
 import type { Format } from './value-check.ts'
 import {
-  type Difference,
   differences,
-  isOpaque,
   isRecord,
+  isSameLeaf,
   isWithin,
   type Leaf,
   leavesOf,
@@ -17,14 +14,18 @@ import {
   withValues,
 } from './value-paths.ts'
 
-/** The most field names that get trials of their own. Each costs validations of the whole value, so further names share theirs. */
-const NAMES_MAX = 64
-
 export interface HiddenFields {
   /** Readers get the same without these. */
   readonly needless: readonly Path[]
-  /** The schema needs these, and then drops their contents. */
+  /** The schema needs these, or may put a default in their place, and is not known to pass them on. */
   readonly required: readonly Path[]
+}
+
+/** A field, and what other values in it do to the output. */
+interface Tried {
+  readonly leaves: readonly Leaf[]
+  readonly effects: readonly Effect[]
+  readonly changed: readonly string[]
 }
 
 /** `encoded` must be valid for the schema. */
@@ -32,43 +33,84 @@ export function* findHiddenFields<Encoded>(format: Format<Encoded>, encoded: Enc
   const watched = format.parse(encoded)
   const findUnread = watchFields(watched)
   const result = yield watched
-  const stored = format.parse(encoded)
   // A schema that has just accepted a value may refuse it now, as with an async check. Then nothing is known about any field.
   if (result.issues) return { needless: [], required: [[]] }
-  const output = result.value
-  // This calls the getters of objects that the schema has passed on unread, as `z.unknown()` does.
-  leavesOf(output)
+  // This also calls the getters of objects that the schema has passed on unread, as `z.unknown()` does.
+  const places = placesOf(result.value)
   const needless = findUnread()
-  const rest = without(stored, needless)
-  const changes = differences(rest, output)
-  // What the private fields of an instance hold cannot be seen, so the fields that it was made from count as passed on.
-  const isPrivate = ({ path }: Leaf): boolean =>
-    path.some((_, i) => isPrivateOnly(valueAt(output, path.slice(0, i))))
-  const suspects = suspectsAmong(changes).filter((leaf) => !isPrivate(leaf))
-  if (suspects.length === 0) return { needless, required: [] }
+  const rest = without(format.parse(encoded), needless)
+  const moves = differences(rest, result.value).filter(
+    ({ before, after }) =>
+      before === undefined || after === undefined || Array.isArray(before) || isRecord(before),
+  )
+  const isMoved = isWithin(moves)
+  const all = leavesOf(rest).filter(({ value }) => value !== undefined)
+  const missing = fieldsOf(all.filter(isMoved))
+  if (missing.length === 0) return { needless, required: [] }
 
   // Generated fields differ in every trial, so they tell nothing.
   const again = yield format.parse(encoded)
-  const isGenerated = isWithin(again.issues ? [] : differences(output, again.value))
-  function* effectOf(leaves: readonly Leaf[]): Trials<'none' | 'changed' | 'refused'> {
-    const trial = yield* readStored(format, withValues(rest, leaves))
-    if (trial.issues) return 'refused'
-    return differences(output, trial.value).every(isGenerated) ? 'none' : 'changed'
+  const generated = new Set(again.issues ? [] : changedPlaces(places, placesOf(again.value)))
+  const changedIn = (other: Places): string[] =>
+    changedPlaces(places, other).filter((one) => !generated.has(one))
+  function* tryFields(fields: readonly Leaf[][], count: number): Trials<Tried[]> {
+    const tried: Tried[] = []
+    for (const leaves of fields) {
+      const effects = yield* findEffects(format, rest, leaves, count)
+      tried.push({ leaves, effects, changed: [...new Set(effects.flatMap((one) => changedIn(one.places)))] })
+    }
+    return tried
   }
-  const words = new Set(
-    changes.flatMap(({ after }) => leavesOf(after)).flatMap(({ value }) => wordsOf(value)),
+  const suspects = yield* tryFields(missing, 2)
+  const fields = [...suspects, ...(yield* tryFields(fieldsOf(all.filter((leaf) => !isMoved(leaf))), 1))]
+  const sources = new Map<string, number>()
+  for (const place of fields.flatMap(({ changed }) => changed))
+    sources.set(place, (sources.get(place) ?? 0) + 1)
+  // A factor of 0 hides that another field affects a product. That shows when all fields have other values at once.
+  const joint = yield* readStored(
+    format,
+    withValues(
+      rest,
+      fields.flatMap(({ effects }) => effects[0]?.leaves ?? []),
+    ),
   )
+  const jointPlaces = joint.issues ? undefined : placesOf(joint.value)
+
+  // The new places of the output that no field accounts for yet.
+  const free = new Map(
+    [...places].filter(
+      ([place, value]) => value !== undefined && isMoved({ path: JSON.parse(place) as Path }),
+    ),
+  )
+  const unproven = suspects.filter((field) => {
+    const own = field.changed.filter(
+      (place) =>
+        sources.get(place) === 1 &&
+        (jointPlaces === undefined ||
+          isSameLeaf(jointPlaces.get(place), field.effects[0]!.places.get(place))),
+    )
+    if (!isOneToOne(field, own, places)) return true
+    for (const place of own) free.delete(place)
+    return false
+  })
+  // A sorted list moves all its items when one changes, so a change in a list does not tell its source.
+  for (const place of sources.keys())
+    if (!(JSON.parse(place) as Path).some((step) => typeof step === 'number')) free.delete(place)
+  // No trial tells about a field that accepts none of the other values, such as an enum. So the output must show its very value.
+  const hidden = unproven.filter(({ leaves, effects, changed }) =>
+    effects.length === 0
+      ? leaves[0]!.value !== null && !takeEqual(leaves, free)
+      : changed.length === 0 || !takeEqual(leaves, free),
+  )
+
+  // What remains of the output may come from a hidden field, and then from its default once the field is left out.
+  const isExplained = [...free.keys()].every((place) => sources.has(place))
   const required: Path[] = []
-  for (const leaves of byName(suspects)) {
-    const effect = yield* effectOf(leaves.map(({ path, value }) => ({ path, value: altered(value) })))
-    // A field that allows no other value, such as the tag of a union, holds no data of its own.
-    if (effect === 'refused') continue
-    // A text that only influences the output, as a password does its hash, is as hidden as one that is dropped.
-    const isShown = ({ value }: Leaf): boolean =>
-      typeof value !== 'string' || isConverted(value) || wordsOf(value).every((word) => words.has(word))
-    if (effect === 'changed' && leaves.every(isShown)) continue
-    const isNeedless = (yield* effectOf(leaves.map(({ path }) => ({ path, value: undefined })))) === 'none'
-    for (const { path } of leaves) (isNeedless ? needless : required).push(path)
+  for (const { leaves, changed } of hidden) {
+    const paths = leaves.map(({ path }) => path)
+    const trial = isExplained && changed.length === 0 ? yield* readStored(format, without(rest, paths)) : null
+    const isNeedless = trial !== null && !trial.issues && changedIn(placesOf(trial.value)).length === 0
+    for (const path of paths) (isNeedless ? needless : required).push(path)
   }
   return { needless, required }
 }
@@ -105,53 +147,51 @@ function watchFields(root: unknown): () => Path[] {
   return () => [...unread]
 }
 
-/** The leaves that the output has neither in their own place, converted or not, nor unchanged in a new one. */
-function suspectsAmong(changes: readonly Difference[]): Leaf[] {
-  const moved = new Set(changes.flatMap(({ after }) => leavesOf(after)).map(({ value }) => identityOf(value)))
-  return changes
-    .filter(({ before, after }) => after === undefined || Array.isArray(before) || isRecord(before))
-    .flatMap(({ path, before }) => leavesOf(before, path))
-    .filter(({ value }) => value !== null && value !== undefined && !moved.has(identityOf(value)))
+/** Whether each value of the field has given another output in the places that only this field affects. */
+function isOneToOne({ leaves, effects }: Tried, own: readonly string[], places: Places): boolean {
+  if (own.length < leaves.length) return false
+  if (leaves[0]!.value === null) return true
+  const outputs = [places, ...effects.map((effect) => effect.places)]
+  const differ = (a: Places, b: Places): boolean =>
+    own.filter((place) => !isSameLeaf(a.get(place), b.get(place))).length >= leaves.length
+  if (!outputs.every((a, i) => outputs.slice(0, i).every((b) => differ(a, b)))) return false
+  // A text that only determines the output, as a password does its hash, is as hidden as one that is dropped.
+  const shown = own.map((place) => places.get(place))
+  const isParsed = shown.some((value) => typeof value !== 'string')
+  const identities = new Set(shown.map(identityOf))
+  const text = [...shown, ...own].map(String).join(' ').toLowerCase()
+  return leaves.every(
+    ({ value }) =>
+      typeof value !== 'string' ||
+      identities.has(identityOf(value)) ||
+      (isParsed && (/^[-+\d][-+\d.:TZ ]*$/.test(value) || identities.has(new Date(value).getTime()))) ||
+      (value.toLowerCase().match(/[\p{L}\d]+/gu) ?? []).every((word) => text.includes(word)),
+  )
 }
 
-function isPrivateOnly(value: unknown): boolean {
-  return isOpaque(value) && Object.keys(value as object).length === 0
+/** Takes the places that have the values of these leaves, if all are there. So one place never accounts for two fields. */
+function takeEqual(leaves: readonly Leaf[], free: Map<string, unknown>): boolean {
+  const counts = new Map<unknown, number>()
+  for (const identity of leaves.map(({ value }) => identityOf(value)))
+    counts.set(identity, (counts.get(identity) ?? 0) + 1)
+  const found = new Set<unknown>()
+  const taken: string[] = []
+  for (const [place, value] of free) {
+    const identity = identityOf(value)
+    const count = counts.get(identity) ?? 0
+    if (count === 0) continue
+    counts.set(identity, count - 1)
+    found.add(identity)
+    taken.push(place)
+  }
+  if (found.size < counts.size) return false
+  for (const place of taken) free.delete(place)
+  return true
 }
 
+/** The same for the spellings of a text, a number or a time. */
 function identityOf(value: unknown): unknown {
-  return isDate(value) ? value.toJSON() : value
-}
-
-/** The same field of many array items usually has the same schema, so one trial serves them all. */
-function byName(leaves: readonly Leaf[]): Leaf[][] {
-  const groups = [
-    ...groupBy(leaves, ({ path }) => path.findLast((step) => typeof step === 'string')).values(),
-  ]
-  return groups.length > NAMES_MAX ? [...groups.slice(0, NAMES_MAX), groups.slice(NAMES_MAX).flat()] : groups
-}
-
-/** Another value that is likely to have a valid format too. */
-function altered(value: unknown): unknown {
-  if (typeof value === 'number') return value > 1 ? value - 1 : value + 1
-  if (typeof value === 'bigint') return value + 1n
-  if (typeof value === 'boolean') return !value
-  if (isDate(value)) return new Date(value.getTime() + 86_400_000)
-  if (typeof value !== 'string') return (value as Uint8Array).map((byte) => byte ^ 1)
-  const other = value.replace(/[\p{L}\d]/u, (first) =>
-    /\d/.test(first) ? (first === '1' ? '2' : '1') : first.toLowerCase() === 'a' ? 'b' : 'a',
-  )
-  return other === value ? `${value}a` : other
-}
-
-/** Whether the text is a number or a time, whose spelling the output need not keep. */
-function isConverted(text: string): boolean {
-  return /^[-+\d][-+\d.:TZ ]*$/.test(text)
-}
-
-function wordsOf(value: unknown): string[] {
-  return (
-    String(value)
-      .toLowerCase()
-      .match(/[\p{L}\d]+/gu) ?? []
-  )
+  const timeMs = timeMsOf(value)
+  if (!Number.isNaN(timeMs) && (typeof value !== 'string' || /^[-+\d.:TZ ]*$/.test(value))) return timeMs
+  return String(value).trim().toLowerCase()
 }

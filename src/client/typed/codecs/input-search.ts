@@ -1,6 +1,7 @@
 // Finds the value to store when a schema's output is not the same as its input. Readers run the schema on the stored value, so that must
 // give the output again. The output itself is stored where it does. Otherwise each part in which the two differ is stored as the output
 // if it can be, and as the input if not. Fields that the schema hides are never stored, and generated defaults always are.
+import { changedPlaces, fieldsOf, findEffects, placesOf } from './field-effects.ts'
 import { findHiddenFields, without } from './hidden-fields.ts'
 import { valueAt } from './loss-probe.ts'
 import { readStored, TIME_INPUTS, type Trials, timeMsOf, trySerialize } from './schema-trial.ts'
@@ -26,7 +27,7 @@ const ROUNDS_MAX = 32
 const NOW_WITHIN_MS = 5_000
 
 const REMOVED =
-  'the schema needs this field and then removes it, so the record would hold what readers never get. Remove or convert the field before you send the value, and give the topic a schema for what remains'
+  'the schema reads this field and then removes it, or does not provably pass it on one to one, so the record could hold what readers never get. Keep the field in the output of the schema. Or remove or convert it before you send the value, and give the topic a schema for what remains'
 const GENERATED =
   'the schema generates this anew for each reader, and accepts no stored form of it. Set the field before you send the value, or compute it outside the schema'
 
@@ -56,16 +57,25 @@ export function* tryCandidate<Encoded>(
   const stored = trySerialize(format, candidate, hasOpaque)
   if (stored === null || stored === encoded) return stored
   const copy = format.parse(stored)
-  // A time that the schema supplies must come from the record now, and not from a clock that has not moved yet.
-  const unread = new Set<Leaf>()
-  for (const { path, before, after } of differences(input, candidate))
-    for (const leaf of before === undefined ? leavesOf(after, path) : []) {
-      if (!isNear(leaf, nowMs)) continue
-      unread.add(leaf)
-      onRead(copy, leaf.path, () => unread.delete(leaf))
+  // A default can make a wrong candidate give the right output. So the schema must read each field that the candidate adds, and must not
+  // look for one that it leaves out.
+  const unread = new Set<Path>()
+  let isMissed = false
+  for (const { path, before, after } of differences(input, candidate)) {
+    if (after === undefined) onRead(copy, path, () => (isMissed = true))
+    if (before !== undefined) continue
+    // A time inside a default must come from the record too, and not from a clock that has not moved yet.
+    const times = leavesOf(after, path).filter(
+      (leaf) => leaf.path.length > path.length && isNear(leaf, nowMs),
+    )
+    for (const added of [...times.map((leaf) => leaf.path), path]) {
+      unread.add(added)
+      onRead(copy, added, () => unread.delete(added))
     }
+  }
   const result = yield copy
-  return !result.issues && differences(output, result.value).length === 0 && unread.size === 0 ? stored : null
+  const isRight = !result.issues && differences(output, result.value).length === 0
+  return isRight && unread.size === 0 && !isMissed ? stored : null
 }
 
 /**
@@ -113,11 +123,29 @@ export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sendin
     }
   }
 
+  // A loose schema reads a field under its new name too, and then overwrites it. That copy would hide where the field has gone.
+  if (differences(given, output).some(({ after }) => after === undefined)) {
+    const added = parts.filter(
+      ({ path, before }) => before === undefined && valueAt(stored, path) !== undefined,
+    )
+    const places = placesOf(output)
+    for (const { path, after } of added.slice(0, ROUNDS_MAX)) {
+      const [field] = fieldsOf(leavesOf(valueAt(stored, path), path))
+      const [effect] = field && after !== null ? yield* findEffects(format, stored, field, 1) : []
+      const place = JSON.stringify(field?.[0]?.path)
+      if (effect === undefined || !places.has(place) || changedPlaces(places, effect.places).includes(place))
+        continue
+      const rest = without(stored, [path])
+      if ((yield* mismatchesOf(rest)).paths.length === 0) stored = rest
+    }
+  }
+
   const { needless, required } = yield* findHiddenFields(format, serialize(stored))
   if (required.length > 0) throw refusal(required, REMOVED)
   if (needless.length > 0) {
     stored = without(format.parse(serialize(stored)), needless)
-    if ((yield* mismatchesOf(stored)).paths.length > 0) throw refusal(needless, REMOVED)
+    const isGiven = needless.some((path) => valueAt(given, path) !== undefined)
+    if ((yield* mismatchesOf(stored)).paths.length > 0) throw refusal(needless, isGiven ? REMOVED : GENERATED)
   }
   const hasNow = givenLeaves.some(isNow)
   const fromClock = parts
@@ -180,7 +208,7 @@ function onRead(root: unknown, path: Path, listener: () => void): void {
     listener()
     return value
   }
-  Object.defineProperty(parent, path.at(-1)!, { get, set: () => {} })
+  Object.defineProperty(parent, path.at(-1)!, { get, set: () => {}, configurable: true })
 }
 
 /** Storing an instance may lose its private fields unnoticed. The value must have no cycle. */

@@ -50,9 +50,15 @@ export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFor
       if (conversion !== null) placeAt(path)?.conversions.add(conversion)
       if (stored !== encoded || after !== undefined || path.length === 0) continue
       const [from, to] = [input, output].map((one) => valueAt(one, path.slice(0, -1))) as [Fields, Fields]
-      const name = Object.keys(to).find((key) => !(key in from) && isKnown(before, to[key], undefined))
-      const place = name === undefined ? undefined : placeAt(path)
-      if (place !== undefined) place.newName = name
+      const [name, rival] = Object.keys(to).filter(
+        (key) => !(key in from) && isKnown(before, to[key], undefined),
+      )
+      // Equal values do not tell which field went where, and one new name must never vouch for two fields.
+      const place = name === undefined || rival !== undefined ? undefined : placeAt(path)
+      if (place === undefined) continue
+      for (const sibling of placeAt(path.slice(0, -1))!.fields.values())
+        if (sibling.newName === name) sibling.newName = undefined
+      place.newName = name
     }
   }
   function* search(sending: Sending<Encoded>): Trials<Encoded> {

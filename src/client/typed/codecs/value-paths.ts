@@ -73,7 +73,11 @@ export function isSameLeaf(a: unknown, b: unknown): boolean {
 }
 
 /** The parts of a value that have no parts of their own. A time and a byte array count as such. */
-export function leavesOf(root: unknown, rootPath: Path = []): Leaf[] {
+export function leavesOf(
+  root: unknown,
+  rootPath: Path = [],
+  namesOf: (record: object) => string[] = Object.keys,
+): Leaf[] {
   const leaves: Leaf[] = []
   const ancestors: unknown[] = []
   const visit = (value: unknown, path: Path): void => {
@@ -81,7 +85,7 @@ export function leavesOf(root: unknown, rootPath: Path = []): Leaf[] {
     else if (!ancestors.includes(value)) {
       ancestors.push(value)
       if (Array.isArray(value)) for (let i = 0; i < value.length; i++) visit(value[i], [...path, i])
-      else if (isRecord(value)) for (const key of Object.keys(value)) visit(value[key], [...path, key])
+      else if (isRecord(value)) for (const key of namesOf(value)) visit(value[key], [...path, key])
       else if (isDate(value) || isUint8Array(value)) leaves.push({ path, value })
       else visit(contentsOf(value), path)
       ancestors.pop()

@@ -36,11 +36,17 @@ export function storeWhole<Encoded>(
 
 /**
  * Has the fields of the output in their order, each with its value in the input if there is one.
- * @param respells whether a text is spelled as its output, so that 'Ada' becomes 'ada', and '07' becomes '7' if it is read as a number
+ * @param respells whether a text is spelled as its output, so that 'Ada' becomes 'ada' if it is read as 'ada' or 'user:ada', and '07'
+ * becomes '7' if it is read as a number
  */
 function withInputs(input: unknown, output: unknown, respells: boolean): unknown {
   if (Array.isArray(input)) return input.map((item, i) => withInputs(item, (output as Fields)?.[i], respells))
-  if (respells && typeof input === 'string' && typeof output !== 'object') return String(output as string)
+  if (respells && typeof input === 'string' && typeof output !== 'object') {
+    const text = String(output as string)
+    const core = input.trim().toLowerCase()
+    const start = text.toLowerCase().lastIndexOf(core)
+    return start < 0 || text !== output ? text : text.slice(start, start + core.length)
+  }
   if (toStringTag(input) !== '[object Object]') return input === undefined ? output : input
   return Object.fromEntries(
     Object.entries(output ?? {}).map(([key, field]) => [

@@ -4,7 +4,7 @@ import { isDate, toStringTag } from '../../../base/type-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ProducerRecord } from '../../common/records.ts'
 import { definitionOf } from '../codecs/codec-definition.ts'
-import { findHiddenFields } from '../codecs/hidden-fields.ts'
+import { findHiddenFields, without } from '../codecs/hidden-fields.ts'
 import { findInexactData } from '../codecs/inexact-data.ts'
 import { valueAt } from '../codecs/loss-probe.ts'
 import { encodeFields } from '../codecs/record-encoder.ts'
@@ -13,6 +13,7 @@ import { type CodecDefinition, describePath, readerOf } from '../codecs/standard
 import type { TopicFormat } from '../codecs/topic-codecs.ts'
 import { type Difference, differences, leavesOf, type Path, withValues } from '../codecs/value-paths.ts'
 import type { UpdateOptions } from './key-options.ts'
+import { findOverwritten, folded } from './overwritten-fields.ts'
 
 const FIELDS_IN_MESSAGE_MAX = 10
 
@@ -56,6 +57,7 @@ function* checkResult(
   result: unknown,
 ): Trials<{ readonly input?: unknown; readonly problem: string | null }> {
   let current: unknown
+  let overwritten: Path[] = []
   if (stored !== null) {
     // The function may have modified the value that it got, so the stored one is read again.
     const reading = yield format.parse(stored)
@@ -63,11 +65,12 @@ function* checkResult(
     if (differences(format.parse(stored), current).some(({ before }) => before !== undefined)) {
       const { needless, required } = yield* findHiddenFields(format, stored)
       // A field that the schema computes is visible, although its stored copy is never read.
-      const hidden = [...needless, ...required].filter((path) => valueAt(current, path) === undefined)
+      const hidden = [...needless.filter((path) => valueAt(current, path) === undefined), ...required]
       if (hidden.length > 0)
         return {
           problem: `the stored value has fields that the schema hides from the function, and they would be lost: ${describePaths(hidden)}. To keep them, add them to the schema, or use a loose schema such as z.looseObject and return { ...value }. To drop them, use a loose schema and leave them out of the result`,
         }
+      overwritten = yield* findOverwritten(format, without(format.parse(stored), needless), current, result)
     }
   }
   for (const input of inputsOf(result)) {
@@ -77,6 +80,10 @@ function* checkResult(
       (one) => !isIntended(one, current, reading.value),
     )
     // Another form of a time counts only if readers get that time from it.
+    if (changed.length === 0 && overwritten.length > 0)
+      return {
+        problem: `the schema gives the function a fallback or a less exact value than is stored, which would overwrite the stored one: ${describePaths(overwritten)}. Use a schema that reads the field as it is stored, such as z.string(), or set the field to another value`,
+      }
     if (changed.length === 0) return { input, problem: null }
     if (input === result)
       return {
@@ -115,10 +122,6 @@ function isIntended({ path, before, after }: Difference, current: unknown, outpu
   return (
     after !== null && [after, valueAt(current, path)].every((one) => toStringTag(one) !== toStringTag(before))
   )
-}
-
-function folded(text: string): string {
-  return text.trim().normalize().toUpperCase()
 }
 
 function describePaths(paths: readonly Path[]): string {

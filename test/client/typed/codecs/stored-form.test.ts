@@ -17,6 +17,14 @@ const User = z.object({ n })
 const Priced = z.object({ price: cents })
 const AT = '2024-01-01T00:00:00.000Z'
 const password = 'hunter2'
+const dropped = (secret: z.ZodType) =>
+  z.object({ user_id: name, secret }).transform((one) => ({ userId: one.user_id }))
+const renamed = (old: z.ZodType) => z.object({ old }).transform((one) => ({ young: one.old }))
+const Signup = z.object({ n, password: name, confirm: name }).refine((one) => one.password === one.confirm)
+const Line = z.object({ price: n, qty: n })
+const Taxed = z.object({ n, tax_rate: n.default(21) })
+const toTaxRate = ({ tax_rate, ...rest }: z.output<typeof Taxed>) => ({ ...rest, taxRate: tax_rate })
+const plan = z.enum(['free', 'pro'])
 const anyText = expect.any(String)
 
 class Money {
@@ -41,9 +49,7 @@ const STORED: [title: string, schema: StandardSchema, sent: unknown, stored: unk
   ['the extra item of a tuple', v.tuple([v.number()]), [1, password], [1]],
   ['a field inside a renamed one', z.object({ user: User }).transform(({ user }) => ({ owner: user })), { user: { n: 1, password }, password }, { user: { n: 1 } }],
   ['a renamed and converted field', z.object({ cents: n }).transform((one) => ({ euros: one.cents / 100 })), { cents: 500, password }, { cents: 500 }],
-  ['fields that become one text', z.object({ first: name, last: name }).transform(({ first, last }) => `${first} ${last}`), { first: 'Ada', last: 'King', password }, { first: 'Ada', last: 'King' }],
   ['a field that a transform does not pick', z.looseObject({ price: cents }).transform(({ price }) => ({ price })), { price: 500, password }, { price: 500 }],
-  ['a tag that a transform drops', z.object({ type: z.literal('v1'), n }).transform((one) => ({ n: one.n })), { type: 'v1', n: 1 }, { type: 'v1', n: 1 }],
   ['items that become a Map', z.array(User).transform((all) => new Map(all.map((one) => [one.n, one]))), [{ n: 1, password }], [{ n: 1 }]],
   ['fields that become private', z.object({ n: n.default(0) }).transform((one) => new Money(one.n)), { n: 5, password }, { n: 5 }],
   ['JSON in a text', z.object({ body: name.transform((body) => JSON.parse(body)).pipe(User) }), { body: `{"n":1,"password":"${password}"}` }, { body: '{"n":1}' }],
@@ -54,6 +60,12 @@ const STORED: [title: string, schema: StandardSchema, sent: unknown, stored: unk
   ['a text that becomes a Date', z.object({ at: date }), { at: AT, password }, { at: AT }],
   ['a codec', z.object({ at: z.codec(n, z.date(), { decode: (ms) => new Date(ms), encode: (at) => at.getTime() }) }), { at: 5, password }, { at: 5 }],
   ['a transform that throws for its output', z.object({ n: name.transform((one) => one.length).pipe(n), url: z.any().transform((one) => one.trim().length) }), { n: 'ab', url: 'a' }, { n: 'ab', url: 'a' }],
+  ['an optional secret with a format', dropped(name.startsWith('hu').optional()), { user_id: 'a', secret: password }, { user_id: 'a' }],
+  ['a renamed field whose value is its default', Taxed.transform(toTaxRate), { n: 1, tax_rate: 21 }, { n: 1, tax_rate: 21 }],
+  ['the same in a loose object', Taxed.loose().transform(toTaxRate), { n: 1, tax_rate: 21 }, { n: 1, tax_rate: 21 }],
+  ['the same with an enum', renamed(plan.default('free')), { old: 'free' }, { old: 'free' }],
+  ['a renamed default', Taxed.transform(toTaxRate), { n: 1 }, { n: 1 }],
+  ['a computed field', Line.transform((one) => ({ ...one, total: one.price * one.qty })), { price: 2, qty: 0 }, { price: 2, qty: 0 }],
   ['a default', z.object({ plan: name.default('free') }), {}, { plan: 'free' }],
   ['a default with a transform', z.object({ id, fee: n.default(300).transform((fee) => fee / 100) }), {}, { id: anyText }],
   ['a random default beside a transform', z.array(z.object({ id, price: cents })), [{ price: 500 }], [{ id: anyText, price: 500 }]],
@@ -69,8 +81,38 @@ const REFUSED: [title: string, schema: StandardSchema, sent: unknown, message: R
   ['a required field that a transform drops', z.object({ n, password: name }).transform((one) => ({ n: one.n })), { n: 1, password }, /^password: .*removes it/],
   ['the same beside a renamed field', z.object({ n, pin: n }).transform((one) => ({ id: one.n })), { n: 1, pin: 1_234 }, /^pin: .*removes it/],
   ['a text of which only a digest remains', z.object({ password: name }).transform((one) => ({ hash: btoa(one.password) })), { password }, /^password: .*removes it/],
+  ['a dropped text with a format', dropped(name.regex(/^hunter\d$/).endsWith('2')), { user_id: 'a', secret: password }, /^secret: .*removes it/],
+  ['a dropped enum', dropped(plan), { user_id: 'a', secret: 'pro' }, /^secret: .*removes it/],
+  ['the same with the value of a renamed field', dropped(plan), { user_id: 'pro', secret: 'pro' }, /^secret: .*removes it/],
+  ['a dropped tag', dropped(z.literal('v1')), { user_id: 'a', secret: 'v1' }, /^secret: .*removes it/],
+  ['a dropped card number', v.pipe(v.object({ card: v.pipe(v.string(), v.creditCard()) }), v.transform(() => ({}))), { card: '4242424242424242' }, /^card: .*removes it/],
+  ['a password and its confirmation', Signup.transform((one) => ({ n: one.n })), { n: 1, password, confirm: password }, /^password: .*confirm: .*removes it/],
+  ['the same if one is renamed', Signup.transform((one) => ({ n: one.n, word: one.password })), { n: 1, password, confirm: password }, /^confirm: .*removes it/],
+  ['a field that an instance does not show', z.object({ n, password: name }).transform((one) => new Money(one.n)), { n: 1, password }, /^password: .*removes it/],
+  ['digits of which only a digest remains', renamed(name.transform(btoa)), { old: '1234' }, /^old: .*removes it/],
+  ['a converted enum whose value is its default', renamed(plan.default('free').transform((one) => one.length)), { old: 'free' }, /^old: .*removes it/],
   ['a random default with a transform', z.object({ id: id.transform((one) => `u_${one}`) }), {}, /^id: .*anew for each reader/],
+  ['a time that a transform adds', User.transform((one) => ({ ...one, at: time.nowMs++ })), { n: 1 }, /^at: .*anew for each reader/],
   ['a renamed default from the clock', z.object({ at: seconds }).transform(({ at }) => ({ createdAt: at })), {}, /^createdAt: .*anew for each reader/],
+]
+
+const lines = [0, 1, 5].flatMap((price) => [0, 1, 5].map((qty) => ({ price, qty })))
+const olds = (...values: unknown[]) => values.map((old) => ({ old }))
+
+// biome-ignore format: one row a line
+const FOR_EVERY_VALUE: [title: string, isStored: boolean, schema: StandardSchema, values: unknown[]][] = [
+  ['two new names', true, Line.transform((one) => ({ a: one.price, b: one.qty })), lines],
+  ['renamed cents', true, renamed(z.int().min(0).max(500).transform((one) => one / 100)), olds(0, 1, 100, 500)],
+  ['a renamed time', true, renamed(date), olds(AT, '2000-02-29T23:59:59Z')],
+  ['a renamed enum', true, renamed(plan.nullable()), olds('free', 'pro', null)],
+  ['a renamed field of any type', true, renamed(z.any()), olds('', ' ', 'é', true, null, 2 ** 60, [], [1, 1, 'a'], { a: {} })],
+  ['a renamed number in a text', true, renamed(name.transform(Number)), olds('0', '07', '-1.50')],
+  ['a product', false, Line.transform((one) => ({ total: one.price * one.qty })), lines],
+  ['the same beside one factor', false, Line.transform((one) => ({ price: one.price, total: one.price * one.qty })), lines],
+  ['a threshold', false, renamed(n.transform((age) => age >= 18)), olds(3, 17, 18, 40)],
+  ['a comparison', false, renamed(name.transform((status) => status === 'paid')), olds('paid', 'open')],
+  ['a choice of two fields', false, z.object({ a: name.nullable(), b: name }).transform(({ a, b }) => ({ c: a ?? b })), [{ a: null, b: 'x' }, { a: 'y', b: 'x' }]],
+  ['fields that become one text', false, z.object({ a: name, b: name }).transform(({ a, b }) => `${a} ${b}`), [{ a: '', b: 'x' }, { a: 'y', b: 'x' }]],
 ]
 
 describe.each([json, msgpack])('the values of a topic with %o', (format) => {
@@ -88,6 +130,24 @@ describe.each([json, msgpack])('the values of a topic with %o', (format) => {
 
   it.each(REFUSED)('%s -> refused with the field and a remedy', (_, schema, sent, message) => {
     expect(() => formatOf(format(schema)).value.encode(sent)).toThrow(message)
+  })
+
+  it.each(FOR_EVERY_VALUE)('%s -> stored is %s for every value', (_, isStored, schema, values) => {
+    const used = formatOf(format(schema)).value
+    for (const sent of values)
+      for (const codec of [used, formatOf(format(schema)).value]) {
+        if (isStored) expect(format().decode(bytesOf(codec.encode(sent)))).toEqual(sent)
+        else expect(() => codec.encode(sent), JSON.stringify(sent)).toThrow('removes it')
+      }
+  })
+
+  it('a new name that was met for two fields -> it does not vouch for both', () => {
+    const either = z.object({ a: name.optional(), b: name.optional() })
+    const codec = formatOf(
+      format(either.transform(({ a, b }) => ({ c: a ?? b, ...(a && b && { both: true }) }))),
+    ).value
+    for (const sent of [{ a: 'x' }, { b: 'y' }]) void codec.encode(sent)
+    expect(() => codec.encode({ a: password, b: password })).toThrow('removes it')
   })
 
   it('no change, or a conversion that was met before -> one validation', () => {
@@ -162,6 +222,17 @@ describe('a key, or a codec that is called directly', () => {
   it.each<[string, Codec<any>, unknown, unknown]>([
     ['case', text(name.toLowerCase()), 'Ada', 'ADA'],
     ['an async schema', text(name.transform(async (key) => key.toLowerCase())), 'Ada', 'ADA'],
+    [
+      'case behind a prefix',
+      text(
+        name
+          .trim()
+          .toLowerCase()
+          .transform((key) => `u:${key}`),
+      ),
+      ' Ada',
+      'ada',
+    ],
     ['a number', text(name.transform(Number)), '07', '7'],
     ['a time', json(z.coerce.date()), '2024-01-01', AT],
     ['an unnamed field', json(User), { n: 1, password }, { n: 1 }],
@@ -178,6 +249,11 @@ describe('a key, or a codec that is called directly', () => {
     const bytes = bytesOf(await codec.encode(first))
     expect(bytesOf(await codec.encode(second))).toEqual(bytes)
     expect(String(bytes)).not.toContain(password)
+  })
+
+  it('a prefix alone -> the key is stored as it is passed', () => {
+    const codec = text(name.transform((key) => `u:${key}`))
+    for (const key of ['Ada', ' ada', 'U', '']) expect(String(bytesOf(codec.encode(key)))).toBe(key)
   })
 
   it('a schema that renames a field -> refused', () => {

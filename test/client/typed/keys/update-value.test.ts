@@ -24,6 +24,9 @@ const Renamed = z
 const Upgraded = z.preprocess((old: any) => (old.tens ? { n: old.tens * 10 } : old), Counter)
 const AT = '2024-01-01T00:00:00.000Z'
 const A = { n: 1, x: 'a' }
+const withX = (x: z.ZodType) => z.object({ n, x })
+const role = z.enum(['user', 'guest']).catch('guest')
+const LESS = /less exact value.*: /.source
 const TWICE = /a second time.* for /.source
 const HIDDEN = /hides from the function.*lost: /.source
 
@@ -39,7 +42,12 @@ const STORED: [title: string, schema: StandardSchema, stored: unknown, change: C
   ['the text for a Date', Dated, { n: 1, at: AT }, () => ({ n: 2, at: AT }), { n: 2, at: AT }],
   ['an old format that the schema upgrades', Upgraded, { tens: 3 }, count, { n: 31 }],
   ['the input of a renamed field', Renamed, { n: 1, nick_name: 'a' }, () => ({ n: 2, nick_name: 'b' }), { n: 2, nick_name: 'b' }],
-  ['a stored field that the schema computes', Counter.transform((one) => ({ ...one, twice: 2 * one.n })), { n: 1, twice: 2 }, () => ({ n: 2 }), { n: 2, twice: 4 }],
+  ['a stored field that the schema computes', Counter.transform((one) => ({ ...one, twice: 2 * one.n })), { n: 1, twice: 2 }, () => ({ n: 2 }), { n: 2 }],
+  ['an old version with a tag', z.union([z.object({ v: z.literal(2), n }), z.object({ v: z.literal(1), m: n }).transform(({ m }) => ({ v: 2, n: m }))]), { v: 1, m: 5 }, count, { v: 2, n: 6 }],
+  ['a fallback that the function replaces', withX(role), { n: 1, x: 'admin' }, () => ({ n: 2, x: 'user' }), { n: 2, x: 'user' }],
+  ['a stored text that the schema normalizes', withX(z.string().trim().toLowerCase()), { n: 1, x: ' Ada' }, count, { n: 2, x: 'ada' }],
+  ['a stored number in a text', withX(z.coerce.number()), { n: 1, x: '07.50' }, count, { n: 2, x: 7.5 }],
+  ['a stored time in another spelling', Dated, { n: 1, at: '2024-01-01T00:00:00.000000Z' }, count, { n: 2, at: AT }],
 ]
 
 // biome-ignore format: one row a line
@@ -55,6 +63,12 @@ const REFUSED: [title: string, schema: StandardSchema, stored: unknown, change: 
   ['a text with a prefix', z.object({ n, x: z.string().transform((x) => `u_${x}`) }), A, count, `${TWICE}x`],
   ['a renamed field that is passed on', Renamed, { n: 1, nick_name: 'a' }, count, `${TWICE}nickName`],
   ['a renamed field that is set', Renamed, null, () => ({ n: 1, nickName: 'a' }), `${TWICE}nickName`],
+  ['a fallback', withX(role), { n: 1, x: 'admin' }, count, `${LESS}x\\. Use a schema`],
+  ['the same in an item that moves', z.array(role), ['admin'], (all) => ['user', ...all], `${LESS}\\[0]`],
+  ['two values that are read as one', withX(z.enum(['admin', 'user']).transform(() => 'user')), { n: 1, x: 'admin' }, count, `${LESS}x`],
+  ['a generated fallback', withX(z.uuid().catch(() => crypto.randomUUID())), A, count, `${LESS}x`],
+  ['a rounded number', withX(z.coerce.number()), { n: 1, x: '9007199254740993' }, count, `${LESS}x`],
+  ['microseconds', withX(z.coerce.date()), { n: 1, x: '2024-01-01T00:00:00.123456+02:00' }, count, `${LESS}x`],
   ['an invalid result', Counter, { n: 1 }, () => ({ n: 'two' }), 'invalid value: n:'],
   ['a missing return', Counter, { n: 1 }, () => {}, 'it is undefined'],
 ]

@@ -1,0 +1,101 @@
+// Shows what a schema does with a field, by running it with other values in that field and comparing the outputs.
+import { groupBy } from '../../../base/group-by.ts'
+import { isDate } from '../../../base/type-checks.ts'
+import { readStored, type Trials } from './schema-trial.ts'
+import type { Format } from './value-check.ts'
+import { isOpaque, isSameLeaf, type Leaf, leavesOf, withValues } from './value-paths.ts'
+
+/** The most fields that get trials of their own. Each costs validations of the whole value, so further fields share theirs. */
+const FIELDS_MAX = 64
+
+/** The nearest come first, so that a rounding or a threshold shows. The others suit ranges and multiples. */
+const NUMBER_STEPS = [1, -1, 2, -2, 0.01, -0.01, 100, -100, 1_000, -1_000]
+const DAY_MS = 86_400_000
+
+/** The leaves of an output, by the JSON of their paths. */
+export type Places = ReadonlyMap<string, unknown>
+
+/** Other values for a field that the schema has accepted, and its output for them. */
+export interface Effect {
+  readonly leaves: readonly Leaf[]
+  readonly places: Places
+}
+
+/** Returns up to `count` effects. There is none if the schema refuses every other value that is tried. */
+export function* findEffects<Encoded>(
+  format: Format<Encoded>,
+  value: unknown,
+  field: readonly Leaf[],
+  count: number,
+): Trials<Effect[]> {
+  const others = field.map((leaf) => otherValues(leaf.value))
+  const effects: Effect[] = []
+  for (let i = 0; i < others[0]!.length && effects.length < count; i++) {
+    const leaves = field.map(({ path }, j) => ({ path, value: others[j]![i] ?? others[j]![0] }))
+    const trial = yield* readStored(format, withValues(value, leaves))
+    if (!trial.issues) effects.push({ leaves, places: placesOf(trial.value) })
+  }
+  return effects
+}
+
+/** Groups leaves into fields. The same field of many array items usually has the same schema, so one trial serves them all. */
+export function fieldsOf(leaves: readonly Leaf[]): Leaf[][] {
+  const byNames = (start: number): Leaf[][] => {
+    const nameOf = ({ path, value }: Leaf): string =>
+      JSON.stringify([
+        typeof value,
+        value === null,
+        path.filter((step) => typeof step === 'string').slice(start),
+      ])
+    return [...groupBy(leaves, nameOf).values()]
+  }
+  const exact = byNames(0)
+  const fields = exact.length > FIELDS_MAX ? byNames(-1) : exact
+  return fields.length > FIELDS_MAX
+    ? [...fields.slice(0, FIELDS_MAX), fields.slice(FIELDS_MAX).flat()]
+    : fields
+}
+
+export function placesOf(output: unknown): Places {
+  return new Map(leavesOf(output, [], shownNames).map(({ path, value }) => [JSON.stringify(path), value]))
+}
+
+export function changedPlaces(first: Places, second: Places): string[] {
+  return [...new Set([...first.keys(), ...second.keys()])].filter(
+    (place) => !isSameLeaf(first.get(place), second.get(place)),
+  )
+}
+
+/** An instance shows its private fields through getters. One that returns an object is left out, because it may never end. */
+function shownNames(value: object): string[] {
+  if (!isOpaque(value)) return Object.keys(value)
+  const getters = Object.getOwnPropertyNames(Object.getPrototypeOf(value)).filter((name) => {
+    try {
+      const shown: unknown = Reflect.get(value, name)
+      return Object(shown) !== shown
+    } catch {
+      return false
+    }
+  })
+  return [...Object.keys(value), ...getters]
+}
+
+/** Values that differ from this one and from each other, and that are likely to have a valid format too. */
+function otherValues(value: unknown): unknown[] {
+  if (value === null) return ['other', 7, true, false]
+  if (typeof value === 'boolean') return [!value]
+  if (typeof value === 'bigint') return [value + 1n, value - 1n, value + 2n, value - 2n]
+  if (typeof value === 'number')
+    return [...NUMBER_STEPS.map((step) => value + step), value / 2, value * 2].filter((one) => one !== value)
+  if (isDate(value)) return [1, -1, 2, -2].map((days) => new Date(value.getTime() + days * DAY_MS))
+  if (typeof value !== 'string') return [1, 2].map((bit) => (value as Uint8Array).map((byte) => byte ^ bit))
+  const signs = [...value.matchAll(/[\p{L}\d]/gu)]
+  if (signs.length === 0) return [`${value}1`, `${value}2`]
+  const digit = signs.findLast(([sign]) => /\d/.test(sign))
+  return [...new Set([signs[0]!, digit ?? signs.at(-1)!])].flatMap(({ 0: sign, index }) =>
+    (/\d/.test(sign) ? ['1', '2', '3'] : /\p{Lu}/u.test(sign) ? ['A', 'B', 'C'] : ['a', 'b', 'c'])
+      .filter((other) => other !== sign)
+      .slice(0, 2)
+      .map((other) => value.slice(0, index) + other + value.slice(index + sign.length)),
+  )
+}
