@@ -9,7 +9,7 @@ import { isOpaque, isSameLeaf, type Leaf, leavesOf, withValues } from './value-p
 const FIELDS_MAX = 64
 
 /** The nearest come first, so that a rounding or a threshold shows. The others suit ranges and multiples. */
-const NUMBER_STEPS = [1, -1, 2, -2, 0.01, -0.01, 100, -100, 1_000, -1_000]
+const NUMBER_STEPS: readonly number[] = [1, -1, 2, -2, 0.01, -0.01, 100, -100, 1_000, -1_000]
 const DAY_MS = 86_400_000
 
 /** The leaves of an output, by the JSON of their paths. */

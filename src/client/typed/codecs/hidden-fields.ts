@@ -28,6 +28,17 @@ interface Tried {
   readonly changed: readonly string[]
 }
 
+/** What the trials have shown about the places of the output. */
+interface Evidence {
+  readonly places: Places
+  /** The output when all fields have other values at once, if the schema accepts that. */
+  readonly jointPlaces: Places | undefined
+  /** How many fields affect each place. */
+  readonly sources: ReadonlyMap<string, number>
+  /** The new places that no field accounts for yet. */
+  readonly free: Map<string, unknown>
+}
+
 /** `encoded` must be valid for the schema. */
 export function* findHiddenFields<Encoded>(format: Format<Encoded>, encoded: Encoded): Trials<HiddenFields> {
   const watched = format.parse(encoded)
@@ -76,32 +87,12 @@ export function* findHiddenFields<Encoded>(format: Format<Encoded>, encoded: Enc
   )
   const jointPlaces = joint.issues ? undefined : placesOf(joint.value)
 
-  // The new places of the output that no field accounts for yet.
   const free = new Map(
     [...places].filter(
       ([place, value]) => value !== undefined && isMoved({ path: JSON.parse(place) as Path }),
     ),
   )
-  const unproven = suspects.filter((field) => {
-    const own = field.changed.filter(
-      (place) =>
-        sources.get(place) === 1 &&
-        (jointPlaces === undefined ||
-          isSameLeaf(jointPlaces.get(place), field.effects[0]!.places.get(place))),
-    )
-    if (!isOneToOne(field, own, places)) return true
-    for (const place of own) free.delete(place)
-    return false
-  })
-  // A sorted list moves all its items when one changes, so a change in a list does not tell its source.
-  for (const place of sources.keys())
-    if (!(JSON.parse(place) as Path).some((step) => typeof step === 'number')) free.delete(place)
-  // No trial tells about a field that accepts none of the other values, such as an enum. So the output must show its very value.
-  const hidden = unproven.filter(({ leaves, effects, changed }) =>
-    effects.length === 0
-      ? leaves[0]!.value !== null && !takeEqual(leaves, free)
-      : changed.length === 0 || !takeEqual(leaves, free),
-  )
+  const hidden = findUnproven(suspects, { places, jointPlaces, sources, free })
 
   // What remains of the output may come from a hidden field, and then from its default once the field is left out.
   const isExplained = [...free.keys()].every((place) => sources.has(place))
@@ -145,6 +136,30 @@ function watchFields(root: unknown): () => Path[] {
   }
   watch(root, [])
   return () => [...unread]
+}
+
+/** Returns the fields that the output is not proven to pass on, and takes the places of the others from `free`. */
+function findUnproven(suspects: readonly Tried[], { places, jointPlaces, sources, free }: Evidence): Tried[] {
+  const unproven = suspects.filter((field) => {
+    const own = field.changed.filter(
+      (place) =>
+        sources.get(place) === 1 &&
+        (jointPlaces === undefined ||
+          isSameLeaf(jointPlaces.get(place), field.effects[0]!.places.get(place))),
+    )
+    if (!isOneToOne(field, own, places)) return true
+    for (const place of own) free.delete(place)
+    return false
+  })
+  // A sorted list moves all its items when one changes, so a change in a list does not tell its source.
+  for (const place of sources.keys())
+    if (!(JSON.parse(place) as Path).some((step) => typeof step === 'number')) free.delete(place)
+  // No trial tells about a field that accepts none of the other values, such as an enum. So the output must show its very value.
+  return unproven.filter(({ leaves, effects, changed }) =>
+    effects.length === 0
+      ? leaves[0]!.value !== null && !takeEqual(leaves, free)
+      : changed.length === 0 || !takeEqual(leaves, free),
+  )
 }
 
 /** Whether each value of the field has given another output in the places that only this field affects. */

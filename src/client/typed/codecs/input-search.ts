@@ -123,22 +123,11 @@ export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sendin
     }
   }
 
-  // A loose schema reads a field under its new name too, and then overwrites it. That copy would hide where the field has gone.
-  if (differences(given, output).some(({ after }) => after === undefined)) {
-    const added = parts.filter(
-      ({ path, before }) => before === undefined && valueAt(stored, path) !== undefined,
-    )
-    const places = placesOf(output)
-    for (const { path, after } of added.slice(0, ROUNDS_MAX)) {
-      const [field] = fieldsOf(leavesOf(valueAt(stored, path), path))
-      const [effect] = field && after !== null ? yield* findEffects(format, stored, field, 1) : []
-      const place = JSON.stringify(field?.[0]?.path)
-      if (effect === undefined || !places.has(place) || changedPlaces(places, effect.places).includes(place))
-        continue
+  if (differences(given, output).some(({ after }) => after === undefined))
+    for (const path of yield* findIgnored(format, stored, output, parts)) {
       const rest = without(stored, [path])
       if ((yield* mismatchesOf(rest)).paths.length === 0) stored = rest
     }
-  }
 
   const { needless, required } = yield* findHiddenFields(format, serialize(stored))
   if (required.length > 0) throw refusal(required, REMOVED)
@@ -161,6 +150,32 @@ export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sendin
       GENERATED,
     )
   return differences(given, stored).length === 0 ? encoded : serialize(stored)
+}
+
+/**
+ * Finds the added parts whose stored value does not reach the output. A loose schema reads a field under its new name too, and then
+ * overwrites it. That copy would hide where the field has gone.
+ */
+function* findIgnored<Encoded>(
+  format: Format<Encoded>,
+  stored: unknown,
+  output: unknown,
+  parts: readonly Part[],
+): Trials<Path[]> {
+  const added = parts.filter(
+    ({ path, before }) => before === undefined && (valueAt(stored, path) ?? null) !== null,
+  )
+  const places = placesOf(output)
+  const ignored: Path[] = []
+  for (const { path } of added.slice(0, ROUNDS_MAX)) {
+    const [field] = fieldsOf(leavesOf(valueAt(stored, path), path).filter(({ value }) => value !== undefined))
+    if (field === undefined) continue
+    const [effect] = yield* findEffects(format, stored, field, 1)
+    const place = JSON.stringify(field[0]!.path)
+    if (effect !== undefined && places.has(place) && !changedPlaces(places, effect.places).includes(place))
+      ignored.push(path)
+  }
+  return ignored
 }
 
 function isNear({ value }: Leaf, nowMs: number): boolean {
