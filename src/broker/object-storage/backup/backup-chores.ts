@@ -24,8 +24,10 @@ import {
 } from '../../../io/object-storage/backups/backup-catalog.ts'
 import { MANIFEST_FILE } from '../../../io/object-storage/backups/backup-format.ts'
 import { ErasureJournal } from '../../../io/object-storage/backups/erasure-journal.ts'
+import { TopicOrigins } from '../../../io/object-storage/backups/topic-origins.ts'
 import { isRefusal } from '../../../io/object-storage/store/store-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import type { TopicId } from '../../../model/ids.ts'
 import { describeAffected } from '../../../model/object-storage/backup-damage.ts'
 import {
   type BackupManifest,
@@ -33,6 +35,7 @@ import {
   isUploading,
   newBackupToken,
 } from '../../../model/object-storage/backup-state.ts'
+import { isBeingCreated } from '../../../model/object-storage/restore-state.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import { type BackupContext, beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
 import { BackupRun } from './backup-run.ts'
@@ -268,15 +271,22 @@ export class BackupChores {
     }
   }
 
-  /** Deletes the journaled erasures that concern no backup: none in the metadata, and none that only the store has. */
+  /** Deletes the journaled erasures, and the origins of topics, that concern no backup: none in the metadata, and none that only the store has. */
   async #deleteUnusedErasures(): Promise<void> {
     const { stores, environment, image, freshImage } = this.#context
     const { clusterId, removedBackups } = image()
     if (removedBackups.length === 0 || this.#deletionsWait) return
     const catalog = await readyCatalog(this.#context)
-    await new ErasureJournal(stores.own!, clusterId!, environment.cpu).deleteUnused(async () => {
+    const readBackupIds = async (): Promise<string[]> => {
       const published = [...(await catalog.files(clusterId!))].filter(([, names]) => isPublished(names))
       return [...(await freshImage()).backups.keys(), ...published.map(([backupId]) => backupId)]
+    }
+    await new ErasureJournal(stores.own!, clusterId!, environment.cpu).deleteUnused(readBackupIds)
+    await new TopicOrigins(stores.own!, clusterId!, environment.cpu).deleteUnused(async () => {
+      // The topics are read first, so that every backup of a deleted one is listed.
+      const { topics, restores } = await freshImage()
+      const hasTopic = (id: TopicId): boolean => topics.has(id) || isBeingCreated(restores, id)
+      return { hasTopic, backupIds: await readBackupIds() }
     })
   }
 

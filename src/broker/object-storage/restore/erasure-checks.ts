@@ -88,7 +88,7 @@ async function checkCopies(context: RestoreContext, restore: TopicRestore): Prom
       const sourceId = restore.contents.image.topicIds.get(source.topic)
       if (key === null) continue
       if (!bySource.has(source.topic)) {
-        const erasures = await journalOf(context, restore)!.since(restore.backupId, source.topic)
+        const erasures = await readErasures(context, restore, [source.topic])
         bySource.set(
           source.topic,
           groupBy(erasures, (erasure) => toByteString(erasure.key)),

@@ -7,13 +7,14 @@ import { partitionDirectory } from '../../../core/object-storage/object-names.ts
 import { writeBaseOffsetAndEpoch } from '../../../formats/record/batch-format.ts'
 import { erasureMarker } from '../../../formats/record/erasure-marker.ts'
 import { partitionForKey } from '../../../formats/record/key-partition.ts'
-import type { JournaledErasure } from '../../../io/object-storage/backups/backup-format.ts'
+import type { JournaledErasure, TopicOrigin } from '../../../io/object-storage/backups/backup-format.ts'
 import { ErasureJournal } from '../../../io/object-storage/backups/erasure-journal.ts'
+import { TopicOrigins } from '../../../io/object-storage/backups/topic-origins.ts'
 import { updateRange } from '../../../io/object-storage/log/manifest-writer.ts'
 import { type WrittenObject, writeObject } from '../../../io/object-storage/log/object-writer.ts'
 import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { PartitionIndex } from '../../../model/ids.ts'
+import type { PartitionIndex, TopicId, TopicName } from '../../../model/ids.ts'
 import { hasKeyIndex } from '../../../model/keys.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import type { RestoredTopicPart, RestoreStep } from '../../../model/object-storage/restore-change.ts'
@@ -35,15 +36,66 @@ export function journalOf(
   return new ErasureJournal(stores.own ?? stores.open(url), clusterId, environment.cpu)
 }
 
-/** The erasures since the backup in every topic that has had the old or the new name, such as an earlier restore of the same backup. */
+/** Call it before the restored topic exists, so that no erasure there precedes the note. */
+export async function noteOrigin(
+  { stores, environment, image }: RestoreContext,
+  restore: TopicRestore,
+): Promise<void> {
+  const { topic: source, partitions } = backedUpTopic(restore)
+  const { name, topicId } = restore.topic
+  if (restore.clusterId !== image().clusterId || stores.own === null) return
+  // The name suffices to find the later erasures, and without a key index the topic has inherited no marker.
+  if (name === source.name && !hasKeyIndex(source.configs)) return
+  await new TopicOrigins(stores.own, restore.clusterId, environment.cpu).put({
+    topic: name,
+    topicId,
+    source: source.name,
+    sourceId: source.topicId,
+    endOffsets: partitions.toSorted((a, b) => a.partition - b.partition).map((each) => each.highWatermark),
+    lastBackupId: null,
+  })
+}
+
+/**
+ * The erasures since the backup in every topic that has had one of the names, and in every topic that was restored from one that had the
+ * first name, directly or not.
+ */
 export async function readErasures(
   context: RestoreContext,
   restore: TopicRestore,
+  names: readonly TopicName[] = [restore.topic.originalName, restore.topic.name],
 ): Promise<JournaledErasure[]> {
+  const { stores, environment } = context
+  const { url, clusterId, backupId, contents } = restore
   const journal = journalOf(context, restore)
-  if (journal === null) return []
-  const names = [...new Set([restore.topic.originalName, restore.topic.name])]
-  return (await Promise.all(names.map((name) => journal.since(restore.backupId, name)))).flat()
+  if (journal === null || !(await journal.hasAnySince(backupId))) return []
+  const origins = await new TopicOrigins(stores.own ?? stores.open(url), clusterId, environment.cpu).all()
+  const restored = new Map(
+    origins.flatMap((each) => (each.source === names[0] ? [[each.topicId, each]] : [])),
+  )
+  // The loop also visits the entries that it adds.
+  for (const topicId of restored.keys())
+    for (const each of origins) if (each.sourceId === topicId) restored.set(each.topicId, each)
+  const erasures: JournaledErasure[] = []
+  for (const name of new Set([...names, ...Array.from(restored.values(), ({ topic }) => topic)]))
+    for (const erasure of await journal.since(backupId, name))
+      if (names.includes(name) || restored.has(erasure.topicId))
+        erasures.push(inSource(erasure, restored, contents.image.topicIds.get(names[0]!)))
+  return erasures
+}
+
+/**
+ * The retry of an erasure is journaled in the topic that gets it, which may have inherited the marker through a restore. This traces such
+ * a marker back, at most to the topic `backedUpId`, so that it does not pass as a new one.
+ */
+function inSource(
+  erasure: JournaledErasure,
+  origins: ReadonlyMap<TopicId, TopicOrigin>,
+  backedUpId: TopicId | undefined,
+): JournaledErasure {
+  const origin = erasure.topicId === backedUpId ? undefined : origins.get(erasure.topicId)
+  if (origin === undefined || erasure.offset >= (origin.endOffsets[erasure.partition] ?? 0)) return erasure
+  return inSource({ ...erasure, topicId: origin.sourceId }, origins, backedUpId)
 }
 
 /**

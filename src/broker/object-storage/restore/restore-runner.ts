@@ -21,7 +21,7 @@ import { isRestoreRunning, type RestoreState } from '../../../model/object-stora
 import type { Partition } from '../../partition/partition.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import type { TopicRestore } from './backup-reads.ts'
-import { readErasures, withErasures } from './repeated-erasures.ts'
+import { noteOrigin, readErasures, withErasures } from './repeated-erasures.ts'
 import { catalogAt, commitRestoreChange, type RestoreContext, removePins } from './restore-context.ts'
 import { measureDisks, reservedBytes } from './restore-disks.ts'
 import { planRestore } from './restore-plan.ts'
@@ -232,6 +232,7 @@ export class RestoreRunner {
     restore: RestoreState & TopicRestore,
     erasures: readonly JournaledErasure[],
   ): Promise<Awaited<ReturnType<typeof restoreTopicProgress>> | undefined> {
+    await noteOrigin(this.#context, restore)
     const warnings = await restoreTopicTimers(this.#context, restore, erasures)
     if (restore.groups === undefined)
       return warnings.length === 0 ? undefined : { groups: { count: 0, names: [] }, warnings }

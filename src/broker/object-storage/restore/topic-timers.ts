@@ -22,6 +22,7 @@ import type { BackupPartition } from '../../../model/object-storage/backup-parti
 import { RESTORE_MESSAGE_MAX_CHARACTERS } from '../../../model/object-storage/restore-state.ts'
 import { TIMERS_TOPIC } from '../../../model/topic-name.ts'
 import { readBackupBatches, type TopicRestore } from './backup-reads.ts'
+import { planErasures } from './repeated-erasures.ts'
 import type { RestoreContext } from './restore-context.ts'
 
 const REQUEST_TIMEOUT_MS = 10_000
@@ -37,7 +38,9 @@ export async function restoreTopicTimers(
   const { contents, topic } = restore
   // Under another name, a timer could be published twice: to the original and to its copy.
   if (topic.name !== topic.originalName) return []
-  const erasedKeys = new Set(erasures.map(({ key }) => toByteString(key)))
+  // An erasure whose marker the backup has ended its timers before the backup, so the key's pending timers are later ones.
+  const repeated = [...planErasures(restore, erasures).values()].flat()
+  const erasedKeys = new Set(repeated.map(({ key }) => toByteString(key)))
   const timersTopicId = contents.image.topicIds.get(TIMERS_TOPIC)
   let damage: string | null = null
   for (const partition of contents.partitions.filter(({ topicId }) => topicId === timersTopicId))

@@ -6,7 +6,7 @@
 // size of a cluster is not bounded by the limits of a single value.
 import { concatBytes, viewOf } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { bytes as byteField, type Infer, struct, text, union } from '../../../base/schema.ts'
+import { bytes as byteField, type Infer, list, nullable, struct, text, union } from '../../../base/schema.ts'
 import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
 import { imageOfRecords, recordsOfImage } from '../../../core/metadata/image-snapshot.ts'
 import { snapshotRecordSchema } from '../../../core/metadata/snapshot-records.ts'
@@ -15,14 +15,18 @@ import { VltavaError } from '../../../model/errors.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
 import type { PartitionKey } from '../../../model/ids.ts'
 import { ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '../../../model/keys.ts'
-import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
+import { PARTITIONS_PER_TOPIC_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
 import {
   type BackupPartition,
   backupPartitionSchema,
   type StablePrefix,
   stablePrefixSchema,
 } from '../../../model/object-storage/backup-partition.ts'
-import { type BackupManifest, backupManifestSchema } from '../../../model/object-storage/backup-state.ts'
+import {
+  type BackupManifest,
+  backupIdSchema,
+  backupManifestSchema,
+} from '../../../model/object-storage/backup-state.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 
 /** `VLBK`. */
@@ -42,12 +46,27 @@ const erasureSchema = struct({
 
 export type JournaledErasure = Infer<typeof erasureSchema>
 
+/** A restored topic, and the topic of the backup that it was restored from. */
+const originSchema = struct({
+  topic: text(TOPIC_NAME_MAX_CHARACTERS),
+  topicId: topicIdSchema,
+  source: text(TOPIC_NAME_MAX_CHARACTERS),
+  sourceId: topicIdSchema,
+  /** For each partition, the offset below which its records are those of the source. */
+  endOffsets: list(offsetSchema, PARTITIONS_PER_TOPIC_MAX),
+  /** The newest backup at the time when the topic was found to be deleted; null before. */
+  lastBackupId: nullable(backupIdSchema),
+})
+
+export type TopicOrigin = Infer<typeof originSchema>
+
 const entrySchema = union({
   manifest: struct({ manifest: backupManifestSchema }),
   metadata: struct({ record: snapshotRecordSchema }),
   partition: struct({ partition: backupPartitionSchema }),
   prefix: struct({ key: text<PartitionKey>(100), prefix: stablePrefixSchema }),
   erasure: struct({ erasure: erasureSchema }),
+  origin: struct({ origin: originSchema }),
 })
 
 type Entry = Infer<typeof entrySchema>
@@ -97,6 +116,14 @@ export const CHECKPOINT_FILE: BackupFile<BackupCheckpoint> = {
 export const ERASURES_FILE: BackupFile<readonly JournaledErasure[]> = {
   toEntries: (erasures) => erasures.map((erasure) => ({ type: 'erasure', erasure })),
   fromEntries: (entries) => entries.flatMap((entry) => (entry.type === 'erasure' ? [entry.erasure] : [])),
+}
+
+export const ORIGIN_FILE: BackupFile<TopicOrigin> = {
+  toEntries: (origin) => [{ type: 'origin', origin }],
+  fromEntries([entry]) {
+    if (entry?.type !== 'origin') throw new VltavaError('CORRUPT_MESSAGE', 'It is not the origin of a topic.')
+    return entry.origin
+  },
 }
 
 /** The ranges whose manifests and objects must stay while the backup does. */

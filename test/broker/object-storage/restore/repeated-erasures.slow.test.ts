@@ -59,6 +59,44 @@ it('erasures between two backups, and in an earlier restore -> each backup gets 
   await site.virtual.until(() => journal(site).length === 0)
 })
 
+it('an erasure that the backup has is retried, also in a restored topic -> later records and timers stay', async () => {
+  const { site, present } = await withKeys(['ada'])
+  const erase = () => site.done(site.topic('t').erase('ada', { id: 'once' }))
+  await erase()
+  await site.done(site.topic('t').send('new', { key: 'ada' }))
+  await site.done(site.topic('t').send('later', { key: 'ada', delay: '1d', timerId: 'reminder' }))
+  await site.backUp()
+  for (let round = 0; round < 2; round++) {
+    expect(await erase()).toMatchObject({ duplicate: true })
+    await site.done(site.admin.deleteTopic('t'))
+    await site.restore({ topic: 't' })
+    expect(await present('t')).toEqual(['new'])
+    expect((await site.done(site.topic('t').listTimers())).timers).toMatchObject([{ timerId: 'reminder' }])
+  }
+})
+
+it('erasures in a restore of a restore, and in an unrelated topic of its name -> only the first is repeated', async () => {
+  const { site, present } = await withKeys(['ada', 'bob'])
+  const origins = () => site.bucket(OLD).keys(`${site.image.clusterId}/topic-origins/`)
+  const first = await site.backUp()
+  await site.restore({ topic: 't', as: 'v2' })
+  await site.virtual.pass(2_000)
+  const second = await site.backUp()
+  await site.restore({ topic: 'v2', as: 'v3' })
+  await site.done(site.topic('v3').erase('ada'))
+  for (const name of ['t', 'v2', 'v3']) await site.done(site.admin.deleteTopic(name))
+  await site.done(site.admin.createTopic({ name: 'v2', partitions: 2, configs: INDEXED }))
+  await site.done(site.topic('v2').erase('bob'))
+  await site.done(site.admin.backups.delete(second))
+  await site.virtual.pass(120_000)
+  await site.restore({ topic: 't', backupId: first })
+  expect(await present('t')).toEqual(['bob'])
+
+  await site.done(site.admin.deleteTopic('t'))
+  await site.done(site.admin.backups.delete(first))
+  await site.virtual.until(() => origins().length === 0)
+})
+
 it('the store is down -> only an erasure after a backup fails, and a restore is refused until it is repeated', async () => {
   const { site, present } = await withKeys(['ada', 'bob', 'cy'])
   const failJournal = () => {
