@@ -4,6 +4,7 @@ import type { ClusterImage } from '../core/metadata/cluster-image.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../formats/protocol/api.ts'
 import type { describeConfigs } from '../formats/protocol/configs.ts'
 import type { WholeBroker } from './add-features.ts'
+import { beforeRecordDeletion, beforeTopicDeletion } from './erasure/marker-deletion.ts'
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FailoverMetadataDelay } from './following/failover-metadata-delay.ts'
 import { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
@@ -72,6 +73,8 @@ export function createServices(broker: WholeBroker, requireMetadata: () => void)
       environment,
       registry,
       commitLogStart: (partition, offset) => remote.tiering.commitLogStart(partition, offset),
+      beforeDeletion: (partition, offset, timeoutMs) =>
+        beforeRecordDeletion(broker, partition, offset, timeoutMs),
     }),
     describeConfigs: (request) => {
       requireMetadata()
@@ -83,6 +86,7 @@ export function createServices(broker: WholeBroker, requireMetadata: () => void)
         controllerChannel,
         whenApplied,
         image,
+        beforeForwarding: () => beforeTopicDeletion(broker, api, request),
         hasStoreCheckFailed: () => remote.probe.hasFailed,
         requireStore: () => remote.probe.requireReady(),
       }),

@@ -33,7 +33,7 @@ export type Copy = CopiesResponse['copies'][number]
 
 export interface CopyCheckOptions extends BrokerContext {
   readonly directory: LogDirectory
-  readonly letters: Pick<LetterEraser, 'findCopies' | 'replicas'>
+  readonly letters: Pick<LetterEraser, 'findCopies' | 'settle' | 'replicas'>
   readonly jobErrors: Pick<JobErrorEraser, 'check'>
 }
 

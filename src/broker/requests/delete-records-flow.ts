@@ -30,6 +30,8 @@ export interface DeleteRecordsOptions {
   readonly registry: PartitionRegistry
   /** Commits the log start offset of a tiered partition to the metadata. Returns null for a log that is only local. */
   readonly commitLogStart?: (partition: Partition, offset: Offset) => Promise<void> | null
+  /** For a partition with a key index: waits until the erasures below the offset need their markers no more, or throws. */
+  readonly beforeDeletion?: (partition: Partition, offset: Offset, timeoutMs: number) => Promise<void>
 }
 
 /** Deletes the records below an offset, and responds once all ISR members have durably deleted them. */
@@ -37,9 +39,11 @@ export class DeleteRecordsHandler {
   readonly #environment: BrokerEnvironment
   readonly #registry: PartitionRegistry
   readonly #commitLogStart: DeleteRecordsOptions['commitLogStart']
+  readonly #beforeDeletion: DeleteRecordsOptions['beforeDeletion']
 
   constructor(options: DeleteRecordsOptions) {
     this.#commitLogStart = options.commitLogStart
+    this.#beforeDeletion = options.beforeDeletion
     this.#environment = options.environment
     this.#registry = options.registry
   }
@@ -73,6 +77,10 @@ export class DeleteRecordsHandler {
       await this.#waitForMarkers(role, partition.highWatermarkWaiters, request.beforeOffset, deadlineMs)
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
       const offset = deletionOffset(role, request.beforeOffset)
+      if (partition.keyIndex !== null) {
+        await this.#beforeDeletion?.(partition, offset, deadlineMs - this.#environment.clock.monotonicMs())
+        if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
+      }
       const commit = this.#commitLogStart?.(partition, offset) ?? null
       if (commit !== null) await this.#whenCommitted(commit, deadlineMs)
       // There must be no await between the leader check and this call.

@@ -10,6 +10,8 @@ export interface ForwardingOptions extends TieringGateOptions {
   readonly controllerChannel: ControllerChannel
   /** Resolves when this broker has applied the metadata up to the offset, or after the timeout. */
   readonly whenApplied: (metadataOffset: MetadataOffset, timeoutMs: number) => Promise<void>
+  /** What the request must wait for; null if nothing. */
+  readonly beforeForwarding?: () => Promise<void> | null
 }
 
 export async function forwardToController<A extends AnyApi>(
@@ -21,7 +23,10 @@ export async function forwardToController<A extends AnyApi>(
   const { timeoutMs } = request
   const deadlineMs = clock.monotonicMs() + timeoutMs
   if (turnsTieringOn(api, request, image)) await requireStoreForTiering(options)
-  const body = await controllerChannel.request(api, request, { timeoutMs })
+  const wait = options.beforeForwarding?.() ?? null
+  if (wait !== null) await wait
+  const leftMs = wait === null ? timeoutMs : Math.max(1, Math.floor(deadlineMs - clock.monotonicMs()))
+  const body = await controllerChannel.request(api, request, { timeoutMs: leftMs })
   if (api.respondsAfterApply) {
     await whenApplied(body.metadataOffset, Math.max(0, deadlineMs - clock.monotonicMs()))
   }

@@ -8,10 +8,13 @@
 // A replay is the copy by which a dead letter is delivered again. A letter's source is the partition of the original record. To probe a log
 // is to sample it for letters.
 import { agingTimeMs } from '../../base/time-skips.ts'
+import { isBrokerUnfenced, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { removeErasedCopies } from '../../formats/protocol/keys/erasure-apis.ts'
 import type { RewriteOptions } from '../../io/storage/upkeep/log-compaction.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
+import type { NodeId, Offset } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
@@ -41,11 +44,20 @@ interface LetterEraserOptions {
   readonly settings: Pick<CleanerSettings, 'eraseMaxLagMs'>
   readonly registry: Pick<PartitionRegistry, 'hostedPartitions' | 'appliedImage'>
   readonly peers: Pick<Peers, 'toBroker'>
+  /** Asks for a round at once. */
+  readonly onUrgent?: () => void
 }
 
 interface RoundOptions extends RewriteOptions {
   readonly mayRewrite: () => boolean
 }
+
+interface Search {
+  readonly sources: LetterSources
+  readonly run: RewriteOptions
+}
+
+type MarkerNeed = ResponseOf<typeof removeErasedCopies>['reason']
 
 interface LetterStep {
   readonly partition: Partition
@@ -71,6 +83,8 @@ interface ReplicaState {
   failedUntilMs: number
   /** When the budget of rewrites is full again, in monotonic time plus the time that a test has skipped. */
   refilledAtMs: number
+  /** A deletion waits for the next rewrite, which therefore needs no budget. */
+  isUrgent: boolean
 }
 
 export class LetterEraser {
@@ -114,15 +128,9 @@ export class LetterEraser {
    * the next call. The cleaner removes the copies that it finds.
    */
   async findCopies(erasure: Erasure): Promise<LetterCopies> {
-    const { registry, peers, environment } = this.#options
-    const { clock } = environment
+    const { registry } = this.#options
     const image = registry.appliedImage
-    const sources = new LetterSources({ peers, image, timeoutMs: SEARCH_REQUEST_TIMEOUT_MS })
-    const deadlineMs = clock.monotonicMs() + SEARCH_MAX_MS
-    const run: RewriteOptions = {
-      pause: () => new Promise((resolve) => clock.afterPendingIo(resolve)),
-      isStopped: () => clock.monotonicMs() >= deadlineMs,
-    }
+    const { sources, run } = this.#startSearch()
     const copies: LetterCopies['copies'][number][] = []
     const holders: LetterPartition[] = []
     // Replicas with letters come first, or probing the other topics could use up the time of every call.
@@ -142,13 +150,81 @@ export class LetterEraser {
   }
 
   /**
+   * Checks this broker's letters against the markers of a topic, which are about to be deleted, and has the erased ones removed at once.
+   * Resolves to why the markers are still needed, or to null. Like `findCopies`, it goes on in the next call where it has stopped.
+   */
+  async settle(source: TopicImage): Promise<MarkerNeed> {
+    const { sources, run } = this.#startSearch()
+    const needs = new Set<MarkerNeed>()
+    const hasLetters = (one: Partition): number => Number(this.#stateOf(one).letters !== null)
+    for (const hosted of [...this.#options.registry.hostedPartitions].sort(
+      (a, b) => hasLetters(b) - hasLetters(a),
+    ))
+      try {
+        needs.add(await this.#settle(hosted, source, { sources, run }))
+      } catch (thrown) {
+        if (!(thrown instanceof VltavaError)) throw thrown
+        needs.add('scheduled')
+      }
+    return (['tiered', 'replica-down', 'scheduled'] as const).find((need) => needs.has(need)) ?? null
+  }
+
+  async #settle(
+    partition: Partition,
+    { name, topicId }: TopicImage,
+    { sources, run }: Search,
+  ): Promise<MarkerNeed> {
+    const state = this.#stateOf(partition)
+    if (!run.isStopped()) await this.#probe(partition)
+    const { letters } = state
+    if (letters === null) return state.probedBelow < 0 ? 'scheduled' : null
+    await letters.check(sources, partition.log.logEndOffset, run)
+    const isChecked = await letters.isCheckedFor(name, sources)
+    const hasErased = letters.hasErasedFrom(name)
+    if (hasErased && !this.#isRewritable(partition)) return 'tiered'
+    if (hasErased || letters.isFull) {
+      state.isUrgent = true
+      this.#options.onUrgent?.()
+      return 'scheduled'
+    }
+    if (!isChecked || sources.hasFailed(topicId)) return 'scheduled'
+    const image = this.#options.registry.appliedImage
+    const isDown = (brokerId: NodeId): boolean => {
+      const broker = image.brokers.get(brokerId)
+      return broker !== undefined && !isBrokerUnfenced(broker)
+    }
+    return letters.hasEverErasedFrom(name) && partitionOf(image, partition)?.replicas.some(isDown)
+      ? 'replica-down'
+      : null
+  }
+
+  #startSearch(): Search {
+    const { registry, peers, environment } = this.#options
+    const { clock } = environment
+    const image = registry.appliedImage
+    const sources = new LetterSources({ peers, image, timeoutMs: SEARCH_REQUEST_TIMEOUT_MS })
+    const deadlineMs = clock.monotonicMs() + SEARCH_MAX_MS
+    const run: RewriteOptions = {
+      pause: () => new Promise((resolve) => clock.afterPendingIo(resolve)),
+      isStopped: () => clock.monotonicMs() >= deadlineMs,
+    }
+    return { sources, run }
+  }
+
+  /** Uploads rely on segments that never change, and the objects would keep the letters anyway. */
+  #isRewritable({ topicId, log }: Partition): boolean {
+    const configs = this.#options.registry.appliedImage.topics.get(topicId)?.configs
+    return configs !== undefined && !isTiered(configs) && log.remoteRange === null
+  }
+
+  /**
    * Whether the replica has a letter of the erasure. A log with letters also counts as `found` if it has records that the search cannot
    * read: deleted ones that are still on the disk, or those that are only in the object store.
    */
   async #search(
     partition: Partition,
     erasure: Erasure,
-    { sources, run }: { readonly sources: LetterSources; readonly run: RewriteOptions },
+    { sources, run }: Search,
   ): Promise<'found' | 'none' | 'unknown'> {
     const { log } = partition
     const state = this.#stateOf(partition)
@@ -191,18 +267,17 @@ export class LetterEraser {
     // budget if that time is then at most `eraseMaxLagMs` away.
     const refilledAtMs = Math.max(state.refilledAtMs, nowMs) + intervalMs
     const hasBudget = refilledAtMs - nowMs <= settings.eraseMaxLagMs
-    if (!(hasBudget || state.letters?.isFull === true) || !run.mayRewrite()) return
+    if (!(hasBudget || state.isUrgent || state.letters?.isFull === true) || !run.mayRewrite()) return
+    state.isUrgent = false
     if ((await this.#remove(partition, state, run)) && hasBudget) state.refilledAtMs = refilledAtMs
   }
 
   /** Resolves to whether it has rewritten the partition. */
   async #remove(partition: Partition, state: ReplicaState, run: RewriteOptions): Promise<boolean> {
-    const { registry, environment } = this.#options
+    const { environment } = this.#options
     const { log, topicId } = partition
     const removal = state.letters?.planRemoval(log.transactions.lastStableOffset(partition.compactableBelow))
-    const configs = registry.appliedImage.topics.get(topicId)?.configs
-    // Uploads rely on segments that never change, and the objects would keep the letters anyway.
-    if (!removal || configs === undefined || isTiered(configs) || log.remoteRange !== null) return false
+    if (!removal || !this.#isRewritable(partition)) return false
     const outcome = await log.compaction.remove(removal, {
       ...run,
       highWatermark: () => partition.highWatermark,
@@ -235,6 +310,7 @@ export class LetterEraser {
       pausedUntilMs: 0,
       failedUntilMs: 0,
       refilledAtMs: Number.NEGATIVE_INFINITY,
+      isUrgent: false,
     }
     this.#states.set(partition, state)
     return state

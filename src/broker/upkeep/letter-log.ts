@@ -102,11 +102,17 @@ export class LetterLog {
   #hasUnlistedSources = false
   /** Whether the last scan stopped before it reached its end offset. */
   #isCutShort = false
+  #isChecking = false
+  /** The source topics of the erased letters that were found, also of the removed ones. */
+  readonly #erasedTopics = new Set<string>()
   /**
    * The erased letters, by offset. `origin` names the source record, which protects another record that gets the same offset after a
    * truncation.
    */
-  readonly #erased = new Map<Offset, { readonly origin: string; readonly batchEndOffset: Offset }>()
+  readonly #erased = new Map<
+    Offset,
+    { readonly topic: string; readonly origin: string; readonly batchEndOffset: Offset }
+  >()
   readonly #searches = new Map<string, CopySearch>()
 
   constructor(log: PartitionLog, topic: () => LetterTopic) {
@@ -120,8 +126,38 @@ export class LetterLog {
     return this.#erased.size >= ERASED_LETTERS_MAX
   }
 
-  /** Checks the new letters below the offset, or all if a source has a new marker. Throws as a read does. */
+  /** Checks the new letters below the offset, or all if a source has a new marker. Does nothing during another check. Throws as a read does. */
   async check(sources: LetterSources, endOffset: Offset, run: RewriteOptions): Promise<void> {
+    if (this.#isChecking) return
+    this.#isChecking = true
+    try {
+      await this.#scan(sources, endOffset, run)
+    } finally {
+      this.#isChecking = false
+    }
+  }
+
+  /** Call after `check`. Whether every letter from the topic has been compared with the markers that `sources` reports. */
+  async isCheckedFor(topic: string, sources: LetterSources): Promise<boolean> {
+    if (this.#isChecking || this.#isCutShort) return false
+    for (const source of [...this.#sources.values()].filter((each) => each.topic === topic))
+      if (![null, source.latestMarker].includes(await sources.latestMarker(source))) return false
+    return true
+  }
+
+  /** Whether erased letters from the topic await their removal. */
+  hasErasedFrom(topic: string): boolean {
+    const { firstReadableOffset, logEndOffset } = this.#log
+    return [...this.#erased].some(
+      ([offset, letter]) => letter.topic === topic && offset >= firstReadableOffset && offset < logEndOffset,
+    )
+  }
+
+  hasEverErasedFrom(topic: string): boolean {
+    return this.#erasedTopics.has(topic)
+  }
+
+  async #scan(sources: LetterSources, endOffset: Offset, run: RewriteOptions): Promise<void> {
     // A scan that was cut short goes on first, or frequent erasures would keep it from reaching the end.
     if (!this.#position.isValid || (!this.#isCutShort && (await this.#hasNewMarker(sources)))) {
       this.#position = new ScanPosition(this.#log)
@@ -222,7 +258,10 @@ export class LetterLog {
   #noteErased(letters: readonly StoredLetter[]): void {
     for (const { offset, batchEndOffset, source } of letters) {
       const origin = originOf(source)
-      if (this.#erased.get(offset)?.origin !== origin) this.#erased.set(offset, { origin, batchEndOffset })
+      const { topic } = source
+      if (this.#erased.get(offset)?.origin !== origin)
+        this.#erased.set(offset, { topic, origin, batchEndOffset })
+      if (this.#erasedTopics.size < DEAD_LETTER_SOURCES_MAX) this.#erasedTopics.add(topic)
     }
   }
 

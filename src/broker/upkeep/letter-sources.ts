@@ -13,7 +13,7 @@ import {
 } from '../../formats/protocol/keys/erasure-queries.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId, PartitionIndex, TopicPartition } from '../../model/ids.ts'
+import type { NodeId, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import type { Peers } from '../cluster/peers.ts'
 
@@ -29,6 +29,7 @@ export class LetterSources {
   readonly #options: LetterSourcesOptions
   readonly #latestMarkers = new Map<string, Promise<string | null>>()
   readonly #silentBrokers = new Set<NodeId>()
+  readonly #failedTopics = new Set<TopicId>()
 
   constructor(options: LetterSourcesOptions) {
     this.#options = options
@@ -67,6 +68,11 @@ export class LetterSources {
     return step.value
   }
 
+  /** Whether a leader of the topic has left a request without a result. A partition without a leader does not count. */
+  hasFailed(topicId: TopicId): boolean {
+    return this.#failedTopics.has(topicId)
+  }
+
   /** null for a topic without a key index. */
   partitionOfKey(name: string, key: Uint8Array): PartitionIndex | null {
     const count = this.partitionsCountOf(name)
@@ -97,12 +103,17 @@ export class LetterSources {
   ): Promise<ResponseOf<typeof findErasures> | null> {
     const { peers, image, timeoutMs } = this.#options
     const { leader } = partitionOf(image, target)!
-    if (leader === null || this.#silentBrokers.has(leader)) return null
+    if (leader === null) return null
+    if (this.#silentBrokers.has(leader)) {
+      this.#failedTopics.add(target.topicId)
+      return null
+    }
     try {
       const request = { ...target, currentLeaderEpoch: -1, ...query }
       return (await peers.toBroker(leader, findErasures, request, { timeoutMs })).body
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
+      this.#failedTopics.add(target.topicId)
       if (thrown.code === 'REQUEST_TIMED_OUT' || thrown.code === 'CONNECTION_FAILED')
         this.#silentBrokers.add(leader)
       return null

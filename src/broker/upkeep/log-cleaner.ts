@@ -90,6 +90,12 @@ export class LogCleaner {
     this.#isStarted = true
   }
 
+  /** Runs the erasures in the next turn, and begins that turn at once. */
+  eraseNow(): void {
+    this.#erasedAtMs = Number.NEGATIVE_INFINITY
+    if (this.#isStarted) this.#loop.wake()
+  }
+
   settingsChanged(): void {
     this.#tasks.wake()
     if (this.#isStarted) this.#loop.wake()

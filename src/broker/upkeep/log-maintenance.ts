@@ -75,7 +75,7 @@ export class LogMaintenance {
     this.compactionPeers = peers
     const cleaning = { ...options, settings: settings.cleaner, clockCheck }
     this.eraser = new LogEraser(cleaning)
-    this.letters = new LetterEraser(cleaning)
+    this.letters = new LetterEraser({ ...cleaning, onUrgent: () => this.#cleaner.eraseNow() })
     this.#cleaner = new LogCleaner({ ...cleaning, peers, isHeld, eraser: this.eraser, letters: this.letters })
   }
 

@@ -328,7 +328,8 @@ export class Admin {
 
   /**
    * Deletes a topic with all its records, and waits up to 5 s until every reachable broker has applied the deletion.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION (not `definite` if an earlier attempt may have deleted it), INVALID_TOPIC
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION (not `definite` if an earlier attempt may have deleted it), INVALID_TOPIC;
+   * POLICY_VIOLATION while dead letters or job results of its erased keys cannot be removed
    */
   async deleteTopic(name: string, options: TimeoutOptions = {}): Promise<void> {
     await startCall(this.#context, options, 'deleteTopic').run(async (call) => {

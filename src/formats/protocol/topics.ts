@@ -106,7 +106,13 @@ export const deleteTopic = defineApi({
   doc: 'Deletes a topic and its data on every replica. Forwarded to the active controller.',
   request: struct({ name: uncheckedName, timeoutMs: integer(0, 300_000) }),
   response: struct({ topicId: topicIdSchema, metadataOffset: metadataOffsetSchema }),
-  errors: ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_TOPIC', 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
+  errors: [
+    'UNKNOWN_TOPIC_OR_PARTITION',
+    'INVALID_TOPIC',
+    'POLICY_VIOLATION',
+    'NOT_CONTROLLER',
+    'REQUEST_TIMED_OUT',
+  ],
 })
 
 const replicaLists = nullable(list(list(int32, REPLICAS_MAX), PARTITIONS_PER_TOPIC_MAX))

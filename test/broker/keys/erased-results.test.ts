@@ -2,6 +2,23 @@ import { expect, it } from 'vitest'
 import { text } from '../../../src/index.ts'
 import { start, valuesOf } from './erasure-stage.ts'
 
+it.each(['topic', 'marker'])(
+  'the %s is deleted right after the erasure -> the result goes first',
+  async (what) => {
+    const { cluster, client, topic } = await start()
+    const results = client.topic('results', { value: text() })
+    await results.create({ keyIndex: true })
+    const worker = topic.work('q', ({ value }) => value, { results })
+    for (const key of ['ada', 'bob']) await topic.send(key, { key })
+    await cluster.whenIdle()
+    await worker.close()
+    await topic.erase('ada')
+    if (what === 'topic') await client.admin.deleteTopic('t')
+    else await client.admin.deleteRecords({ topic: 't', partition: 0, before: 'end' })
+    expect(await valuesOf(results)).toEqual(['bob'])
+  },
+)
+
 it('the key of finished jobs is erased -> their results and progress go too, even if their records are deleted', async () => {
   const { cluster, client, topic, search } = await start({}, { 'log.segment.delete.delay.ms': 0 })
   const results = client.topic('results', { value: text() })

@@ -295,6 +295,7 @@ describe('router', () => {
         'check-erasure': peer,
         'check-erased-copies': peer,
         'check-internal-topics': peer,
+        'remove-erased-copies': peer,
         'find-queues': peer,
         'confirm-leader': peer,
         'init-producer-id': client,

@@ -5,6 +5,7 @@
 //   `check-erasure` about the partition's own files, and with `check-erased-copies` and `check-internal-topics` about copies. Copies are
 //   the dead letters, replays, job results and timers of the key, and the errors of its jobs in the states of queues.
 // - A client or broker that holds a copy sends `find-erasures` to the leader of the original record, to learn whether that is erased.
+// - Before a broker deletes erasure markers, it sends every broker `remove-erased-copies`.
 import {
   boolean,
   bytes,
@@ -282,4 +283,21 @@ export const checkInternalTopics = defineApi({
     copies: copiesSchema,
   }),
   errors: [],
+})
+
+export const removeErasedCopies = defineApi({
+  key: 300,
+  name: 'remove-erased-copies',
+  effect: 'read',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: "Reports whether this broker still needs a topic's erasure markers to remove dead letters, replays or results, and hastens their removal.",
+  request: struct({ topicId: topicIdSchema }),
+  response: struct({
+    /** `scheduled`: the search or the removal goes on. `tiered`: a copy cannot be removed. `replica-down`: a fenced broker may have one. null: none is left. */
+    reason: nullable(oneOf(['scheduled', 'tiered', 'replica-down'])),
+  }),
+  errors: ['UNKNOWN_TOPIC_ID'],
 })

@@ -26,6 +26,7 @@ import {
   describeErasure,
   eraseKeys,
   findErasures,
+  removeErasedCopies,
 } from '../keys/erasure-apis.ts'
 import { append, getKeys } from '../keys/key-apis.ts'
 import { reportKeyCheck } from '../keys/report-key-check.ts'
@@ -259,6 +260,7 @@ export const APIS: readonly AnyApi[] = [
   takeStandbyCut,
   moveCluster,
   describeCopy,
+  removeErasedCopies,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))

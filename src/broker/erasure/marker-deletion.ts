@@ -1,0 +1,150 @@
+// Holds back a deletion that would take erasure markers with it, until the copies of the erased records are gone. The brokers that hold dead
+// letters and job results learn of an erasure only from its marker, so without the marker those copies would stay for good (ADR 117).
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { isBrokerUnfenced, type TopicImage } from '../../core/metadata/cluster-image.ts'
+import type { AnyApi, RequestOf } from '../../formats/protocol/api.ts'
+import { findErasures, removeErasedCopies } from '../../formats/protocol/keys/erasure-apis.ts'
+import { changeTopic, deleteTopic } from '../../formats/protocol/topics.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, Offset, TopicId } from '../../model/ids.ts'
+import { hasKeyIndex } from '../../model/keys.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { Partition } from '../partition/partition.ts'
+
+/** The wait also ends after half of the request's time, so that the caller gets the reason, and not a timeout. */
+const WAIT_MAX_MS = 10_000
+const POLL_INTERVAL_MS = 50
+const MARKER_REQUEST_TIMEOUT_MS = 1_000
+/** A broker searches for up to about two seconds in each request. */
+const REMOVAL_REQUEST_TIMEOUT_MS = 3_000
+const CONCURRENT_REQUESTS = 64
+
+type Context = Pick<BrokerContext, 'environment' | 'peers' | 'newestImage'>
+/** `maybe` if a leader could not tell. */
+type HasMarkers = 'yes' | 'no' | 'maybe'
+
+/**
+ * For a request to the controller; null unless it deletes a topic with a key index.
+ * @throws VltavaError POLICY_VIOLATION
+ */
+export function beforeTopicDeletion<A extends AnyApi>(
+  context: Context,
+  api: A,
+  request: RequestOf<A>,
+): Promise<void> | null {
+  const topic = context.newestImage().topics.get(deletedTopicId(context, api, request) ?? '')
+  if (topic === undefined || !hasKeyIndex(topic.configs)) return null
+  const deadlineMs = deadlineOf(context, request.timeoutMs)
+  return findMarkers(context, topic).then((hasMarkers) =>
+    whenCopiesAreGone(context, topic.topicId, hasMarkers, deadlineMs),
+  )
+}
+
+/**
+ * At the leader, before it deletes the records below the offset.
+ * @throws VltavaError POLICY_VIOLATION
+ */
+export async function beforeRecordDeletion(
+  context: Context,
+  { topicId, keyIndex, log }: Partition,
+  endOffset: Offset,
+  timeoutMs: number,
+): Promise<void> {
+  if (keyIndex === null || endOffset <= log.logStartOffset) return
+  const deadlineMs = deadlineOf(context, timeoutMs)
+  let hasMarkers: HasMarkers = 'maybe'
+  try {
+    const isCovered = keyIndex.coveredBelow >= Math.min(endOffset, keyIndex.unerasedFrom + 1)
+    const marker = await keyIndex.latestErasure(null, { startOffset: log.logStartOffset, endOffset })
+    if (marker !== null) hasMarkers = 'yes'
+    else if (isCovered) hasMarkers = 'no'
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+  }
+  await whenCopiesAreGone(context, topicId, hasMarkers, deadlineMs)
+}
+
+function deadlineOf({ environment }: Context, timeoutMs: number): number {
+  return environment.clock.monotonicMs() + Math.min(WAIT_MAX_MS, timeoutMs / 2)
+}
+
+function deletedTopicId({ newestImage }: Context, api: AnyApi, request: unknown): TopicId | undefined {
+  if (api === deleteTopic) return newestImage().topicIds.get((request as RequestOf<typeof deleteTopic>).name)
+  if (api !== changeTopic) return undefined
+  const { change, validateOnly } = request as RequestOf<typeof changeTopic>
+  return change.type === 'delete' && !validateOnly ? change.topicId : undefined
+}
+
+/** A partition without a leader is passed over, because its loss may be the reason for the deletion. */
+async function findMarkers({ peers }: Context, { topicId, partitions }: TopicImage): Promise<HasMarkers> {
+  let result: HasMarkers = 'no'
+  await forEachConcurrently(partitions, CONCURRENT_REQUESTS, async ({ partition, leader }) => {
+    if (leader === null || result !== 'no') return
+    const request = { topicId, partition, currentLeaderEpoch: -1, keys: [], records: [] }
+    try {
+      const options = { timeoutMs: MARKER_REQUEST_TIMEOUT_MS }
+      const { body } = await peers.toBroker(leader, findErasures, request, options)
+      if (body.latestMarker !== null) result = 'yes'
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      if (result === 'no') result = 'maybe'
+    }
+  })
+  return result
+}
+
+async function whenCopiesAreGone(
+  context: Context,
+  topicId: TopicId,
+  hasMarkers: HasMarkers,
+  deadlineMs: number,
+): Promise<void> {
+  if (hasMarkers === 'no') return
+  const { clock } = context.environment
+  const done = new Set<NodeId>()
+  for (;;) {
+    const { brokers, topics } = context.newestImage()
+    const topic = topics.get(topicId)?.name
+    if (topic === undefined) return
+    const asked = [...brokers.values()].filter((one) => isBrokerUnfenced(one) && !done.has(one.brokerId))
+    const obstacles = await Promise.all(
+      asked.map(async ({ brokerId }) => {
+        const obstacle = await findObstacle(context, brokerId, topicId, hasMarkers)
+        if (obstacle === null) done.add(brokerId)
+        return obstacle
+      }),
+    )
+    const obstacle = obstacles.find((one) => one !== null)
+    if (obstacle === undefined) return
+    if (clock.monotonicMs() >= deadlineMs)
+      throw new VltavaError(
+        'POLICY_VIOLATION',
+        `Nothing was deleted, because dead letters or job results of keys that were erased in ${topic} would then stay for good. ${obstacle}`,
+      )
+    await new Promise<void>((resolve) => clock.setTimer(POLL_INTERVAL_MS, resolve))
+  }
+}
+
+/** Resolves to the cause and the remedy, or to null. It names no other topic, which the caller may not be allowed to know. */
+async function findObstacle(
+  { peers }: Context,
+  brokerId: NodeId,
+  topicId: TopicId,
+  hasMarkers: HasMarkers,
+): Promise<string | null> {
+  try {
+    const options = { timeoutMs: REMOVAL_REQUEST_TIMEOUT_MS }
+    const { reason } = (await peers.toBroker(brokerId, removeErasedCopies, { topicId }, options)).body
+    if (reason === null) return null
+    return {
+      scheduled: `Broker ${brokerId} has yet to find or remove them, which a running backup or a failover can delay. Try again.`,
+      tiered: `Broker ${brokerId} cannot remove them from a topic with tiered storage. Delete those records first; \`vltava erase --status\` names the topic.`,
+      'replica-down': 'A broker that may have them is down. Start it, or decommission it, and try again.',
+    }[reason]
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    // A broker of release 0.6.0 cannot be asked, and must not prevent deletions for the whole of an upgrade.
+    if (error.code === 'UNSUPPORTED_VERSION' || hasMarkers === 'maybe') return null
+    return `Broker ${brokerId} could not be checked for them. Try again. ${error.message}`
+  }
+}
