@@ -1,6 +1,7 @@
 // `vltava demo region-lost` shows a recovery on a standby. A bank writes each transfer as a transaction with a debit and a credit in two
 // topics. The standby falls behind on the credits, and then all other nodes crash. The recovery returns to the standby's point, so later
 // transfers are lost, but none is half done. `stage` is the demo's in-process cluster.
+
 import { text } from '../../client/typed/codecs/text-codecs.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -91,9 +92,15 @@ class Bank {
     const keys: string[] = []
     let total = 0
     const topic = this.#stage.client.topic(name, { key: text(), value: text() })
-    for await (const { key, value } of topic.records({ follow: false })) {
-      keys.push(key!)
-      total += Number(value)
+    try {
+      for await (const { key, value } of topic.records({ follow: false })) {
+        keys.push(key!)
+        total += Number(value)
+      }
+    } catch (error) {
+      // A transaction that a recovery has left open breaks the story's claim, so the verdict must report it.
+      if (toVltavaError(error).code !== 'TRANSACTION_STILL_OPEN') throw error
+      return { transfers: `${name} blocked by a transaction`, total: Number.NaN }
     }
     return { transfers: formatKeyRanges(keys), total }
   }
