@@ -4,6 +4,8 @@ type Reasons = Readonly<Record<string, string>>
 
 const UNUSABLE_PART = 'It is a part of the test cluster that no public call takes or returns.'
 const CANCEL_NEEDS_QUEUE = 'It cancels a job in a queue that does not exist, which is refused.'
+const INCOMPLETE_READ = 'An incomplete read fails without the option failIfIncomplete.'
+const DELETED_USER = 'The result lists the schedules that end with the user.'
 const UPDATE_RESULT = 'In generic code, the type of the result now includes the outcome of UNCHANGED.'
 
 /** The tests of the last release's manual that must fail now, by their full names. */
@@ -11,11 +13,14 @@ export const CORRECTED_CLAIMS: Reasons = {
   'docs/guides/state.md: Change a field, or nothing':
     'An update refuses a stored value with fields that its schema hides from the function.',
   'src/testing/process/manual-clock.ts: @example': 'ManualClock is no longer exported.',
-  'docs/guides/state.md: Read the latest value': 'get is linearizable without the option.',
-  'docs/guides/state.md: Append on a condition': 'get is linearizable without the option.',
   'docs/guides/state.md: sh: From the command line': 'get is linearizable without --linearizable.',
   'docs/guides/job-ids.md: Find a job': CANCEL_NEEDS_QUEUE,
   "docs/guides/job-ids.md: Show a user's jobs in a page": CANCEL_NEEDS_QUEUE,
+}
+
+/** What the upgrade steps remove from the samples of the last release's pages, which would not compile otherwise. */
+export const REMOVED_FROM_SAMPLES: Readonly<Record<string, string>> = {
+  'docs/guides/state.md': ', { linearizable: true }',
 }
 
 /** The names that the last release exported, and that must be gone now. */
@@ -42,4 +47,12 @@ export const REMOVED_EXPORTS: Reasons = {
 export const CHANGED_SIGNATURES: Reasons = {
   'call of Topic.update': UPDATE_RESULT,
   'wrapper of Topic.update': UPDATE_RESULT,
+  'call of Topic.get': 'get is linearizable without the option.',
+  'call of Topic.work': 'A worker keeps the options that it leaves out, without keepOptions.',
+  'call of Topic.records': INCOMPLETE_READ,
+  'call of Topic.table': INCOMPLETE_READ,
+  'call of ReaderTopic.records': INCOMPLETE_READ,
+  'call of vltava/client/table.openTable': INCOMPLETE_READ,
+  'call of UserAdmin.delete': DELETED_USER,
+  'fake of UserAdmin.delete': DELETED_USER,
 }
