@@ -107,6 +107,22 @@ describe('a replica is copied', () => {
     await cluster.advanceTime('3d')
     expect(await storedValues(topic)).toEqual(['imported'])
   })
+
+  it('the leader of an idle log dates a record from the future, and dies -> its successor knows the age', async () => {
+    await using cluster = await startCluster({ brokers: 3, settings })
+    const client = cluster.client()
+    const topic = await createTopic(client, { retention: 'forever', replicationFactor: 3 })
+    await send(cluster, topic, 'future', 9_000 * DAY_MS)
+    // The record is dated only once there is a retention. By then the followers have nothing left to fetch.
+    await cluster.advanceTime('1h')
+    await client.admin.alterConfigs({ topic: 'jobs', set: { 'retention.ms': `${4 * DAY_MS}` } })
+    await cluster.advanceTime('3d')
+    await cluster.stopNode((await client.admin.describeTopic('jobs')).partitions[0]!.leader!)
+    await cluster.advanceTime('12h')
+    expect(await storedValues(topic)).toEqual(['future'])
+    await cluster.advanceTime('2d')
+    expect(await storedValues(topic)).toEqual([])
+  })
 })
 
 it.each([{}, TIERED])('a start by time, with %j -> passes over markers and aborted records', async (kind) => {

@@ -308,7 +308,7 @@ class FetchOperation<
       if (!partition.isActive) continue
       const position = partition.request
       // Records, an error or a divergence always go into the response. Any other partition goes in only if it has news, such as a new high
-      // watermark, or has had no response since a request last listed it.
+      // watermark or arrival mark, or has had no response since a request last listed it.
       if (needsNewFetchOffset(result)) {
         isSatisfied ||= result.mustCompleteNow
         hasUnreadRecords ||= result.batchesBytes > 0 && strategy.hasMoreAfter?.(result, position) === true
@@ -318,8 +318,8 @@ class FetchOperation<
           hasUnreadRecords ||= position.maxBytes > 0
         }
         const { mustRespond, isHighWatermarkNew } = pendingUpdates(partition, result.bounds)
-        if (!mustRespond && !isHighWatermarkNew) continue
-        isSatisfied ||= mustRespond && result.mustCompleteNow
+        if (!mustRespond && !isHighWatermarkNew && !result.hasNews) continue
+        isSatisfied ||= result.hasNews === true || (mustRespond && result.mustCompleteNow)
       }
       partitions.push(partition)
       data.push(result)
@@ -360,7 +360,7 @@ class FetchOperation<
         context.highWatermarkSent(partition, highWatermark)
       }
       const mustReport = needsNewPosition || mustRespond || (isHighWatermarkNew && !isNotified)
-      if (mustReport || strategy.hasRecordsToRead(position)) unreported.push(partition)
+      if (mustReport || result.hasNews || strategy.hasRecordsToRead(position)) unreported.push(partition)
     }
     if (updates.length > 0) strategy.sendHighWatermarks?.(updates, connection)
     return unreported

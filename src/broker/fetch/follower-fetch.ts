@@ -235,8 +235,9 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     }
   }
 
-  isCaughtUp({ role, request, fetchOffset, isFirstFetchInEpoch }: FollowerPosition): boolean {
+  isCaughtUp({ role, request, replicaId, fetchOffset, isFirstFetchInEpoch }: FollowerPosition): boolean {
     if (role === null || role.hasEnded || isFirstFetchInEpoch || request.damaged) return false
+    if (hasUnsentArrivals(role, replicaId)) return false
     return fetchOffset === role.log.logEndOffset && request.logStartOffset >= role.log.logStartOffset
   }
 
@@ -266,7 +267,10 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     if (role === null) return response
     const isOutsideIsr = !role.stateMachine.isr.isr.includes(replicaId)
     const { marks } = role.log.arrivals
-    if (marks.length > 0 && (isOutsideIsr || data.needsArrivals)) response = { ...response, arrivals: marks }
+    if (marks.length > 0 && (isOutsideIsr || data.needsArrivals)) {
+      response = { ...response, arrivals: marks }
+      role.sentArrivals.set(replicaId, marks)
+    }
     // A follower also throttles itself, and cannot know that commits have begun to wait for it.
     return isOutsideIsr && role.stateMachine.awaitsFollower(replicaId)
       ? { ...response, isAwaited: true }
@@ -345,9 +349,16 @@ function readResult(position: FollowerPosition, role: LeaderRole, read: ReadResu
   const lastMark = role.log.arrivals.marks.at(-1)
   if (lastMark !== undefined && (position.isFirstFetchInEpoch || lastMark.offset >= position.fetchOffset))
     data = { ...data, needsArrivals: true }
+  // The retention check makes marks without records. They must not wait for any, or each new leader of an idle log would begin its age anew.
+  if (hasUnsentArrivals(role, position.replicaId)) data = { ...data, needsArrivals: true, hasNews: true }
   // Compaction may have removed tombstones and transaction markers below `removedBelow`. A follower that fetches from there is told so,
   // because it must copy the log again if it still has records that needed them.
   return position.fetchOffset < removedBelow ? { ...data, removedBelow } : data
+}
+
+function hasUnsentArrivals({ log, sentArrivals }: LeaderRole, replicaId: NodeId): boolean {
+  const { marks } = log.arrivals
+  return marks.length > 0 && sentArrivals.get(replicaId) !== marks
 }
 
 function whenRead(

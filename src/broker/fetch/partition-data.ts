@@ -19,6 +19,8 @@ export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly removedBelow?: Offset
   /** Set for a follower that may lack some of the log's arrival marks. */
   readonly needsArrivals?: true
+  /** Set if the response must include the partition even without records or new bounds. */
+  readonly hasNews?: true
   /** Whether the fetch must complete now, even with fewer than `minBytes`. */
   readonly mustCompleteNow: boolean
   /** The size of the batches in the log, if `batches` is a smaller view of them. It counts for `minBytes` and `maxBytes`. */

@@ -29,7 +29,7 @@ import {
   type Replica,
   requireRemoteReads,
 } from '../partition/replica-read.ts'
-import { findTimestamp } from '../partition/timestamp-search.ts'
+import { timestampSearchFor } from '../partition/timestamp-search.ts'
 import { readWithinBudget } from './budgeted-read.ts'
 import type { ConsumerFetchOptions } from './consumer-fetch.ts'
 import { toConsumerView } from './consumer-view.ts'
@@ -185,9 +185,11 @@ function resolveStartOffset(
     })
   }
   if (waitsForStore !== true && hasOnlyRemoteFrom(log, 0)) throw requireRemoteReads(replica).wouldWait
-  return findTimestamp(replica, { timestampMs: start.timestampMs, endOffset }).then(
-    (found) => found?.offset ?? endOffset,
-  )
+  // The search goes on behind an open transaction, or the next page would have records from before the time.
+  const { highWatermark } = replica.bounds
+  const search = { timestampMs: start.timestampMs, endOffset: highWatermark }
+  const find = timestampSearchFor(consumerBound(isolation))
+  return find(replica, search).then((found) => found?.offset ?? highWatermark)
 }
 
 /**

@@ -2,6 +2,7 @@
 // an fsync or a follower's fetch, to its pure core (PartitionLeader). `apply` then carries out the result: it completes the produce
 // requests that are now committed, wakes waiting fetches, and sends ISR changes to the controller.
 
+import type { ArrivalMark } from '../../core/log/arrival-marks.ts'
 import type { DivergingEpoch, FetchPosition, ReadError } from '../../core/replication/fetch-check.ts'
 import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
 import type {
@@ -63,6 +64,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly truncations = 0
   readonly pendingAcks = new PendingAcks()
   readonly pendingDeletions: PendingDeletions
+  /** The arrival marks that each follower was last sent. Each change creates a new array, so `===` detects it. */
+  readonly sentArrivals = new Map<NodeId, readonly ArrivalMark[]>()
   /** The acks=1 requests that wait for the leader's fsync. Created lazily, because most partitions never have one. */
   #pendingFlushes: PendingAcks | null = null
   #verificationGuards: VerificationGuards | null = null

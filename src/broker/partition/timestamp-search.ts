@@ -4,7 +4,13 @@ import type { TimestampAndOffset } from '../../io/storage/append/timestamp-looku
 import { VltavaError } from '../../model/errors.ts'
 import type { RemoteSearch } from '../object-storage/reads/remote-reads.ts'
 import { HIDDEN_SCAN_MAX_BYTES, scanHiddenOffsets } from './hidden-offsets.ts'
-import { hasOnlyRemoteFrom, type Replica, requireRemoteReads } from './replica-read.ts'
+import {
+  type ConsumerBound,
+  hasOnlyRemoteFrom,
+  type Replica,
+  readReplica,
+  requireRemoteReads,
+} from './replica-read.ts'
 
 /** A search begins again if retention has overtaken it. */
 export const SEARCH_ATTEMPTS_MAX = 3
@@ -44,8 +50,11 @@ export async function findTimestamp(
   throw searchOvertakenError()
 }
 
-/** Like `findTimestamp`, but passes over aborted records. A reader that began at one would next get records from before the time. */
-export async function findCommittedTimestamp(
+/**
+ * Like `findTimestamp`, but passes over aborted records. A reader that began at one would next get records from before the time. The search
+ * may go beyond the last stable offset, where the records of open transactions count.
+ */
+async function findCommittedTimestamp(
   replica: Replica,
   search: RemoteSearch & { readonly timestampMs: number },
 ): Promise<TimestampAndOffset | null> {
@@ -60,17 +69,42 @@ export async function findCommittedTimestamp(
   for (let startOffset = 0; startOffset < endOffset; ) {
     const found = await findTimestamp(replica, { ...search, startOffset })
     if (found === null) break
-    const { runEndOffset } = await scanHiddenOffsets(replica, { ...scan, fromOffset: found.offset }).catch(
-      (thrown: unknown) => {
-        throw thrown instanceof VltavaError && replica.log.logStartOffset > found.offset
-          ? searchOvertakenError()
-          : thrown
-      },
-    )
+    const { runEndOffset } = await scanHiddenOffsets(withoutOpenTransactions(replica), {
+      ...scan,
+      fromOffset: found.offset,
+    }).catch((thrown: unknown) => {
+      throw thrown instanceof VltavaError && replica.log.logStartOffset > found.offset
+        ? searchOvertakenError()
+        : thrown
+    })
     if (runEndOffset === found.offset) return found
     startOffset = runEndOffset
   }
   return null
+}
+
+/** A view of the replica whose read_committed reads go up to the high watermark, and list the transactions that have aborted so far. */
+function withoutOpenTransactions(replica: Replica): Replica {
+  const view: Replica = {
+    log: replica.log,
+    remoteReads: replica.remoteReads,
+    get bounds() {
+      return { ...replica.bounds, lastStableOffset: replica.bounds.highWatermark }
+    },
+    get hasEnded() {
+      return replica.hasEnded
+    },
+    get truncations() {
+      return replica.truncations
+    },
+    read: (request) => readReplica(view, request),
+  }
+  return view
+}
+
+/** The search by time for readers with this bound. */
+export function timestampSearchFor(bound: ConsumerBound): typeof findTimestamp {
+  return bound === 'lastStableOffset' ? findCommittedTimestamp : findTimestamp
 }
 
 export function searchOvertakenError(): VltavaError {

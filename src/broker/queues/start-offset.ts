@@ -25,9 +25,13 @@ export async function findStartOffset(
   const end = await listOffsets.findOffset(
     target,
     { type: 'latest', atRecovery: startsByRecovery },
-    isolation,
+    // A start by time also passes over the records that an open transaction holds back.
+    start.type === 'timestamp' ? 'read_uncommitted' : isolation,
   )
-  const found = start.type === 'timestamp' ? await listOffsets.findOffset(target, start, isolation) : null
+  const found =
+    start.type === 'timestamp'
+      ? await listOffsets.findOffset(target, { ...start, type: 'start-by-time' }, isolation)
+      : null
   // The queue starts at `end` if no timestamp was asked for, or no record is that late. With `startsByRecovery`, `end` also caps the offset
   // of a timestamp.
   return found === null || (startsByRecovery && end!.offset < found.offset) ? end!.offset : found.offset

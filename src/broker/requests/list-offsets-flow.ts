@@ -23,11 +23,10 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { recoveredEndOffset } from '../partition/recovered-end.ts'
 import { blockingTransaction, type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
 import {
-  findCommittedTimestamp,
   findMaxTimestamp,
-  findTimestamp,
   SEARCH_ATTEMPTS_MAX,
   searchOvertakenError,
+  timestampSearchFor,
 } from '../partition/timestamp-search.ts'
 
 type Request = RequestOf<typeof listOffsets>
@@ -36,8 +35,15 @@ type Response = ResponseOf<typeof listOffsets>
 type PartitionResponse = Response['partitions'][number]
 type TargetPartition = Omit<PartitionRequest, 'spec'>
 
+/** Kafka's lookup by time ends at the last stable offset. This one goes on, so that a reader gets no record from before the time. */
+interface StartByTime {
+  readonly type: 'start-by-time'
+  readonly timestampMs: number
+}
+
 export type OffsetSpec =
   | PartitionRequest['spec']
+  | StartByTime
   | { readonly type: 'max-timestamp' | 'earliest-local' | 'latest-tiered' | 'earliest-pending-upload' }
 
 /** The longest that a lookup, and the requests behind it on a Kafka connection, wait for the log of a new partition. */
@@ -139,8 +145,13 @@ export class ListOffsetsHandler {
       const role = this.#requireLeader(request)
       const { spec } = request
       const bound = consumerBound(isolation)
-      const searchedEndOffset = role.bounds[bound]
-      let offset = (await this.#lookUp(role, spec, bound))?.offset ?? null
+      const searched = role.bounds
+      const searchedEndOffset = searched[bound]
+      const lookup: OffsetSpec = spec.type === 'timestamp' ? { ...spec, type: 'start-by-time' } : spec
+      let offset = (await this.#lookUp(role, lookup, bound))?.offset ?? null
+      // Without an offset, the consumer would start at the last stable offset, before records that are too old.
+      if (offset === null && searchedEndOffset < searched.highWatermark)
+        offset = Math.max(searched.highWatermark, role.log.logStartOffset)
       // `minus` asks for the offset from which a consumer gets that many last records.
       if (offset !== null && spec.type === 'latest' && spec.minus !== undefined) {
         const maxBytes = Math.min(HIDDEN_SCAN_MAX_BYTES, REQUEST_SCAN_MAX_BYTES / partitions.length)
@@ -197,13 +208,15 @@ async function lookUpOffset(
   if (spec.type === 'earliest-pending-upload')
     return { offset: log.remoteRange?.endOffset ?? log.logStartOffset, timestampMs: -1 }
   const isCertain = role.highWatermark >= stateMachine.leaderEpochStartOffset
-  if (spec.type !== 'timestamp' && !isCertain) throw offsetNotAvailableError(role)
+  const isByTime = spec.type === 'timestamp' || spec.type === 'start-by-time'
+  if (!isByTime && !isCertain) throw offsetNotAvailableError(role)
   if (spec.type === 'latest') return { offset: role.bounds[bound], timestampMs: -1 }
-  const find = bound === 'lastStableOffset' ? findCommittedTimestamp : findTimestamp
+  const find = timestampSearchFor(bound)
+  const searchBound = spec.type === 'start-by-time' ? 'highWatermark' : bound
   for (let attempt = 0; attempt < SEARCH_ATTEMPTS_MAX; attempt++) {
     const { logStartOffset } = log
-    const search = { endOffset: role.bounds[bound], timeoutMs }
-    const found = await (spec.type === 'timestamp'
+    const search = { endOffset: role.bounds[searchBound], timeoutMs }
+    const found = await (isByTime
       ? find(role, { ...search, timestampMs: spec.timestampMs })
       : findMaxTimestamp(role, search))
     if (found === null && !isCertain) throw offsetNotAvailableError(role)

@@ -173,8 +173,10 @@ async function markUndatedSegments(
   const segments = await log.retentionStats.list({ sizes: false, needsNext: () => false, timeAt })
   const wallMs = wallTimeAt(time, clock.monotonicMs())
   if (wallMs === null || partition.leader !== leader) return
-  if (segments.some((segment) => lacksAge(segment, log.arrivals.marks, wallMs)))
-    log.arrivals.markEnd(log, wallMs)
+  if (!segments.some((segment) => lacksAge(segment, log.arrivals.marks, wallMs))) return
+  log.arrivals.markEnd(log, wallMs)
+  // The followers' fetches take the mark along.
+  partition.logEndWaiters.wakeAll()
 }
 
 /**

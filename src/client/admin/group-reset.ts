@@ -171,11 +171,12 @@ async function planTopicOffsetResets(
       ? clampToLog(log, (before ?? log.logStartOffset) + to.by)
       : resolveStartOffset(to, log)
     // Refuse an offset outside the log instead of clamping it: moving a mistyped offset to the end would skip records.
-    if (position !== clampToLog(log, position)) {
+    // A time may lead to an offset behind an open transaction, which `log.highWatermark` does not cover.
+    if (spec.type !== 'timestamp' && position !== clampToLog(log, position)) {
       const detail = `Partition ${partition} of topic "${topic}" has positions from ${log.logStartOffset} to ${log.highWatermark}, not ${position}. Nothing was reset; choose another offset, or single partitions.`
       throw new VltavaError('OFFSET_OUT_OF_RANGE', detail)
     }
-    return { topic, topicId, partition, before, position, lag: log.highWatermark - position }
+    return { topic, topicId, partition, before, position, lag: Math.max(0, log.highWatermark - position) }
   })
 }
 

@@ -37,7 +37,10 @@ export type StartPositions =
 export type OffsetSpec = Infer<typeof offsetSpecSchema>
 
 export interface LogBounds {
-  /** The offset that the list-offsets request found; null if no committed record is at or after the requested time. */
+  /**
+   * The offset that the list-offsets request found, which for a time may lie behind an open transaction. null if no record is at or after
+   * the time, and a consumer starts at `highWatermark`.
+   */
   readonly offset: Offset | null
   /** The first offset in the log. */
   readonly logStartOffset: Offset
@@ -138,6 +141,12 @@ export function readsAllPartitions(
 export function countsFromEnd(starts: StartPositions): boolean {
   const positions = [...(toPerPartitionPositions(starts)?.values() ?? [starts])]
   return positions.some((position) => (position as { readonly last?: number }).last !== undefined)
+}
+
+/** Whether any partition starts at a given offset, which, unlike one that the leader finds, may be outside the log. */
+export function namesOffset(starts: StartPositions): boolean {
+  const positions = [...(toPerPartitionPositions(starts)?.values() ?? [starts])] as StartPosition[]
+  return positions.some((position) => toEpochPosition(position) !== null)
 }
 
 export function requirePartitionExists(

@@ -5,6 +5,7 @@ import { messageWithCauses } from '../../../base/error-causes.ts'
 import type { Duration } from '../../../base/units.ts'
 import { isCodecUnavailable, VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
+import { namesOffset } from '../../cluster/start-position.ts'
 import { type AbortOptions, abortedError, SIGNAL_OPTION } from '../../common/abort.ts'
 import { resolveWithDurations, type WithDurations } from '../../common/duration-names.ts'
 import {
@@ -261,7 +262,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
 
   async #findUnreadEnds(): Promise<Map<PartitionIndex, Offset>> {
     const consumer = this.#consumer
-    const { signal, transactionWaitMs: timeoutMs } = this.#options
+    const { from, signal, transactionWaitMs: timeoutMs } = this.#options
     // This comes first, because a start such as `{ last: n }` depends on the last stable offset too.
     const blocked = await consumer.waitForTransactions({ timeoutMs, signal })
     requireComplete(blocked)
@@ -272,7 +273,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
       [...ends].filter(([partition, end]) => {
         const start = starts.get(partition) ?? 0
         // A start beyond the log counts as unread, so that the consumer reports it as out of range.
-        return start < end || start > Math.max(end, highWatermarks.get(partition) ?? 0)
+        return start < end || (namesOffset(from) && start > Math.max(end, highWatermarks.get(partition) ?? 0))
       }),
     )
   }
