@@ -12,26 +12,21 @@ export async function lookUpOffsets(
   request: Request,
   send: (request: Request) => Promise<Response>,
 ): Promise<readonly Result[]> {
-  const results = [...(await send(request)).partitions]
-  if (results.length !== request.partitions.length) {
-    const detail = `The answer is about ${results.length} partitions, not ${request.partitions.length}.`
-    throw new VltavaError('PROTOCOL_VIOLATION', detail)
-  }
-  if (request.isolation === 'read_uncommitted') return results
-  const unfinished = results.flatMap(({ error, offset, highWatermark, logEndOffset }, i) =>
-    error === null && offset === null && highWatermark < logEndOffset ? i : [],
-  )
-  if (unfinished.length === 0) return results
-  const partitions = unfinished.map((i) => request.partitions[i]!)
-  const uncommitted = await lookUpOffsets({ partitions, isolation: 'read_uncommitted' }, send)
-  for (const [n, i] of unfinished.entries()) results[i] = combine(results[i]!, uncommitted[n]!)
-  return results
+  const { partitions } = await send(request)
+  if (partitions.length !== request.partitions.length) throw new VltavaError('PROTOCOL_VIOLATION')
+  if (request.isolation === 'read_uncommitted' || !partitions.some(isUnfinished)) return partitions
+  const uncommitted = await lookUpOffsets({ ...request, isolation: 'read_uncommitted' }, send)
+  return partitions.map((committed, i) => {
+    if (!isUnfinished(committed)) return committed
+    const result = uncommitted[i]!
+    // This includes an error. Without a match or an open transaction, the high watermark is the start.
+    if ((result.offset ?? result.lastStableOffset) === undefined) return result
+    // A match below the end of the first search is an aborted record.
+    const offset = result.offset ?? result.highWatermark
+    return offset < committed.highWatermark ? committed : { ...committed, offset }
+  })
 }
 
-function combine(committed: Result, uncommitted: Result): Result {
-  const { error, offset, highWatermark, lastStableOffset = highWatermark } = uncommitted
-  if (error !== null || (offset === null && lastStableOffset === highWatermark)) return uncommitted
-  // A match below the end of the first search is an aborted record.
-  if (offset !== null && offset < committed.highWatermark) return committed
-  return { ...committed, offset: offset ?? highWatermark }
+function isUnfinished(result: Result): boolean {
+  return result.offset === null && result.highWatermark < result.logEndOffset
 }

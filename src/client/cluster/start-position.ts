@@ -1,5 +1,4 @@
 // Resolves a consumer's `from` option to a start offset for each partition; no I/O.
-import { unreachable } from '../../base/assert.ts'
 import type { Infer } from '../../base/schema.ts'
 import { isDate } from '../../base/type-checks.ts'
 import type { offsetSpecSchema } from '../../formats/protocol/list-offsets.ts'
@@ -56,15 +55,11 @@ export function isStartPosition(value: unknown): value is StartPosition {
   if (typeof value !== 'object' || value === null) return false
   if (isDate(value)) return isNonNegativeInteger(value.getTime())
   const keys = Object.keys(value)
-  if (keys.includes('offset')) return keys.every(isPositionKey) && isEpochPosition(value)
-  if (keys.length !== 1) return false
+  if (keys.includes('offset'))
+    return keys.every((key) => key === 'offset' || key === 'leaderEpoch') && isEpochPosition(value)
   const { last, timestampMs } = value as { readonly last?: unknown; readonly timestampMs?: unknown }
-  return keys[0] === 'last'
-    ? isNonNegativeInteger(last)
-    : keys[0] === 'timestampMs' && isNonNegativeInteger(timestampMs)
+  return keys.length === 1 && isNonNegativeInteger(last ?? timestampMs)
 }
-
-const isPositionKey = (key: string): boolean => key === 'offset' || key === 'leaderEpoch'
 
 function isEpochPosition(value: {
   readonly offset?: unknown
@@ -77,8 +72,8 @@ function isEpochPosition(value: {
 /** Converts a start position to offset and leader epoch; null if it needs a list-offsets request. */
 export function toEpochPosition(position: StartPosition): EpochPosition | null {
   if (typeof position === 'number') return { offset: position, leaderEpoch: -1 }
-  if (typeof position === 'string' || !('offset' in position)) return null
-  return { offset: position.offset, leaderEpoch: position.leaderEpoch ?? -1 }
+  const { offset, leaderEpoch = -1 } = position as Partial<EpochPosition>
+  return offset === undefined ? null : { offset, leaderEpoch }
 }
 
 /** The per-partition positions; null if a single position applies to all partitions. */
@@ -112,16 +107,15 @@ export function startingPositions(
 ): ReadonlyMap<PartitionIndex, StartPosition> {
   const { name, partitionsCount, chosen } = topic
   const byPartition = toPerPartitionPositions(starts) as ReadonlyMap<PartitionIndex, StartPosition> | null
-  const all = Array.from({ length: partitionsCount }, (_, i) => i)
-  const partitions = chosen ?? (byPartition === null ? all : [...byPartition.keys()])
+  const partitions = chosen ?? [...(byPartition ?? Array(partitionsCount)).keys()]
   const positions = new Map<PartitionIndex, StartPosition>()
   for (const partition of partitions.toSorted((a, b) => a - b)) {
     requirePartitionExists(name, partition, partitionsCount)
-    const position = byPartition === null ? (starts as StartPosition) : byPartition.get(partition)
+    const position = byPartition ? byPartition.get(partition) : (starts as StartPosition)
     if (position === undefined) {
       throw new VltavaError(
         'INVALID_ARGUMENT',
-        `consumer: option "from" has no position for partition ${partition}, which is to be read; got ${showValue([...byPartition!.keys()])}.`,
+        `consumer: option "from" has no position for partition ${partition}; got ${showValue([...byPartition!.keys()])}.`,
       )
     }
     positions.set(partition, position)
@@ -145,8 +139,9 @@ export function countsFromEnd(starts: StartPositions): boolean {
 
 /** Whether any partition starts at a given offset, which, unlike one that the leader finds, may be outside the log. */
 export function namesOffset(starts: StartPositions): boolean {
-  const positions = [...(toPerPartitionPositions(starts)?.values() ?? [starts])] as StartPosition[]
-  return positions.some((position) => toEpochPosition(position) !== null)
+  return ([...(toPerPartitionPositions(starts)?.values() ?? [starts])] as StartPosition[]).some(
+    toEpochPosition,
+  )
 }
 
 export function requirePartitionExists(
@@ -169,23 +164,17 @@ export function noSuchPartitionError(
 
 /** The list-offsets query that resolves the position; null if it is already an offset. */
 export function toOffsetSpec(position: StartPosition): OffsetSpec | null {
-  if (typeof position === 'number') return null
   if (position === 'beginning') return { type: 'earliest' }
   if (position === 'end') return { type: 'latest' }
+  if (typeof position === 'number' || 'offset' in position) return null
   if ('last' in position) return { type: 'latest', minus: position.last }
-  if (isDate(position)) return { type: 'timestamp', timestampMs: position.getTime() }
-  if ('timestampMs' in position) return { type: 'timestamp', timestampMs: position.timestampMs }
-  if ('offset' in position) return null
-  return unreachable(position)
+  return { type: 'timestamp', timestampMs: isDate(position) ? position.getTime() : position.timestampMs }
 }
 
 export function resolveStartOffset(position: StartPosition, bounds: LogBounds): Offset {
-  if (typeof position === 'number') return position
-  if (typeof position === 'object' && 'offset' in position) return position.offset
-  if (position === 'beginning') return bounds.offset ?? bounds.logStartOffset
-  const offset = bounds.offset ?? bounds.highWatermark
-  // Retention may have moved the start of the log while the leader counted the last records.
-  return position !== 'end' && 'last' in position ? Math.max(bounds.logStartOffset, offset) : offset
+  const found = bounds.offset ?? (position === 'beginning' ? 0 : bounds.highWatermark)
+  // Retention may have moved the start of the log during the leader's search.
+  return toEpochPosition(position)?.offset ?? Math.max(bounds.logStartOffset, found)
 }
 
 export function parseSeekTarget(to: unknown): EpochPosition {

@@ -268,12 +268,12 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     requireComplete(blocked)
     const starts = await consumer.positions()
     const ends = await consumer.endOffsets({ signal })
-    const highWatermarks = new Map(blocked.map(({ partition, highWatermark }) => [partition, highWatermark]))
     return new Map(
       [...ends].filter(([partition, end]) => {
         const start = starts.get(partition) ?? 0
-        // A start beyond the log counts as unread, so that the consumer reports it as out of range.
-        return start < end || (namesOffset(from) && start > Math.max(end, highWatermarks.get(partition) ?? 0))
+        const highWatermark = blocked.find((one) => one.partition === partition)?.highWatermark ?? end
+        // An offset beyond the log counts as unread, so that the consumer reports it as out of range.
+        return start < end || (namesOffset(from) && start > Math.max(end, highWatermark))
       }),
     )
   }
