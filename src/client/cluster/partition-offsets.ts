@@ -8,7 +8,6 @@ import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { BlockingTransaction } from '../common/blocking-transaction.ts'
 import type { Call } from './call.ts'
 import { type BrokerView, leaderOf, noLeaderError, type TopicView } from './cluster-view.ts'
-import { lookUpOffsets } from './offset-lookup.ts'
 import { ATTEMPT_TIMEOUT_MS, fetchTopic, type TopicSnapshot, toBroker } from './routes.ts'
 import type { LogBounds, OffsetSpec } from './start-position.ts'
 
@@ -121,10 +120,12 @@ async function queryLeader(
   }
   try {
     const timeoutMs = Math.min(call.context.settings.requestTimeoutMs, ATTEMPT_TIMEOUT_MS)
-    const results = await lookUpOffsets(body, (request) =>
-      call.send(listOffsets, request, toBroker(leader, timeoutMs)),
-    )
-    return results.map((result) =>
+    const response = await call.send(listOffsets, body, toBroker(leader, timeoutMs))
+    if (response.partitions.length !== partitions.length) {
+      const detail = `The answer is about ${response.partitions.length} partitions, not ${partitions.length}.`
+      throw new VltavaError('PROTOCOL_VIOLATION', detail)
+    }
+    return response.partitions.map((result) =>
       result.error === null
         ? { ...result, lastStableOffset: result.lastStableOffset ?? result.highWatermark }
         : fromWireError(result.error),

@@ -12,7 +12,6 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { type BrokerView, leaderOf, noLeaderError, type TopicView } from '../cluster/cluster-view.ts'
 import { warnIfStateExpires } from '../cluster/expiring-state.ts'
-import { lookUpOffsets } from '../cluster/offset-lookup.ts'
 import {
   readsAllPartitions,
   resolveStartOffset,
@@ -208,12 +207,10 @@ export class ReaderFetcher {
     }))
     const connection = await this.#context.connections.dial(leader)
     const { requestTimeoutMs: timeoutMs, isolation } = this.#options
-    const results = await lookUpOffsets(
-      { partitions, isolation },
-      async (request) => (await connection.request(listOffsets, request, { timeoutMs })).body,
-    )
+    const { body } = await connection.request(listOffsets, { partitions, isolation }, { timeoutMs })
+    if (body.partitions.length !== requests.length) throw new VltavaError('PROTOCOL_VIOLATION')
     for (const [i, request] of requests.entries()) {
-      const result = results[i]!
+      const result = body.partitions[i]!
       const { position } = request.state
       if (!isValid(request)) continue
       if (result.error === null) {
