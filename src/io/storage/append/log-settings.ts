@@ -21,7 +21,7 @@ export interface LogSettings {
   readonly cleanupDeletes: boolean
   /** `cleanup.policy` includes `compact`. */
   readonly cleanupCompacts: boolean
-  /** `retention.ms`; null: no limit. Default 7 days. */
+  /** `retention.ms`; null: no limit. */
   readonly retentionMs: number | null
   /** `retention.bytes`; null, the default: no limit. */
   readonly retentionBytes: number | null
