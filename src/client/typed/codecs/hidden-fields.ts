@@ -39,8 +39,15 @@ interface Evidence {
   readonly free: Map<string, unknown>
 }
 
-/** `encoded` must be valid for the schema. */
-export function* findHiddenFields<Encoded>(format: Format<Encoded>, encoded: Encoded): Trials<HiddenFields> {
+/**
+ * `encoded` must be valid for the schema.
+ * @param isSuspect whether a field that the schema changes in its place must be proven to be passed on too
+ */
+export function* findHiddenFields<Encoded>(
+  format: Format<Encoded>,
+  encoded: Encoded,
+  isSuspect?: (before: unknown, after: unknown) => boolean,
+): Trials<HiddenFields> {
   const watched = format.parse(encoded)
   const findUnread = watchFields(watched)
   const result = yield watched
@@ -52,7 +59,11 @@ export function* findHiddenFields<Encoded>(format: Format<Encoded>, encoded: Enc
   const rest = without(format.parse(encoded), needless)
   const moves = differences(rest, result.value).filter(
     ({ before, after }) =>
-      before === undefined || after === undefined || Array.isArray(before) || isRecord(before),
+      before === undefined ||
+      after === undefined ||
+      Array.isArray(before) ||
+      isRecord(before) ||
+      isSuspect?.(before, after),
   )
   const isMoved = isWithin(moves)
   const all = leavesOf(rest).filter(({ value }) => value !== undefined)
@@ -104,6 +115,12 @@ export function* findHiddenFields<Encoded>(format: Format<Encoded>, encoded: Enc
     for (const path of paths) (isNeedless ? needless : required).push(path)
   }
   return { needless, required }
+}
+
+/** Whether the output may have blanked, masked or hashed the input in its place, which hides it as much as dropping it does. */
+export function mayBeMasked(before: unknown, after: unknown): boolean {
+  if (after === null) return before !== ''
+  return typeof before === 'string' && typeof after === 'string' && !after.includes(before)
 }
 
 export function without(value: unknown, paths: readonly Path[]): unknown {

@@ -2,7 +2,7 @@
 // give the output again. The output itself is stored where it does. Otherwise each part in which the two differ is stored as the output
 // if it can be, and as the input if not. Fields that the schema hides are never stored, and generated defaults always are.
 import { changedPlaces, fieldsOf, findEffects, placesOf } from './field-effects.ts'
-import { findHiddenFields, without } from './hidden-fields.ts'
+import { findHiddenFields, mayBeMasked, without } from './hidden-fields.ts'
 import { valueAt } from './loss-probe.ts'
 import { readStored, TIME_INPUTS, type Trials, timeMsOf, trySerialize } from './schema-trial.ts'
 import { type SchemaIssue, ValidationError } from './standard-schema.ts'
@@ -129,7 +129,7 @@ export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sendin
       if ((yield* mismatchesOf(rest)).paths.length === 0) stored = rest
     }
 
-  const { needless, required } = yield* findHiddenFields(format, serialize(stored))
+  const { needless, required } = yield* findHiddenFields(format, serialize(stored), mayBeMasked)
   if (required.length > 0) throw refusal(required, REMOVED)
   if (needless.length > 0) {
     stored = without(format.parse(serialize(stored)), needless)

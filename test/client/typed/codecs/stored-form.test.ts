@@ -80,6 +80,9 @@ const STORED: [title: string, schema: StandardSchema, sent: unknown, stored: unk
 const REFUSED: [title: string, schema: StandardSchema, sent: unknown, message: RegExp][] = [
   ['a required field that a transform drops', z.object({ n, password: name }).transform((one) => ({ n: one.n })), { n: 1, password }, /^password: .*removes it/],
   ['the same beside a renamed field', z.object({ n, pin: n }).transform((one) => ({ id: one.n })), { n: 1, pin: 1_234 }, /^pin: .*removes it/],
+  ['a text that is hashed in its place', z.object({ password: name.transform((text) => btoa(text)) }), { password }, /^password: .*removes it/],
+  ['a text that is replaced by null', z.object({ password: name }).transform(() => ({ password: null })), { password }, /^password: .*removes it/],
+  ['a text that is emptied', z.object({ password: name.min(6).transform(() => '') }), { password }, /^password: .*removes it/],
   ['a text of which only a digest remains', z.object({ password: name }).transform((one) => ({ hash: btoa(one.password) })), { password }, /^password: .*removes it/],
   ['a dropped text with a format', dropped(name.regex(/^hunter\d$/).endsWith('2')), { user_id: 'a', secret: password }, /^secret: .*removes it/],
   ['a dropped enum', dropped(plan), { user_id: 'a', secret: 'pro' }, /^secret: .*removes it/],
