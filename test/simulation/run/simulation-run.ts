@@ -407,7 +407,8 @@ class SimulationRun {
   }
 
   #noteLogStarts(nodes: readonly RunningNodeView[]): void {
-    if (!this.#plan.deletesRecords && this.#plan.tiering === undefined && !hasWaitingRetention(this.#plan))
+    const { deletesRecords, tiering, keys } = this.#plan
+    if (!deletesRecords && tiering === undefined && keys === undefined && !hasWaitingRetention(this.#plan))
       return
     for (const { server } of nodes) {
       for (const { log, topicId, partition } of server.broker?.registry.hostedPartitions ?? []) {
