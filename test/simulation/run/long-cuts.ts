@@ -108,8 +108,11 @@ async function replaceLeader(
   // With a short session timeout, a new controller can fence the reachable replicas first. The partition must then wait.
   const hasCandidate = (): boolean =>
     partition().replicas.some((id) => !side.includes(id) && isInIsrOrElr(partition(), id))
-  cutOff(options, side)
-  while (!isReplaced() && hasCandidate()) await sleep(clock, POLL_MS)
+  // The end of an earlier fault can still heal the network, so the cut is renewed.
+  do {
+    cutOff(options, side)
+    await sleep(clock, POLL_MS)
+  } while (!isReplaced() && hasCandidate())
   return isReplaced()
 }
 
