@@ -12,7 +12,7 @@ type Response = ResponseOf<typeof eraseKeys>
 type Item = Response['partitions'][number]['items'][number]
 
 interface JournalContext extends Pick<BrokerContext, 'environment' | 'newestImage'> {
-  readonly stores: Pick<ObjectStores, 'own'>
+  readonly stores: Pick<ObjectStores, 'own' | 'isCopy'>
 }
 
 /**
@@ -54,6 +54,8 @@ export async function journalErasures(
       return result
     } catch (cause) {
       if (!(cause instanceof VltavaError)) throw cause
+      // The backups belong to the store's owner, and a copy of that cluster can never write there.
+      if (stores.isCopy) return result
       const detail = `The key is erased in the topic, but a restore would bring it back, because the erasure was not noted in the object store. Repeat the call once the store works. ${cause.message}`
       const error = toPartitionError(new VltavaError('REQUEST_TIMED_OUT', detail, { cause }))
       const items = result.items.map(

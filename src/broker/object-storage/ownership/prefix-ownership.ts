@@ -97,6 +97,10 @@ export class PrefixOwnership implements StoreGate {
     return this.#refusal
   }
 
+  get isCopy(): boolean {
+    return this.#refusal?.advice === NOT_OWNER_ADVICE
+  }
+
   get isOwner(): boolean {
     return this.#verified !== null
   }

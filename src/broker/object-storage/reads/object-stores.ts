@@ -33,6 +33,8 @@ export interface StoreCounters {
 
 /** Decides whether the cluster may change an object. */
 export interface StoreGate {
+  /** Whether another cluster is known to own the store. */
+  readonly isCopy: boolean
   /** @throws VltavaError REMOTE_STORAGE_UNAVAILABLE if it may not */
   admit(operation: 'put' | 'delete', key: string): Promise<void>
   onChanged(key: string): void
@@ -72,6 +74,10 @@ export class ObjectStores {
     const { url } = options.settings.remote
     this.own = url === null ? null : this.open(url)
     this.ungated = url === null ? null : this.#createHandle(parseStoreUrl(url).url)
+  }
+
+  get isCopy(): boolean {
+    return this.#gate?.isCopy === true
   }
 
   /** Call before the first write. A broker without a store of its own owns nothing, and needs no gate. */

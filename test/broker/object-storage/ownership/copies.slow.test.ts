@@ -33,6 +33,17 @@ describe('a copy of a cluster', () => {
     expect([original.isOwner, await original.read()]).toEqual([true, 'abc'])
   })
 
+  it('copied files of a cluster with a backup -> an erasure succeeds, and writes nothing to the store', async () => {
+    const original = await Twin.original()
+    await original.done(original.admin.createTopic({ name: 'people', keyIndex: true }))
+    await original.done(original.admin.backups.create())
+    original.kill()
+    const keys = original.bucket.keys()
+    const copy = await original.copy(FILE_COPY).start()
+    const erasure = await copy.done(copy.client.topic('people', { value: text() }).erase('ada'))
+    expect([erasure.duplicate, copy.bucket.keys()]).toEqual([false, keys])
+  })
+
   it('a disk snapshot of an idle original that keeps running -> it is outbid before it deletes anything', async () => {
     const original = await Twin.original()
     const { backupId } = await original.done(original.admin.backups.create())
