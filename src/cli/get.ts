@@ -19,6 +19,7 @@ import { parseReadFrom } from './terminal/text-options.ts'
 interface GetOptions extends CommonOptions {
   readonly readFrom: string
   readonly after?: string
+  readonly linearizable?: boolean
 }
 
 export function addGetCommand(command: Command, terminal: Terminal, run: RunAction): void {
@@ -28,6 +29,7 @@ export function addGetCommand(command: Command, terminal: Terminal, run: RunActi
       'the replica to read from: leader, any (another in-sync replica or an observer), or a broker id; only the leader never lags',
       'leader',
     )
+    .option('--linearizable', 'refuse a --read-from that could print a stale value')
     .option('--after <token>', 'print nothing older than this version or consistency token')
     .option(
       '--json',
@@ -46,7 +48,7 @@ async function get(topic: string, key: string, options: GetOptions, terminal: Te
   const readFrom = parseReadFrom(options.readFrom)
   const after = parseTokenOption(options.after, '--after')
   const found = await withClient(options, terminal, (client) =>
-    client.topic(topic, { value: bytes() }).get(key, { readFrom, after }),
+    client.topic(topic, { value: bytes() }).get(key, { readFrom, after, linearizable: options.linearizable }),
   )
   if (options.json === true)
     printJson(terminal, found && { ...recordToJson(found.raw), version: found.version })

@@ -38,6 +38,7 @@ describe('get and conditional produce', () => {
     expect(await vltava('get t a')).toMatchObject({ code: 3, out: '' })
     const { out: version } = await vltava('produce t -K : --if-absent -H by=me', 'a:1\na:2\n')
     expect(await vltava(`get t a --after ${version}`)).toEqual({ code: 0, out: '2', text: '' })
+    expect((await vltava('get t a --linearizable --read-from any')).text).toContain('leave out --read-from')
     expect(JSON.parse((await vltava('get t a --json')).out)).toMatchObject({ offset: 1, version })
     const refused = await vltava('produce t -k a --if-absent --json 3')
     expect([refused.code, JSON.parse(refused.out)]).toMatchObject([3, { currentVersion: version }])

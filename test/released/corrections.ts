@@ -13,14 +13,8 @@ export const CORRECTED_CLAIMS: Reasons = {
   'docs/guides/state.md: Change a field, or nothing':
     'An update refuses a stored value with fields that its schema hides from the function.',
   'src/testing/process/manual-clock.ts: @example': 'ManualClock is no longer exported.',
-  'docs/guides/state.md: sh: From the command line': 'get is linearizable without --linearizable.',
   'docs/guides/job-ids.md: Find a job': CANCEL_NEEDS_QUEUE,
   "docs/guides/job-ids.md: Show a user's jobs in a page": CANCEL_NEEDS_QUEUE,
-}
-
-/** What the upgrade steps remove from the samples of the last release's pages, which would not compile otherwise. */
-export const REMOVED_FROM_SAMPLES: Readonly<Record<string, string>> = {
-  'docs/guides/state.md': ', { linearizable: true }',
 }
 
 /** The names that the last release exported, and that must be gone now. */
@@ -47,7 +41,6 @@ export const REMOVED_EXPORTS: Reasons = {
 export const CHANGED_SIGNATURES: Reasons = {
   'call of Topic.update': UPDATE_RESULT,
   'wrapper of Topic.update': UPDATE_RESULT,
-  'call of Topic.get': 'get is linearizable without the option.',
   'call of Topic.work': 'A worker keeps the options that it leaves out, without keepOptions.',
   'call of Topic.records': INCOMPLETE_READ,
   'call of Topic.table': INCOMPLETE_READ,

@@ -8,7 +8,7 @@ import type { JsonTestResults } from 'vitest/reporters'
 import { MANIFEST } from '../docs/entries.ts'
 import { LAST_RELEASE } from '../end-to-end/released-build.ts'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
-import { CORRECTED_CLAIMS, REMOVED_EXPORTS, REMOVED_FROM_SAMPLES } from './corrections.ts'
+import { CORRECTED_CLAIMS, REMOVED_EXPORTS } from './corrections.ts'
 import { extractRelease } from './release-files.ts'
 
 const VITEST = join(REPOSITORY_ROOT, 'node_modules/vitest/vitest.mjs')
@@ -72,8 +72,6 @@ it(
     const release = extractRelease(process.env['COMPARED_RELEASE'] ?? LAST_RELEASE)
     redirectToCurrentBuild(release)
     expectErrorsOfRemovedExports(release)
-    for (const [page, text] of Object.entries(REMOVED_FROM_SAMPLES))
-      writeFileSync(join(release, page), readFileSync(join(release, page), 'utf8').replaceAll(text, ''))
     const { testResults, numPassedTests, numPendingTests } = await runTests(release)
     console.log(`${numPassedTests} tests of the release passed, and ${numPendingTests} were skipped`)
     // A file that could not be loaded, or whose hook failed, has a message of its own.

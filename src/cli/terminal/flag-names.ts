@@ -11,6 +11,7 @@ const OPTION_TO_FLAG_REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
     'The records are stored; write fewer partitions in one run to get a token.',
   ],
   [/^append: (.*)"partition"/, 'append: $1--partition'],
+  [/^get: "linearizable"(.*)"readFrom"/, '--linearizable$1--read-from'],
   [/, or pass tls: false to allow plaintext/g, ', or give ws:// addresses to --bootstrap'],
   [/"ifEndOffset"/, '--if-end-offset'],
   [/^(?:createClient: )?bootstrap: /, '--bootstrap: '],

@@ -6,6 +6,7 @@ import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { APPEND_TIMEOUT_MAX_MS } from '../../../model/keys.ts'
 import { SIGNAL_OPTION } from '../../common/abort.ts'
 import {
+  booleanOption,
   checkOptionName,
   integerOption,
   isNonNegativeInteger,
@@ -75,6 +76,8 @@ export interface GetOptions {
    * `after`, the leader is read instead; with a broker id the call fails.
    */
   readonly readFrom?: ReadFrom | undefined
+  /** Refuses a `readFrom` that could return an older record. A read from the leader is linearizable either way. Default false. */
+  readonly linearizable?: boolean | undefined
   /**
    * How long the chosen replica may take to catch up. At most `'5m'`. Default: `'500ms'` for `'any'` and `'nearest'`, `'5s'` for a
    * broker id, and `timeout` for `'leader'`.
@@ -149,6 +152,7 @@ export const UPDATE_OPTIONS: OptionTable = {
 }
 
 export const GET_OPTIONS: OptionTable = {
+  linearizable: booleanOption(false),
   after: tokenOption(),
   readFrom: readFromOption(),
   maxWait: durationOption({ min: 0, max: 300_000, fallback: null }),

@@ -159,6 +159,8 @@ export class TopicKeys {
     const limits = this.limitsOf(options, 'get')
     // The caller may reuse its options while the codec runs.
     const { after, readFrom = 'leader', maxWait, timeout } = options
+    if (options.linearizable && readFrom !== 'leader')
+      throw invalidArgument('get', `"linearizable" reads from the leader, so leave out "readFrom"`)
     const lookup = { after, readFrom, maxWait, timeout, linearizable: readFrom === 'leader' }
     const encoding = this.keyBytesOf(key, limits)
     const bytes = isPromiseLike(encoding) ? await encoding : encoding
