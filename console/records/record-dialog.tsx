@@ -2,7 +2,6 @@ import type { VNode } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { Client, ConsumerRecord } from '../../src/client/browser.ts'
-import { stoppingAtTransaction } from '../../src/client/reads/stable-page.ts'
 import { ERASED_HEADER } from '../../src/model/keys.ts'
 import { useClient } from '../app/client.ts'
 import { useTimeZone } from '../app/preferences.ts'
@@ -80,7 +79,7 @@ async function readOne(client: Client, topic: string, recordId: string): Promise
   const {
     records: [record],
     highWatermark,
-  } = await client.read(stoppingAtTransaction({ topic, partition, from, limit: 1 }))
+  } = await client.read({ topic, partition, from, limit: 1 })
   if (record !== undefined && record.offset === from) return record
   if (from !== undefined && from >= highWatermark)
     throw new Error(

@@ -1,7 +1,6 @@
 // A start by time while an open transaction holds back the records around that time.
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
-import { stoppingAtTransaction } from '../../src/client/reads/stable-page.ts'
 import { text } from '../../src/client/typed/codecs/text-codecs.ts'
 import { startCluster } from '../../src/testing/index.ts'
 import { createTopic } from '../testing/time/topics.ts'
@@ -43,7 +42,7 @@ describe.each([
       firstOf((handler) => readers.push(topic.work('rewound', handler))),
     ]
     await Promise.all(readers.map((reader) => reader.ready()))
-    const page = await client.read(stoppingAtTransaction({ topic: 'jobs', partition: 0, from }))
+    const page = await client.read({ topic: 'jobs', partition: 0, from })
     expect(page).toMatchObject({ records: [], nextOffset: offset })
     const startOffsetOfQueue = async () =>
       (await admin.queues.describe('queue')).topics[0]?.partitions[0]?.startOffset

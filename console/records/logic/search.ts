@@ -6,7 +6,6 @@ import type {
   PartitionOffsets,
 } from '../../../src/client/browser.ts'
 import { resolveStartOffset } from '../../../src/client/cluster/start-position.ts'
-import { stoppingAtTransaction } from '../../../src/client/reads/stable-page.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { type IndexedKey, locateKey } from './key-lookup.ts'
 import { BUFFER_MAX_BYTES, PAGE_ROWS, READ_MAX_BYTES, TRANSACTION_WAIT_MS } from './limits.ts'
@@ -105,16 +104,14 @@ export class Search implements RecordReader {
     }))
     const source: LogSource = {
       read: (partition, startOffset, limit) =>
-        client.read(
-          stoppingAtTransaction({
-            topic,
-            partition,
-            keys,
-            from: startOffset,
-            limit,
-            maxBytes: READ_MAX_BYTES,
-          }),
-        ),
+        client.read({
+          topic,
+          partition,
+          keys,
+          from: startOffset,
+          limit,
+          maxBytes: READ_MAX_BYTES,
+        }),
       logStart: async (partition) =>
         (await client.admin.listOffsets({ topic, partitions: [partition] })).get(partition)!.logStartOffset,
     }

@@ -22,7 +22,6 @@ import { fetchOffsets, type PartitionOffsets } from '../cluster/partition-offset
 import { fetchTopic } from '../cluster/routes.ts'
 import type { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { stoppingAtTransaction } from '../reads/stable-page.ts'
 import { type BlockedPartition, findBlockedPartitions } from '../reads/transaction-wait.ts'
 import type { ReadResult } from '../session/one-shot-reader.ts'
 import type { ReadOptions } from '../session/read-options.ts'
@@ -163,9 +162,7 @@ export class LetterScan {
     const { name: topic } = this.#topic
     try {
       const size = isAlone ? { maxBytes: ONE_LETTER_READ_BYTES } : {}
-      const page = await abort.step(() =>
-        read(stoppingAtTransaction({ topic, partition, from, limit: PAGE_RECORDS, ...size })),
-      )
+      const page = await abort.step(() => read({ topic, partition, from, limit: PAGE_RECORDS, ...size }))
       if (page.nextOffset > from) return page
     } catch (thrown) {
       if (toVltavaError(thrown).code !== 'OFFSET_OUT_OF_RANGE') throw thrown

@@ -4,16 +4,13 @@ import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { countsFromEnd } from '../cluster/start-position.ts'
 import { CallAbort } from '../common/abort.ts'
 import { requireOwnRequest } from '../common/own-request.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import { RefCountedResponseBuffer, readFetchedBatches } from '../consumer/fetched-batches.ts'
-import { waitForPartition } from '../reads/partition-wait.ts'
-import { STOPS_AT_TRANSACTION } from '../reads/stable-page.ts'
+import { ON_HELD_BACK } from '../reads/stable-page.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
-import { TRANSACTION_WAIT_MS } from '../reads/transaction-wait.ts'
 import { ReadCall, type ReadResponse } from './read-call.ts'
 import { type ReadOptions, type ResolvedReadOptions, resolveReadOptions } from './read-options.ts'
 import { ReadRoutingCache } from './read-routing-cache.ts'
@@ -34,7 +31,7 @@ export interface ReadResult {
    * as far as the token size limit allows.
    */
   readonly token: string
-  /** The end of the partition at this replica. Read on while `nextOffset` is below it. */
+  /** The replica's high watermark, or with read_committed its last stable offset. Read on while `nextOffset` is below it. */
   readonly highWatermark: Offset
   /** The broker that served the read. */
   readonly brokerId: NodeId
@@ -61,29 +58,20 @@ export class OneShotReader {
     const tokenPositions = session?.addToken(options.after) ?? own
     context.metadata.retain(options.topic)
     try {
-      const readPage = async (): Promise<readonly [ReadResponse, Page]> => {
-        const call = new ReadCall({ context, abort, routing: this.#routing, options, tokenPositions })
-        const response = await call.run()
-        return [response, decodePage(response, options, context.environment.cpu)]
-      }
-      let [response, page] = await readPage()
-      let endOffset: Offset | undefined
-      if (mayEndAtTransaction(response, page, options)) {
-        const onHeldBack = (given as { readonly [STOPS_AT_TRANSACTION]?: () => void })[STOPS_AT_TRANSACTION]
-        const isFull = page.records.length === options.limit && !countsFromEnd(options.from)
-        if (onHeldBack !== undefined) onHeldBack()
-        // A full page is what the caller asked for. The high watermark tells it to read on, and the next read waits.
-        else if (isFull && response.highWatermark !== undefined) endOffset = response.highWatermark
-        else {
-          const place = { topic: options.topic, partition: response.committed.partition }
-          await waitForPartition(context, place, abort, Math.min(TRANSACTION_WAIT_MS, options.timeoutMs))
-          ;[response, page] = await readPage()
-        }
-      }
+      const response = await new ReadCall({
+        context,
+        abort,
+        routing: this.#routing,
+        options,
+        tokenPositions,
+      }).run()
       const { reachedTokenPositions, committed, brokerId } = response
+      const page = decodePage(response, options, context.environment.cpu)
+      if (page.nextOffset >= committed.offset && (response.highWatermark ?? Infinity) > committed.offset)
+        (given as { readonly [ON_HELD_BACK]?: () => void })[ON_HELD_BACK]?.()
       session?.replaceVerifiedPositions(reachedTokenPositions, committed)
       own.replaceVerifiedPositions(own.forPartition(committed.topic.topicId, committed.partition), committed)
-      return { ...page, token: own.token(true), highWatermark: endOffset ?? committed.offset, brokerId }
+      return { ...page, token: own.token(true), highWatermark: committed.offset, brokerId }
     } finally {
       context.metadata.release(options.topic)
     }
@@ -94,23 +82,11 @@ export class OneShotReader {
   }
 }
 
-type Page = Pick<ReadResult, 'records' | 'nextOffset' | 'leaderEpoch'>
-
-/** Whether the page looks like the end of the partition, although an open transaction may hide acknowledged records after it. */
-function mayEndAtTransaction(
-  { committed, highWatermark = Number.POSITIVE_INFINITY }: ReadResponse,
-  { nextOffset }: Page,
-  { isolation, from }: ResolvedReadOptions,
-): boolean {
-  if (isolation === 'read_uncommitted' || from === 'end') return false
-  return nextOffset >= committed.offset && highWatermark > committed.offset
-}
-
 function decodePage(
   response: ReadResponse,
   { topic, limit, maxBytes }: ResolvedReadOptions,
   cpu: ChecksumsAndCodecs,
-): Page {
+): Pick<ReadResult, 'records' | 'nextOffset' | 'leaderEpoch'> {
   const { batches, firstOffset, leaderEpoch, committed } = response
   const { partition, offset: highWatermark } = committed
   const frame = new RefCountedResponseBuffer(batches.length)

@@ -56,8 +56,8 @@ const READ_OPTIONS = {
   /** Maximum decompressed bytes; a larger first batch is returned alone. 1,024 to 8,388,608, default 1,048,576. */
   maxBytes: integerOption({ min: 1024, max: BATCH_ABSOLUTE_MAX_BYTES, fallback: 1024 * 1024 }),
   /**
-   * With `'read_committed'`, the default, the read omits aborted records and waits up to 5 seconds at an open transaction.
-   * It then throws TRANSACTION_STILL_OPEN. With `'read_uncommitted'` it returns their records too.
+   * With `'read_committed'`, the default, the read omits aborted records and ends before the first open transaction. With
+   * `'read_uncommitted'` it returns their records too.
    */
   isolation: ISOLATION_OPTION,
   /** A consistency token: the replica responds only once it has the token's records for this partition. Default: none. */

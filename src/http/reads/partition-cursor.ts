@@ -4,7 +4,7 @@
 
 import { parseToken } from '../../client/common/token.ts'
 import { waitForPartition } from '../../client/reads/partition-wait.ts'
-import { stoppingAtTransaction } from '../../client/reads/stable-page.ts'
+import { reportingHeldBack } from '../../client/reads/stable-page.ts'
 import type { ReadOptions } from '../../client/session/read-options.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import { type Budgets, type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
@@ -128,7 +128,7 @@ export class PartitionCursor {
     // A leader epoch beyond the known one means that the metadata is stale, or that the offset is forged. Finding out which can take the
     // whole timeout, so this small read does it without counting toward the limit on reads in flight.
     if (typeof from !== 'string' && known !== undefined && from.leaderEpoch > known.leaderEpoch)
-      await topic.client.read(stoppingAtTransaction({ ...range, limit: 1 }))
+      await topic.client.read({ ...range, limit: 1 })
     const { budgets, readsInFlight } = this.#services
     const turns = budgets.readsAt(known?.leader ?? null, this.#hasBacklog ? 'backlog' : 'fresh')
     await turns.take(1, caller, environment.clock)
@@ -151,7 +151,7 @@ export class PartitionCursor {
       await new Promise<void>((resolve) => topic.context.environment.clock.afterPendingIo(resolve))
     let isHeldBack = false
     const result = await topic.client.read(
-      stoppingAtTransaction(options, () => {
+      reportingHeldBack(options, () => {
         isHeldBack = true
       }),
     )

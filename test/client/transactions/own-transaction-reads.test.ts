@@ -11,8 +11,7 @@ it(
       expect(await valuesOf(client)).toEqual(['old'])
       expect(await client.read({ topic: 'refunds' })).toMatchObject({ nextOffset: 1, highWatermark: 1 })
       await producer.send(refund('hidden'))
-      for (const read of [() => valuesOf(client), () => client.read({ topic: 'refunds' })])
-        expect(await errorOf(read())).toMatchObject({ code: 'TRANSACTION_STILL_OPEN' })
+      expect(await errorOf(valuesOf(client))).toMatchObject({ code: 'TRANSACTION_STILL_OPEN' })
     })
     expect(await valuesOf(client)).toEqual(['old', 'own', 'hidden'])
   }),

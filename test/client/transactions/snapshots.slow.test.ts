@@ -137,19 +137,3 @@ it(
     expect(await valuesOf(client)).toEqual(['a', 'b', 'c'])
   }),
 )
-
-it(
-  'client.read: a page that would end at a transaction -> waits for it, and a full page says to read on',
-  withTransactions({ partitions: 2 }, async (stage) => {
-    const { client, sim } = stage
-    const { commit } = await openTransaction(stage)
-    const place = { topic: 'refunds', partition: 1 }
-    expect(await client.read({ ...place, limit: 1 })).toMatchObject({ nextOffset: 1, highWatermark: 3 })
-    for (const from of ['beginning', 1, { last: 1 }] as const)
-      expect(await errorOf(client.read({ ...place, from }))).toMatchObject({ message: NAMED })
-    const reading = client.read(place)
-    await sim.sleep(1_000)
-    await commit()
-    expect((await reading).records).toHaveLength(3)
-  }),
-)

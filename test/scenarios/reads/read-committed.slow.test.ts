@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { stoppingAtTransaction } from '../../../src/client/reads/stable-page.ts'
 import { ISOLATION_LEVELS } from '../../../src/model/transactions/transaction.ts'
 import { offsetsOf, producerIdFor, randomScript } from '../../broker/scripted-log.ts'
 import { failureOf, take, topic, valuesOf } from './stage.ts'
@@ -26,9 +25,7 @@ describe.each([
             }
             const consumer = client.consumer({ ...common, from, causal: random.below(2) === 0 })
             expect((await readToEnd(consumer)).flat()).toEqual(log.expected(from, isolation))
-            const page = await client.read(
-              stoppingAtTransaction({ ...common, from, limit: 1 + random.below(9) }),
-            )
+            const page = await client.read({ ...common, from, limit: 1 + random.below(9) })
             expect(offsetsOf(page)).toEqual(
               log.expected(from, isolation).filter((offset) => offset < page.nextOffset),
             )
@@ -119,7 +116,7 @@ describe('an open transaction', () => {
   it('a position inside it is no error, and "end" lies before it -> both get their records after the commit', () =>
     playScript('p A3', {}, async ({ client, log, sleep }) => {
       const from = { offset: 3, leaderEpoch: 0 }
-      expect(await client.read(stoppingAtTransaction({ topic, from }))).toMatchObject({
+      expect(await client.read({ topic, from })).toMatchObject({
         records: [],
         nextOffset: 3,
         highWatermark: 1,

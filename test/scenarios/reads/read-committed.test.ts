@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { stoppingAtTransaction } from '../../../src/client/reads/stable-page.ts'
 import { ISOLATION_LEVELS } from '../../../src/model/transactions/transaction.ts'
 import { offsetsOf, randomScript } from '../../broker/scripted-log.ts'
 import { topic } from './stage.ts'
@@ -18,9 +17,7 @@ describe.each([
         for (const isolation of ISOLATION_LEVELS)
           for (const last of [1, 2, 3, 5, 8, 13, 34, 999]) {
             const expected = log.expected(0, isolation).slice(-last)
-            expect(
-              offsetsOf(await client.read(stoppingAtTransaction({ topic, isolation, from: { last } }))),
-            ).toEqual(expected)
+            expect(offsetsOf(await client.read({ topic, isolation, from: { last } }))).toEqual(expected)
             expect((await readToEnd(client.consumer({ topic, isolation, from: { last } }))).flat()).toEqual(
               expected,
             )

@@ -1,7 +1,6 @@
 // Consumers and point reads with read_committed, on leaders and followers. Each result is compared with the partition model.
 import type { Random } from '../../../src/base/random.ts'
 import type { ConsumerRecord, Receipt } from '../../../src/client/common/records.ts'
-import { stoppingAtTransaction } from '../../../src/client/reads/stable-page.ts'
 import type { SendOrPollMicroOp } from '../../../src/core/history-checker/history.ts'
 import { randomElement, randomExponential } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
@@ -142,7 +141,7 @@ export async function readReplica(
 /** @returns null if a fault prevented the read */
 async function checkedRead(context: LoadContext, { client, name }: SimulatedClient, read: Read) {
   try {
-    const page = await client.read(stoppingAtTransaction({ ...read, timeoutMs: REQUEST_TIMEOUT_MS }))
+    const page = await client.read({ ...read, timeoutMs: REQUEST_TIMEOUT_MS })
     const offsets = page.records.map(({ offset }) => offset)
     context.logs
       .model(read.topic, read.partition)!
