@@ -4,7 +4,7 @@ type Reasons = Readonly<Record<string, string>>
 
 const UNUSABLE_PART = 'It is a part of the test cluster that no public call takes or returns.'
 const CANCEL_NEEDS_QUEUE = 'It cancels a job in a queue that does not exist, which is refused.'
-const INCOMPLETE_READ = 'An incomplete read fails without the option failIfIncomplete.'
+const INCOMPLETE_READ = 'An incomplete read always fails, so failIfIncomplete cannot be false.'
 const DELETED_USER = 'The result lists the schedules that end with the user.'
 const UPDATE_RESULT = 'In generic code, the type of the result now includes the outcome of UNCHANGED.'
 

@@ -123,8 +123,10 @@ describe('admin.transactions', () => {
       await client.producer().send({ topic, value: 'plain' })
       const { transactions } = await admin.transactions.listHanging()
       expect(transactions).toMatchObject([{ topic, partition: 0, firstOffset: 0 }])
-      await expect(recordsOf(client, topic)).rejects.toMatchObject({ code: 'TRANSACTION_STILL_OPEN' })
-      expect((await admin.transactions.list()).transactions).toEqual([])
+      expect([await recordsOf(client, topic), (await admin.transactions.list()).transactions]).toEqual([
+        [],
+        [],
+      ])
       for (const aborted of [true, false])
         expect(await admin.transactions.abortHanging(transactions[0]!)).toBe(aborted)
       expect(valuesOf(await recordsOf(client, topic))).toEqual(['plain'])

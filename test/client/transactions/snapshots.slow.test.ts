@@ -26,6 +26,7 @@ it.each<[string, RecordsOptions, unknown]>([
   ['commits', { transactionWaitMs: 0 }, NAMED],
   ['aborts', {}, 'old new'],
   ['stays open', {}, NAMED],
+  ['stays open', { failIfIncomplete: true }, NAMED],
   ['stays open', { from: { 1: 2 } }, NAMED],
   ['stays open', { partitions: [0] }, ''],
   ['stays open', { consumer: { isolation: 'read_uncommitted' } }, 'old open new'],

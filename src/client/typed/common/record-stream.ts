@@ -50,6 +50,7 @@ const RECORDS_OPTIONS = {
   follow: booleanOption(true),
   /** The same as `transactionWait`, in milliseconds. */
   transactionWaitMs: TRANSACTION_WAIT_OPTION,
+  failIfIncomplete: { fallback: { value: true }, allowed: 'true', check: (value: unknown) => value === true },
   /** Called for a record that cannot be decoded, which is then skipped. Default: none, so the loop throws DECODE_FAILED. */
   onDecodeError: callbackOption<(error: VltavaError, record: ConsumerRecord) => unknown>(),
   /** Aborting it ends the loop. With `follow: false` the loop throws ABORTED, because the read is incomplete. Default: none. */
@@ -70,6 +71,8 @@ export type RecordsOptions<Key = never> = Omit<OptionsInput<typeof RECORDS_OPTIO
    * throws TRANSACTION_STILL_OPEN before its first record. At most `'1h'`, default `'5s'`.
    */
   readonly transactionWait?: Duration | undefined
+  /** Only states the default, which cannot be turned off. */
+  readonly failIfIncomplete?: true | undefined
 }
 
 export type SourceBatch = Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'leaderEpoch' | 'cursor'>
