@@ -185,7 +185,8 @@ export class KeyIndex implements AppendListener {
   onTruncate(endOffset: Offset): void {
     this.unchangedBelow = Math.min(this.unchangedBelow, endOffset)
     this.unerasedFrom = Math.min(this.unerasedFrom, endOffset)
-    this.#lastErasure = null
+    // A marker that stays must not be forgotten: it may lie at `unerasedFrom`, and `findLastErasure` looks only below that offset.
+    if ((this.#lastErasure ?? -1) >= endOffset) this.#lastErasure = null
     this.#queued = this.#queued.filter((append) => append.endOffset <= endOffset)
     this.#dropFrom(endOffset)
   }
