@@ -7,7 +7,7 @@ import {
   runCommand,
   startCluster,
   startCommand,
-  withFinalDelimiter,
+  withLfLineEnds,
 } from './command.ts'
 
 describe('a cluster of three processes', () => {
@@ -20,14 +20,14 @@ describe('a cluster of three processes', () => {
   })
   afterAll(() => destroyCluster(cluster))
 
-  it.each(inputFiles())('one partition: $name -> consume prints the same bytes', async ({ name, bytes }) => {
+  it.each(inputFiles())('one partition: $name -> consume prints the same lines', async ({ name, bytes }) => {
     const topic = `bytes-${name}`
     expect((await vltava(['topic', 'create', topic])).code).toBe(0)
     const produced = await vltava(['produce', topic], bytes)
     expect(produced).toMatchObject({ code: 0 })
     const consumed = await vltava(['consume', topic, '--exit-at-end'])
     expect(consumed.code).toBe(0)
-    expect(consumed.stdout.equals(withFinalDelimiter(bytes))).toBe(true)
+    expect(consumed.stdout.equals(withLfLineEnds(bytes))).toBe(true)
   })
 
   it('four partitions: numbered lines -> each is there exactly once', async () => {

@@ -120,12 +120,15 @@ export function inputFiles(): readonly { readonly name: string; readonly bytes: 
         .filter((file) => file.endsWith('.log'))
         .map((file) => join(logs, file))
     : []
-  return [shipped, ...files].map((path) => ({ name: basename(path), bytes: readFileSync(path) }))
+  return [
+    { name: 'windows.txt', bytes: Buffer.from('first\r\nwith\ra return\r\nlast') },
+    ...[shipped, ...files].map((path) => ({ name: basename(path), bytes: readFileSync(path) })),
+  ]
 }
 
-/** The bytes `consume` must print for an input: the same, with the final delimiter that some files lack. */
-export function withFinalDelimiter(bytes: Buffer): Buffer {
-  return bytes.at(-1) === 10 ? bytes : Buffer.concat([bytes, Buffer.from('\n')])
+/** The bytes `consume` must print for an input: the same lines, each ended by LF, even the last one and those that had CRLF. */
+export function withLfLineEnds(bytes: Buffer): Buffer {
+  return Buffer.from(bytes.toString('latin1').replace(/\r?\n|(?<!\n)$/g, '\n'), 'latin1')
 }
 
 export interface DescribedTopic {
