@@ -47,7 +47,13 @@ function withInputs(input: unknown, output: unknown, respells: boolean): unknown
     const start = text.toLowerCase().lastIndexOf(core)
     return start < 0 || text !== output ? text : text.slice(start, start + core.length)
   }
-  if (toStringTag(input) !== '[object Object]') return input === undefined ? output : input
+  // Other texts may give the same output as one that it does not contain, and a hash is meant to hide it.
+  if (
+    input === undefined ||
+    (typeof output === 'string' && typeof input === 'string' && !output.includes(input))
+  )
+    return output
+  if (toStringTag(input) !== '[object Object]') return input
   return Object.fromEntries(
     Object.entries(output ?? {}).map(([key, field]) => [
       key,

@@ -259,8 +259,11 @@ describe('a key, or a codec that is called directly', () => {
     for (const key of ['Ada', ' ada', 'U', '']) expect(String(bytesOf(codec.encode(key)))).toBe(key)
   })
 
-  it('a schema that renames a field -> refused', () => {
-    const codec = json(User.transform((one) => ({ id: one.n })))
-    expect(() => codec.encode({ n: 1 })).toThrow('outside the schema')
+  it.each<[string, Codec<any>, unknown]>([
+    ['renames a field', json(User.transform((one) => ({ id: one.n }))), { n: 1 }],
+    ['drops dashes behind a prefix', text(name.transform((key) => `u:${key.replaceAll('-', '')}`)), 'a-b'],
+    ['hashes a field', json(z.object({ id: name.transform((id) => btoa(id)) })), { id: 'ada' }],
+  ])('a schema that %s -> refused', (_, codec, key) => {
+    expect(() => codec.encode(key)).toThrow('outside the schema')
   })
 })
