@@ -7,8 +7,10 @@
 
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import { mayHaveLostMarker } from '../keys/erased-copies.ts'
 import { codecPauseMs, costsNoAttempt, nextCodecOutage } from './codec-outage.ts'
 import { DeadLetterProducer } from './dead-letter-producer.ts'
 import { describeThrown } from './failure-reason.ts'
@@ -138,7 +140,11 @@ export class HandlerInvoker {
    * With `exactlyOnce`: makes a dead letter of a record whose handler succeeded, but whose output was refused when the worker wrote it. The
    * record is not retried, because later records of the same key may have been handled since.
    */
-  readonly #deadLetterRefused: OutputFallback['deadLetter'] = async ({ input, attempt }, error, write) => {
+  readonly #deadLetterRefused: OutputFallback['deadLetter'] = async (
+    { input, topicId, attempt },
+    error,
+    write,
+  ) => {
     const { signal } = new AbortController()
     const context: WorkerHandlerContext = {
       attempt,
@@ -148,21 +154,26 @@ export class HandlerInvoker {
     }
     // The call fails before it reaches the application's handler, and so reports the error to `onError` and to the trace.
     await Promise.allSettled([this.#handler(input, context)])
-    const isErased = await this.#isErased(input, () => this.#isStopped)
+    const isErased = await this.#isErased(input, topicId, () => this.#isStopped)
     if (isErased instanceof VltavaError) throw isErased
     if (!isErased) await this.#deadLetterProducer!.send(input, attempt, error, write)
     return !isErased
   }
 
   /**
-   * Whether the record has been erased, in which case no dead letter may copy it. Retries while that cannot be found out. Resolves to the
+   * Whether the record is or may have been erased, in which case no dead letter may copy it. Retries while that cannot be found out. Resolves to the
    * last error if `givesUp` ends those retries.
    */
-  async #isErased(record: ConsumerRecord, givesUp: () => boolean): Promise<boolean | VltavaError> {
+  async #isErased(
+    record: ConsumerRecord,
+    topicId: TopicId,
+    givesUp: () => boolean,
+  ): Promise<boolean | VltavaError> {
     const { client, options, clock, changeNotifier } = this.#context
+    if (options.isErased === null) return false
     for (let outage: RetryState | null = null; ; ) {
       try {
-        return (await options.isErased?.(client, record)) === true
+        return (await options.isErased(client, record)) || (await mayHaveLostMarker(client, record, topicId))
       } catch (thrown) {
         outage = nextCodecOutage(this.#context, outage, toVltavaError(thrown))
         if (await changeNotifier.until(givesUp, codecPauseMs(outage, clock.monotonicMs())))
@@ -175,6 +186,7 @@ export class HandlerInvoker {
   #enableOutput(task: HandlerTask, context: WorkerHandlerContext, outputs: OutputQueue): void {
     const fallback = this.#deadLetterProducer && {
       input: task.value!,
+      topicId: task.owned.topicId,
       attempt: task.attempt,
       deadLetter: this.#deadLetterRefused,
     }
@@ -246,7 +258,7 @@ export class HandlerInvoker {
     const outputs = this.#outputs
     const givesUp = (): boolean => this.#isStopped || pendingOffset.status !== 'open'
     while (!givesUp()) {
-      const isErased = await this.#isErased(record, givesUp)
+      const isErased = await this.#isErased(record, ownedPartition.topicId, givesUp)
       if (isErased instanceof VltavaError || pendingOffset.status !== 'open') break
       if (isErased) return 'processed'
       try {

@@ -3,6 +3,7 @@
 // A record's output joins the queue in the same step in which the partition's processed position passes the record. So the queue holds
 // exactly the output between the committed and the processed positions, in the order of each partition.
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { ConsumerRecord, ProducerRecord } from '../common/records.ts'
 import { codecsToFit } from '../producer/fitting-codec.ts'
@@ -20,6 +21,7 @@ const ATTEMPT_LIMIT_MIN_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 /** What it takes to make a dead letter of a record whose output is refused at the commit. */
 export interface OutputFallback {
   readonly input: ConsumerRecord
+  readonly topicId: TopicId
   readonly attempt: number
   /** Reports the failure, and passes the dead letter to `write`. Resolves to false if the record is erased, and gets none. */
   readonly deadLetter: (failed: OutputFallback, error: VltavaError, write: LetterWriter) => Promise<boolean>

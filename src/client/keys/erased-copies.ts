@@ -17,15 +17,16 @@ import {
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { PartitionIndex } from '../../model/ids.ts'
+import type { PartitionIndex, TopicId } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
 import { parseCopySources } from '../../model/queues/dead-letter-format.ts'
 import { parseResultSource } from '../../model/queues/result-source.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import type { Call } from '../cluster/call.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { ClusterView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
+import { fetchOffsets, type OffsetQueries } from '../cluster/partition-offsets.ts'
 import { ATTEMPT_TIMEOUT_MS, fetchMetadata, toBroker, toLeader } from '../cluster/routes.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 
@@ -73,6 +74,30 @@ export async function findErasedCopies(
 export async function isErasedResult(call: Call, record: ConsumerRecord): Promise<boolean> {
   const job = parseResultSource(record)
   return Boolean(job?.key) && (await findErased(call, [{ ...job!, record }], lookUpTopic)).size > 0
+}
+
+/**
+ * Whether a record that a worker holds has been deleted, alone or with its topic. A marker of its key may have gone too, so that it cannot
+ * be known any more whether the record was erased. Ask after `findErasedCopies`, because the deletion may come between the two.
+ * @param topicId tells the record's topic from a later one with its name
+ */
+export async function mayHaveLostMarker(
+  context: ClientContext,
+  { topic, partition, offset, key }: ConsumerRecord,
+  topicId: TopicId,
+): Promise<boolean> {
+  if (key === null || !mayHaveErasures(context, topic)) return false
+  const queriesFor = (current: TopicView): OffsetQueries =>
+    new Map(current.topicId === topicId ? [[partition, { type: 'earliest' }]] : [])
+  try {
+    const bounds = await fetchOffsets(new Call(context, context.settings.requestTimeoutMs), topic, {
+      queriesFor,
+    })
+    return offset < (bounds.get(partition)?.logStartOffset ?? Infinity)
+  } catch (thrown) {
+    if (toVltavaError(thrown).code === 'UNKNOWN_TOPIC_OR_PARTITION') return true
+    throw thrown
+  }
 }
 
 /** Whether the topic may have a key index, as far as the client's metadata says. */

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { findErasures } from '../../../src/formats/protocol/keys/erasure-apis.ts'
-import { text, VltavaError } from '../../../src/index.ts'
+import { PermanentError, text, VltavaError } from '../../../src/index.ts'
 import { tap } from '../keys/stage.ts'
 import { startLetters } from './erasure-stage.ts'
 import { letter, sendAll } from './letters.ts'
@@ -227,5 +227,40 @@ describe.each(['work', 'consume', 'consumeBatches'] as const)('a replay for %s',
     await runWorker(stage, (key, attempt) => handled.push(`${key} ${attempt}`) === 2 && done.resolve())
     await done.promise
     expect(handled.map(String).sort()).toEqual(['ada 1', 'bob 1'])
+  })
+})
+
+describe('a handler that fails after its record was erased and deleted', () => {
+  it.each<[string, (stage: Stage) => Promise<unknown>]>([
+    [
+      'with its marker',
+      ({ client }) => client.admin.deleteRecords({ topic: 't', partition: 0, before: 'end' }),
+    ],
+    ['with its topic', ({ client }) => client.admin.deleteTopic('t')],
+    [
+      'with its topic, whose name is used again',
+      async ({ client, topic }) => {
+        await client.admin.deleteTopic('t')
+        await topic.create({ partitions: 1, keyIndex: true })
+      },
+    ],
+  ])('%s -> no dead letter', async (_, remove) => {
+    const stage = await startLetters({ worker: false })
+    const { cluster, topic, storedIn } = stage
+    const removed = deferred<void>()
+    const worker = topic.consume(
+      'g',
+      async () => {
+        await topic.erase('ada')
+        await remove(stage).then(() => removed.resolve(), removed.reject)
+        throw new PermanentError('too late')
+      },
+      { deadLetter: true },
+    )
+    await topic.send('secret', { key: 'ada' })
+    await removed.promise
+    await worker.close()
+    await cluster.whenIdle()
+    expect(await storedIn('dlq.t.g')).toEqual([])
   })
 })
