@@ -97,6 +97,16 @@ function TypedPassword(): VNode {
   )
 }
 
+function DoneRow({ onClick }: { readonly onClick: () => void }): VNode {
+  return (
+    <div class="row end">
+      <button type="button" class="primary" onClick={onClick}>
+        Done
+      </button>
+    </div>
+  )
+}
+
 function GeneratedPassword(props: {
   readonly user: string
   readonly password: string
@@ -107,11 +117,7 @@ function GeneratedPassword(props: {
       <div class="stack password">
         <p>Copy it now. It is shown only this once, because the cluster stores only a hash.</p>
         <Command text={props.password} />
-        <div class="row end">
-          <button type="button" class="primary" onClick={props.onClose}>
-            Done
-          </button>
-        </div>
+        <DoneRow onClick={props.onClose} />
       </div>
     </Dialog>
   )
@@ -134,11 +140,7 @@ function EndedSchedules(props: {
             </li>
           ))}
         </ul>
-        <div class="row end">
-          <button type="button" class="primary" onClick={props.onClose}>
-            Done
-          </button>
-        </div>
+        <DoneRow onClick={props.onClose} />
       </div>
     </Dialog>
   )

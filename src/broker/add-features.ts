@@ -12,7 +12,6 @@ import type { LagTrends } from './groups/lag-trends.ts'
 import type { HostingBroker } from './host-partitions.ts'
 import { jobsFeature } from './jobs/jobs-feature.ts'
 import { type KeysFeature, keysFeature } from './keys/keys-feature.ts'
-import { journalErasures } from './object-storage/backup/journal-erasures.ts'
 import { RemoteStorage } from './object-storage/remote-storage.ts'
 import type { QueueRetention } from './queues/queue-retention.ts'
 import { queuesFeature } from './queues/queues-feature.ts'
@@ -78,18 +77,10 @@ export function addFeatures(broker: HostingBroker, late: LateBinding): WholeBrok
     transactionsFeature(context(), { producerIds, groups, onAppended }),
   )
   const queues = add(queuesFeature(context(), { groups, budget, listOffsets, counters }))
-  const { shares, inspector, jobErrors, retention: queueRetention } = queues
-  // The jobs of an erased key are cancelled first, so that they do not wait for the object store.
-  const erasedJobs: Pick<typeof queues.erasedJobs, 'afterErase'> = {
-    afterErase: async (request, response) =>
-      journalErasures(
-        { ...broker, ...broker.remoteReaders },
-        request,
-        await queues.erasedJobs.afterErase(request, response),
-      ),
-  }
+  const { shares, inspector, jobErrors, erasedJobs, retention: queueRetention } = queues
   const { timers } = add(timersFeature(context(), { transactions, verifier, voterClockReader }))
-  const keys = add(keysFeature(context(), { counters, budget, indexes, erasedJobs, shares, timers }))
+  const { stores } = broker.remoteReaders
+  const keys = add(keysFeature(context(), { counters, budget, indexes, erasedJobs, shares, timers, stores }))
   add(jobsFeature(context(), { keys, shares, inspector, timers, listOffsets }))
   add(erasureFeature(context(), { directory, jobErrors, letters }))
   add(cutFeature(context(), transactions))

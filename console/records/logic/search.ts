@@ -104,14 +104,7 @@ export class Search implements RecordReader {
     }))
     const source: LogSource = {
       read: (partition, startOffset, limit) =>
-        client.read({
-          topic,
-          partition,
-          keys,
-          from: startOffset,
-          limit,
-          maxBytes: READ_MAX_BYTES,
-        }),
+        client.read({ topic, partition, keys, from: startOffset, limit, maxBytes: READ_MAX_BYTES }),
       logStart: async (partition) =>
         (await client.admin.listOffsets({ topic, partitions: [partition] })).get(partition)!.logStartOffset,
     }

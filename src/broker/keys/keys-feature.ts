@@ -14,6 +14,8 @@ import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import { journalErasures } from '../object-storage/backup/journal-erasures.ts'
+import type { ObjectStores } from '../object-storage/reads/object-stores.ts'
 import { announceJobOutcomes } from '../queues/dead-letter-space.ts'
 import type { ErasedJobs } from '../queues/erased-jobs.ts'
 import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
@@ -41,6 +43,7 @@ export function keysFeature(
     Pick<KeyServices['jobs'], 'shares'> & {
       readonly timers: TimerCoordinator
       readonly erasedJobs: Pick<ErasedJobs, 'afterErase'>
+      readonly stores: Pick<ObjectStores, 'own' | 'isCopy'>
     },
 ): KeysFeature {
   const { environment, registry } = context
@@ -67,8 +70,10 @@ export function keysFeature(
       }))
       router.handle(eraseKeys, async ({ body }) => {
         const deadlineMs = environment.clock.monotonicMs() + body.timeoutMs
-        const response = await parts.erasedJobs.afterErase(body, await handleErase(erasing, body))
-        return { body: await whenReadersHaveMarkers(services, body, response, deadlineMs) }
+        // The jobs of an erased key are cancelled first, so that they do not wait for the object store.
+        const erased = await parts.erasedJobs.afterErase(body, await handleErase(erasing, body))
+        const journaled = await journalErasures({ ...context, stores: parts.stores }, body, erased)
+        return { body: await whenReadersHaveMarkers(services, body, journaled, deadlineMs) }
       })
       router.handle(eraseTimers, async ({ body }) => ({
         body: await parts.timers.eraseTimers({

@@ -1,10 +1,6 @@
 // The broker settings in an apply file include the cluster-wide defaults of topic configs, such as the retention. Changing a default
 // affects every topic that does not override it. This file finds the topics that would lose records, or get invalid configs, that way.
-import {
-  configResolver,
-  type ResolveConfigs,
-  type TopicDefaults,
-} from '../../core/metadata/settings/topic-defaults.ts'
+import { configResolver, type TopicDefaults } from '../../core/metadata/settings/topic-defaults.ts'
 import { topicRefusals } from '../../core/metadata/settings/topic-rules.ts'
 import { plural } from '../terminal/output.ts'
 import { type ActualState, type Configs, isUnreadable, withOldDefault } from './actual-state.ts'
@@ -27,9 +23,8 @@ export function defaultsAfter(actual: ActualState, changes: readonly Change[]): 
 export function checkNewDefaults(plan: Plan, actual: ActualState): void {
   const change = plan.changes[0]
   if (change?.action !== 'alter-broker-settings') return
-  const resolverAfter = (configs: readonly ValueChange[]): ResolveConfigs =>
-    configResolver(defaultsAfter(actual, [{ ...change, configs }]))
-  const [resolveOld, resolveNew] = [resolverAfter([]), resolverAfter(change.configs)]
+  const resolveOld = configResolver(defaultsAfter(actual, []))
+  const resolveNew = configResolver(defaultsAfter(actual, [change]))
   const topicChanges = new Map(
     plan.changes.flatMap((one) =>
       one.action === 'alter-configs' ? [[one.topic, one.configs] as const] : [],

@@ -38,8 +38,8 @@ export async function* partitionedByKey(input: Input, onFirstId: () => void): In
 
 /**
  * Passes the input through, but throws at an erasure's marker if the copy already has records of that key. They were read from the source
- * before the key was erased there. The copy does not repeat the erasure,
- * because the marker is recognized by a header, which whoever may write to the source can forge.
+ * before the key was erased there. The copy does not repeat the erasure, because the marker is recognized by a header, which whoever may
+ * write to the source can forge.
  */
 export async function* refusingPendingErasures(
   input: Input,

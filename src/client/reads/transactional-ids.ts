@@ -1,13 +1,12 @@
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { identifyTransactions } from '../../formats/protocol/transactions/transaction-admin.ts'
+import type { TopicId } from '../../model/ids.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
 import type { Call } from '../cluster/call.ts'
 import { ANY_BROKER } from '../cluster/routes.ts'
+import type { BlockedPartition } from './transaction-wait.ts'
 
 const LOOKUP_TIMEOUT_MS = 3_000
-
-import type { TopicId } from '../../model/ids.ts'
-import type { BlockedPartition } from './transaction-wait.ts'
 
 /**
  * Returns the transactional id of each open transaction, or null where it is unknown. The ids only add to a diagnosis, so a

@@ -7,8 +7,8 @@ import { toMs } from '../../client/common/unit-options.ts'
 import { warnOnConsole } from '../../io/platform/web/web-console.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ClusterSurvey } from './cluster-survey.ts'
+import { nextCompactionAtMs } from './compaction-times.ts'
 import { IdleWait, type IdleWaitOptions, nextDueInMs } from './idle-wait.ts'
-import { nextCompactionAtMs } from './log-ages.ts'
 import { finishShortBacklogs } from './rate-wait.ts'
 import {
   ADVANCE_TIME_OPTIONS,

@@ -214,7 +214,6 @@ describe('with a token for some keys', () => {
     const errors = [null, { code: 'TOPIC_AUTHORIZATION_FAILED', definite: true }, null]
     expect(await Promise.all(keys.map((key) => errorOf(numbers.append(key, [1]))))).toMatchObject(errors)
     expect(await Promise.all(keys.map((key) => errorOf(numbers.get(key))))).toMatchObject(errors)
-    expect(await Promise.all(keys.map((key) => errorOf(numbers.get(key))))).toMatchObject(errors)
     const { version } = await numbers.update('u/a', increment, { id: 'i' })
     expect(await numbers.update('u/a', increment, { id: 'i' })).toMatchObject({ value: 2, duplicate: true })
     await admin.deleteTopic('t')

@@ -45,7 +45,9 @@ export class ValidationError extends Error {
 
   /** Internal. */
   constructor(issues: readonly SchemaIssue[], note: string) {
-    const listed = issues.slice(0, ISSUES_IN_MESSAGE_MAX).map(describeIssue)
+    const listed = issues
+      .slice(0, ISSUES_IN_MESSAGE_MAX)
+      .map(({ path, message }) => (path?.length ? `${describePath(path)}: ${message}` : message))
     if (issues.length > listed.length) listed.push(`and ${issues.length - listed.length} more`)
     super(listed.join('; ') + note)
     this.issues = issues
@@ -164,11 +166,7 @@ function outputOf(result: ValidationResult<unknown>, note = ''): unknown {
   return result.value
 }
 
-/** Such as `items[0].cents: expected a number`. */
-export function describeIssue({ path = [], message }: SchemaIssue): string {
-  return path.length === 0 ? message : `${describePath(path)}: ${message}`
-}
-
+/** Such as `items[0].cents`. */
 export function describePath(path: NonNullable<SchemaIssue['path']>): string {
   const steps = Array.from(path, (step, index) => {
     const key = typeof step === 'object' ? step.key : step

@@ -41,19 +41,15 @@ export function storeWhole<Encoded>(
  */
 function withInputs(input: unknown, output: unknown, respells: boolean): unknown {
   if (Array.isArray(input)) return input.map((item, i) => withInputs(item, (output as Fields)?.[i], respells))
-  if (respells && typeof input === 'string' && typeof output !== 'object') {
+  if (typeof input === 'string' && typeof output !== 'object') {
     const text = String(output as string)
+    // A text that its output lacks is never stored: other texts may give the same output, and a hash is meant to hide it.
+    if (!respells) return text !== output || text.includes(input) ? input : text
     const core = input.trim().toLowerCase()
     const start = text.toLowerCase().lastIndexOf(core)
     return start < 0 || text !== output ? text : text.slice(start, start + core.length)
   }
-  // Other texts may give the same output as one that it does not contain, and a hash is meant to hide it.
-  if (
-    input === undefined ||
-    (typeof output === 'string' && typeof input === 'string' && !output.includes(input))
-  )
-    return output
-  if (toStringTag(input) !== '[object Object]') return input
+  if (toStringTag(input) !== '[object Object]') return input === undefined ? output : input
   return Object.fromEntries(
     Object.entries(output ?? {}).map(([key, field]) => [
       key,

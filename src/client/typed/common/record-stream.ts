@@ -130,8 +130,8 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     const { partitions, keys, follow, signal, consumer } = this.#options
     if (follow) {
       const { transactionWait, transactionWaitMs } = given
-      const endOptions = { transactionWait, transactionWaitMs }
-      refuseOptions(endOptions, 'records', 'It needs follow: false, because a loop that follows has no end.')
+      const remedy = 'It needs follow: false, because a loop that follows has no end.'
+      refuseOptions({ transactionWait, transactionWaitMs }, 'records', remedy)
     }
     const from = given.from ?? (follow && keys === undefined ? 'end' : 'beginning')
     const options = { ...consumer, topic: format.topic, from, partitions, signal }

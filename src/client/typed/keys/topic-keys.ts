@@ -177,11 +177,7 @@ export class TopicKeys {
   }
 
   /** Without `linearizable`, a replaced leader can return an old record, so a condition must check the result. */
-  lookUp(
-    key: Uint8Array,
-    options: GetOptions & { readonly linearizable?: boolean },
-    limits: CallLimits,
-  ): Promise<FoundRecord | null> {
+  lookUp(key: Uint8Array, options: GetOptions, limits: CallLimits): Promise<FoundRecord | null> {
     const { after = null, readFrom = 'leader', maxWait, timeout = TIMEOUT_DEFAULT_MS } = options
     const timeoutMs = toMs(timeout)
     return this.client.keys.get({

@@ -17,8 +17,6 @@ import { findOverwritten, folded } from './overwritten-fields.ts'
 
 const FIELDS_IN_MESSAGE_MAX = 10
 
-type BuiltInFormat = CodecDefinition['format']
-
 /**
  * @param stored the key's value; null if the key is absent
  * @throws VltavaError INVALID_VALUE, CODEC_UNAVAILABLE
@@ -40,10 +38,7 @@ export async function encodeUpdate(
       throw new VltavaError('INVALID_VALUE', `Topic "${topicFormat.topic}": update is refused: ${problem}.`)
   }
   const inexact = stored && findInexactData(format, stored, result)
-  if (inexact !== null)
-    refuse(
-      `${inexact}. Use a codec of your own that keeps it, or replace the value with append and ifVersion`,
-    )
+  refuse(inexact && `${inexact}. Use your own codec that keeps it, or append the value with ifVersion`)
   if (schema === undefined) return await encode(result)
   const { input, problem } = await runTrials(checkResult(format, stored, result), readerOf(schema, true))
   refuse(problem)
@@ -52,7 +47,7 @@ export async function encodeUpdate(
 
 /** Returns the value to encode. If that is invalid, its encoding reports why. */
 function* checkResult(
-  format: BuiltInFormat,
+  format: CodecDefinition['format'],
   stored: Uint8Array | null,
   result: unknown,
 ): Trials<{ readonly input?: unknown; readonly problem: string | null }> {
