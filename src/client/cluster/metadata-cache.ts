@@ -99,8 +99,10 @@ export class MetadataCache {
     this.#clearStaleFailures()
     this.#topicRefCounts.set(topic, (this.#topicRefCounts.get(topic) ?? 0) + 1)
     if (this.view.topic(topic) !== null) return
-    // Drop a cached authorization error: an ACL may have been added since.
-    if (this.view.unknownTopic(topic)?.error.code === 'TOPIC_AUTHORIZATION_FAILED')
+    // Drop a cached error, because an ACL or the topic may have been added since. While refreshes go on, that would prolong the wait of
+    // those who ask for a missing topic, and its error is fresh anyway.
+    const isRefreshing = this.#isRefreshInFlight || this.#refreshTimer !== null
+    if (!isRefreshing || this.view.unknownTopic(topic)?.error.code === 'TOPIC_AUTHORIZATION_FAILED')
       this.view.invalidate(topic)
     if (this.#isRefreshInFlight) this.#needsAnotherRefresh = true
     else if (this.#consecutiveFailures === 0) this.#startRefresh()

@@ -2,6 +2,8 @@ import { expect, it } from 'vitest'
 import { createLog } from '../../../src/base/logger-adapter.ts'
 import { type TopicCreateOptions, text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
+import { staged } from '../groups/stage.ts'
+import { toArray } from './stage.ts'
 
 const CASES: readonly [
   existing: TopicCreateOptions | null,
@@ -99,3 +101,17 @@ it('create with ifNotExists: warns once of each passed option that the existing 
   await client.admin.createTopic({ name: 'case-6', observers: 1, ifNotExists: true })
   expect(warned).toEqual([expect.stringContaining('an observer count of 0 instead of 1')])
 })
+
+it('a client has found a topic missing, and another creates it later -> its next read finds the topic', () =>
+  staged({}, async ({ client }, sim) => {
+    const topic = client.topic('later', { value: text() })
+    const other = sim.client().topic('later', { value: text() })
+    await other.create()
+    await topic.send('old')
+    await client.admin.deleteTopic('later')
+    await sim.sleep(3_000)
+    await other.create()
+    await other.send('new')
+    await sim.sleep(3_000)
+    expect((await toArray(topic.records({ follow: false }))).map(({ value }) => value)).toEqual(['new'])
+  })())
