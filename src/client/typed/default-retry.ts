@@ -1,23 +1,11 @@
 // The option `retry` of a `sendAll` call, which applies to the records that have none.
 import { type JobRetryOptions, withRetryHeader } from '../queues/job-retry.ts'
-import type { OutgoingRecord } from './codecs/record-encoder.ts'
+import { type OutgoingRecord, RECORD_OPTION_NAMES } from './codecs/record-encoder.ts'
 
 type Records = Iterable<OutgoingRecord<unknown, unknown>>
 
 /** The fields of a record. They are copied by name, because a spread misses those that a class defines as getters. */
-const FIELDS = [
-  'value',
-  'key',
-  'headers',
-  'partition',
-  'timestamp',
-  'dependsOn',
-  'delay',
-  'at',
-  'timerId',
-  'id',
-  'unique',
-] as const
+const FIELDS = ['value', 'id', 'unique', ...RECORD_OPTION_NAMES] as const
 
 /** @throws VltavaError INVALID_ARGUMENT for an invalid `retry`, even if every record has its own */
 export function withDefaultRetry(records: Records, retry: JobRetryOptions | undefined): Records {

@@ -1,7 +1,10 @@
 // Finds the fields of a value that its schema hides from readers. A field that the output lacks counts as hidden, unless it is proven
 // that a transform passes it on: one to one, into a place of the output that no other field affects.
+import { isDate } from '../../../base/type-checks.ts'
 import { changedPlaces, type Effect, fieldsOf, findEffects, type Places, placesOf } from './field-effects.ts'
-import { readStored, type Trials, timeMsOf } from './schema-trial.ts'
+import { valueAt } from './loss-probe.ts'
+import { identityOf, isDigest, isMasked } from './masking.ts'
+import { readStored, type Trials } from './schema-trial.ts'
 import type { Format } from './value-check.ts'
 import {
   differences,
@@ -103,7 +106,9 @@ export function* findHiddenFields<Encoded>(
       ([place, value]) => value !== undefined && isMoved({ path: JSON.parse(place) as Path }),
     ),
   )
-  const hidden = findUnproven(suspects, { places, jointPlaces, sources, free })
+  const hidden = findUnproven(suspects, { places, jointPlaces, sources, free }).filter(
+    (field) => field.effects.length > 0 || !isMappedEnum(field, result.value),
+  )
 
   // What remains of the output may come from a hidden field, and then from its default once the field is left out.
   const isExplained = [...free.keys()].every((place) => sources.has(place))
@@ -117,17 +122,23 @@ export function* findHiddenFields<Encoded>(
   return { needless, required }
 }
 
-/** Whether the output may have blanked, masked or hashed the input in its place, which hides it as much as dropping it does. */
-export function mayBeMasked(before: unknown, after: unknown): boolean {
-  if (after === null) return before !== ''
-  return typeof before === 'string' && typeof after === 'string' && !after.includes(before)
-}
-
 export function without(value: unknown, paths: readonly Path[]): unknown {
   return withValues(
     value,
     paths.map((path) => ({ path, value: undefined })),
   )
+}
+
+/** Puts a getter on the field, which need not exist. */
+export function onRead(root: unknown, path: Path, listener: (field: unknown) => unknown): void {
+  const parent = valueAt(root, path.slice(0, -1))
+  if (path.length === 0 || typeof parent !== 'object' || parent === null) return
+  let field = valueAt(root, path)
+  const get = (): unknown => {
+    listener(field)
+    return field
+  }
+  Object.defineProperty(parent, path.at(-1)!, { get, set: (next) => (field = next), configurable: true })
 }
 
 /** Puts a getter on every field, and returns a function that lists the outermost fields whose getter was not called. */
@@ -138,17 +149,8 @@ function watchFields(root: unknown): () => Path[] {
     if (!isRecord(value)) return
     for (const key of Object.keys(value)) {
       const fieldPath = [...path, key]
-      let field = value[key]
       unread.add(fieldPath)
-      Object.defineProperty(value, key, {
-        get: () => {
-          if (unread.delete(fieldPath)) watch(field, fieldPath)
-          return field
-        },
-        set: (next: unknown) => {
-          field = next
-        },
-      })
+      onRead(value, [key], (field) => unread.delete(fieldPath) && watch(field, fieldPath))
     }
   }
   watch(root, [])
@@ -187,18 +189,18 @@ function isOneToOne({ leaves, effects }: Tried, own: readonly string[], places: 
   const differ = (a: Places, b: Places): boolean =>
     own.filter((place) => !isSameLeaf(a.get(place), b.get(place))).length >= leaves.length
   if (!outputs.every((a, i) => outputs.slice(0, i).every((b) => differ(a, b)))) return false
-  // A text that only determines the output, as a password does its hash, is as hidden as one that is dropped.
-  const shown = own.map((place) => places.get(place))
-  const isParsed = shown.some((value) => typeof value !== 'string')
-  const identities = new Set(shown.map(identityOf))
-  const text = [...shown, ...own].map(String).join(' ').toLowerCase()
-  return leaves.every(
-    ({ value }) =>
-      typeof value !== 'string' ||
-      identities.has(identityOf(value)) ||
-      (isParsed && (/^[-+\d][-+\d.:TZ ]*$/.test(value) || identities.has(new Date(value).getTime()))) ||
-      (value.toLowerCase().match(/[\p{L}\d]+/gu) ?? []).every((word) => text.includes(word)),
-  )
+  const shown = new Map(own.map((place) => [place, places.get(place)]))
+  // Other texts have given other numbers or times, so those were parsed from it.
+  const isParsed = [...shown.values()].every((one) => /number|bigint/.test(typeof one) || isDate(one))
+  return leaves.every(({ value }) => (isParsed && /\d/.test(String(value))) || !isMasked(value, shown))
+}
+
+/** Whether the field is an enum that the schema maps in its place. A secret that accepts no similar value has a check digit, or a confirmation. */
+function isMappedEnum({ leaves }: Tried, output: unknown): boolean {
+  return leaves.every(({ path, value }) => {
+    const shown = leavesOf(valueAt(output, path)).map((leaf) => leaf.value ?? null)
+    return !/\d{4}|.{33}/.test(String(value)) && !shown.includes(null) && !shown.some(isDigest)
+  })
 }
 
 /** Takes the places that have the values of these leaves, if all are there. So one place never accounts for two fields. */
@@ -219,11 +221,4 @@ function takeEqual(leaves: readonly Leaf[], free: Map<string, unknown>): boolean
   if (found.size < counts.size) return false
   for (const place of taken) free.delete(place)
   return true
-}
-
-/** The same for the spellings of a text, a number or a time. */
-function identityOf(value: unknown): unknown {
-  const timeMs = timeMsOf(value)
-  if (!Number.isNaN(timeMs) && (typeof value !== 'string' || /^[-+\d.:TZ ]*$/.test(value))) return timeMs
-  return String(value).trim().toLowerCase()
 }

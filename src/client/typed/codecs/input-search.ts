@@ -2,8 +2,9 @@
 // give the output again. The output itself is stored where it does. Otherwise each part in which the two differ is stored as the output
 // if it can be, and as the input if not. Fields that the schema hides are never stored, and generated defaults always are.
 import { changedPlaces, fieldsOf, findEffects, placesOf } from './field-effects.ts'
-import { findHiddenFields, mayBeMasked, without } from './hidden-fields.ts'
+import { findHiddenFields, onRead, without } from './hidden-fields.ts'
 import { valueAt } from './loss-probe.ts'
+import { isMasked } from './masking.ts'
 import { readStored, TIME_INPUTS, type Trials, timeMsOf, trySerialize } from './schema-trial.ts'
 import { type SchemaIssue, ValidationError } from './standard-schema.ts'
 import type { Format } from './value-check.ts'
@@ -129,7 +130,11 @@ export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sendin
       if ((yield* mismatchesOf(rest)).paths.length === 0) stored = rest
     }
 
-  const { needless, required } = yield* findHiddenFields(format, serialize(stored), mayBeMasked)
+  // A candidate that was made from the output hides nothing.
+  const made = new Set(parts.flatMap(({ candidates }) => candidates.slice(0, -1)))
+  const isSuspect = (before: unknown, after: unknown): boolean =>
+    !made.has(before) && isMasked(before, placesOf(after))
+  const { needless, required } = yield* findHiddenFields(format, serialize(stored), isSuspect)
   if (required.length > 0) throw refusal(required, REMOVED)
   if (needless.length > 0) {
     stored = without(format.parse(serialize(stored)), needless)
@@ -213,17 +218,6 @@ function blame(parts: readonly Part[], mismatches: readonly Path[]): Part[] {
     open,
   ]
   return choices.find((choice) => choice.length > 0) ?? []
-}
-
-function onRead(root: unknown, path: Path, listener: () => void): void {
-  const parent = valueAt(root, path.slice(0, -1))
-  if (path.length === 0 || typeof parent !== 'object' || parent === null) return
-  const value = valueAt(root, path)
-  const get = (): unknown => {
-    listener()
-    return value
-  }
-  Object.defineProperty(parent, path.at(-1)!, { get, set: () => {}, configurable: true })
 }
 
 /** Storing an instance may lose its private fields unnoticed. The value must have no cycle. */

@@ -198,7 +198,7 @@ function requireEncoded(encoded: unknown): Uint8Array | string {
   throw new TypeError(`the codec's encode must return a Uint8Array or a string, got ${showValue(encoded)}`)
 }
 
-const RECORD_OPTION_NAMES = [
+export const RECORD_OPTION_NAMES = [
   'key',
   'headers',
   'partition',

@@ -11,6 +11,7 @@ export type Trials<Result> = Generator<unknown, Result, ValidationResult<unknown
 /** The inputs from which schemas commonly make a time. */
 export const TIME_INPUTS: readonly ((timeMs: number) => unknown)[] = [
   (timeMs) => new Date(timeMs).toJSON(),
+  (timeMs) => new Date(timeMs).toJSON()?.slice(0, 10),
   (timeMs) => timeMs,
   (timeMs) => timeMs / 1_000,
   (timeMs) => new Date(timeMs),

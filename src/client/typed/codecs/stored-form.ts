@@ -4,15 +4,17 @@
 import type { Clock } from '../../../base/clock.ts'
 import { definitionOf } from './codec-definition.ts'
 import type { AnyCodec } from './contextual-codec.ts'
+import { placesOf } from './field-effects.ts'
 import { type Sending, searchParts, tryCandidate } from './input-search.ts'
 import { checkLosses, valueAt } from './loss-probe.ts'
+import { isMasked } from './masking.ts'
 import { runTrials, type Trials } from './schema-trial.ts'
 import { type Store, withSchema } from './standard-schema.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 import { differences, isOpaque, isRecord, isSameLeaf, ownValue, type Path } from './value-paths.ts'
 
-/** The most places that a codec remembers. The fields of a record type can have any number of names. */
-const PLACES_MAX = 256
+/** The most places that a codec remembers, the most conversions in each, and the longest input of one. */
+const REMEMBERED_MAX = 256
 
 /** A place in the values of a schema. The items of an array share the place of the array. */
 interface Place {
@@ -36,7 +38,7 @@ export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFor
     for (const step of path) {
       if (typeof step === 'number') continue
       if (!place.fields.has(step)) {
-        if (++placesCount > PLACES_MAX) return undefined
+        if (++placesCount > REMEMBERED_MAX) return undefined
         place.fields.set(step, newPlace())
       }
       place = place.fields.get(step)!
@@ -47,7 +49,8 @@ export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFor
     const parsed = format.parse(stored)
     for (const { path, before, after } of differences(input, output)) {
       const conversion = valueAt(parsed, path) === before ? conversionOf(before, after) : null
-      if (conversion !== null) placeAt(path)?.conversions.add(conversion)
+      const known = conversion === null ? undefined : placeAt(path)?.conversions
+      if (known !== undefined && known.size < REMEMBERED_MAX) known.add(conversion!)
       if (stored !== encoded || after !== undefined || path.length === 0) continue
       const [from, to] = [input, output].map((one) => valueAt(one, path.slice(0, -1))) as [Fields, Fields]
       const [name, rival] = Object.keys(to).filter(
@@ -124,16 +127,20 @@ function withKnownInputs(input: unknown, output: unknown, place: Place): unknown
 }
 
 /**
- * Names the kind of a conversion. Returns null if the output may be a default, or may leave out some of the input, as a masked text does.
- * Those must be searched each time.
+ * Names the kind of a conversion, or returns null if it must be searched each time. An output that may leave out some of its input, as a
+ * masked text or a mapped enum does, is known only for the same input, apart from its digits.
  */
 function conversionOf(input: unknown, output: unknown): string | number | null {
   if (input === undefined || typeof input === 'object' || output === undefined || output === null) return null
-  if (typeof input !== 'string') return typeof input
-  if (typeof output === 'string') return output.includes(input) ? 'longer' : null
-  // The length tells one spelling of a time from another.
-  if (isTime(output)) return new Date(input).getTime() === output.getTime() ? input.length : null
-  return typeof output === 'object' && /^\s*[[{]/.test(input) ? null : 'parsed'
+  if (typeof input !== 'string' ? typeof output === 'number' : Number(input) === output) return typeof input
+  if (typeof input === 'string') {
+    if (typeof output === 'string' && output.includes(input)) return 'longer'
+    // The length tells one spelling of a time from another.
+    if (isTime(output) && new Date(input).getTime() === output.getTime()) return input.length
+    if (/^\s*[[{]/.test(input)) return null
+  }
+  if (typeof input !== typeof output && !isMasked(input, placesOf(output))) return 'shown'
+  return String(input).length > REMEMBERED_MAX ? null : `=${String(input).replace(/\d/g, '0')}`
 }
 
 /** Faster than `isDate`, which matters because it runs for every object of a record. */

@@ -37,15 +37,16 @@ export function storeWhole<Encoded>(
 /**
  * Has the fields of the output in their order, each with its value in the input if there is one.
  * @param respells whether a text is spelled as its output, so that 'Ada' becomes 'ada' if it is read as 'ada' or 'user:ada', and '07'
- * becomes '7' if it is read as a number
+ * becomes '7' if it is read as a number. One that is read as an object becomes its JSON, as with a URL, or else lower case.
  */
 function withInputs(input: unknown, output: unknown, respells: boolean): unknown {
   if (Array.isArray(input)) return input.map((item, i) => withInputs(item, (output as Fields)?.[i], respells))
-  if (typeof input === 'string' && typeof output !== 'object') {
+  if (typeof input === 'string') {
+    const core = input.trim().toLowerCase()
+    if (typeof output === 'object') return respells ? ((output as Date | null)?.toJSON?.() ?? core) : input
     const text = String(output as string)
     // A text that its output lacks is never stored: other texts may give the same output, and a hash is meant to hide it.
     if (!respells) return text !== output || text.includes(input) ? input : text
-    const core = input.trim().toLowerCase()
     const start = text.toLowerCase().lastIndexOf(core)
     return start < 0 || text !== output ? text : text.slice(start, start + core.length)
   }

@@ -1,4 +1,5 @@
 // biome-ignore-all lint/suspicious/noExplicitAny: each row has a schema of its own
+import { createHash } from 'node:crypto'
 import * as v from 'valibot'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
@@ -99,6 +100,9 @@ const REFUSED: [title: string, schema: StandardSchema, sent: unknown, message: R
   ['a renamed default from the clock', z.object({ at: seconds }).transform(({ at }) => ({ createdAt: at })), {}, /^createdAt: .*anew for each reader/],
 ]
 
+const digest = (value: unknown) => createHash('sha256').update(String(value)).digest()
+const inPlace = (x: z.ZodType) => z.object({ x })
+const xs = (...values: unknown[]) => values.map((x) => ({ x }))
 const lines = [0, 1, 5].flatMap((price) => [0, 1, 5].map((qty) => ({ price, qty })))
 const olds = (...values: unknown[]) => values.map((old) => ({ old }))
 
@@ -110,6 +114,25 @@ const FOR_EVERY_VALUE: [title: string, isStored: boolean, schema: StandardSchema
   ['a renamed enum', true, renamed(plan.nullable()), olds('free', 'pro', null)],
   ['a renamed field of any type', true, renamed(z.any()), olds('', ' ', 'é', true, null, 2 ** 60, [], [1, 1, 'a'], { a: {} })],
   ['a renamed number in a text', true, renamed(name.transform(Number)), olds('0', '07', '-1.50')],
+  ['a mapped enum', true, inPlace(z.enum(['A', 'X', 'pending']).transform((one) => (one === 'A' ? 'open' : 'closed'))), xs('A', 'X', 'pending')],
+  ['an enum that becomes a flag', true, inPlace(z.enum(['paid', 'pending']).transform((one) => one === 'paid')), xs('paid', 'pending')],
+  ['a text that becomes a flag', true, inPlace(z.stringbool()), xs('true', 'no', '0', 'disabled')],
+  ['a number that becomes a flag or a label', true, inPlace(n.transform((one) => (one > 1 ? 'error' : one === 1))), xs(0, 1, 404)],
+  ['a formatted number', true, inPlace(n.transform((one) => `${(one / 100).toFixed(1)} EUR`)), xs(5, 1_999, 123_456)],
+  ['a number with a unit', true, inPlace(name.transform((one) => Number.parseFloat(one.replace('$', '')) * 100)), xs('$5.00', '10px', '12.5')],
+  ['a list in a text', true, inPlace(name.transform((one) => one.split(','))), xs('', 'alpha,beta')],
+  ['base64', true, inPlace(name.transform((one) => Buffer.from(one, 'base64'))), xs(btoa(password), btoa('\xff\xfe?>>>'))],
+  ['a text in base64', true, inPlace(name.transform((one) => `${atob(one)}!`.slice(0, -1))), xs(btoa(password))],
+  ['JSON in a text', true, inPlace(name.transform((one) => JSON.parse(one))), xs('{"tags":[],"note":"first\\nsecond"}')],
+  ['a hash as bytes', false, inPlace(name.transform(digest)), xs(password, '123456')],
+  ['a hash in an object', false, inPlace(name.transform((one) => ({ algorithm: 'sha256', hash: digest(one).toString('hex') }))), xs(password, '123456')],
+  ['the last digits', false, inPlace(name.transform((one) => ({ last: Number(one.slice(-4)) }))), xs('4000123412341234')],
+  ['the length or the presence of a text', false, z.union([inPlace(name.transform((one) => one.length)), name.transform(Boolean)]), [{ x: password }, password]],
+  ['a redacted number', false, inPlace(n.transform(() => '[redacted]')), xs(123_456_789)],
+  ['a hashed number', false, inPlace(n.transform((one) => digest(one).toString('hex'))), xs(4_711, 123_456)],
+  ['the same under a new name', false, renamed(n.transform((one) => digest(one).toString('hex'))), olds(4_711)],
+  ['a hashed password and its confirmation', false, Signup.transform((one) => ({ n: one.n, password: digest(one.password), confirm: digest(one.confirm) })), [{ n: 1, password: 'letters', confirm: 'letters' }]],
+  ['a secret in JSON in a text', false, inPlace(name.transform((one) => JSON.parse(one)).pipe(dropped(name))), xs(`{"user_id":"a","secret":"${password}"}`)],
   ['a product', false, Line.transform((one) => ({ total: one.price * one.qty })), lines],
   ['the same beside one factor', false, Line.transform((one) => ({ price: one.price, total: one.price * one.qty })), lines],
   ['a threshold', false, renamed(n.transform((age) => age >= 18)), olds(3, 17, 18, 40)],
@@ -142,6 +165,12 @@ describe.each([json, msgpack])('the values of a topic with %o', (format) => {
         if (isStored) expect(format().decode(bytesOf(codec.encode(sent)))).toEqual(sent)
         else expect(() => codec.encode(sent), JSON.stringify(sent)).toThrow('removes it')
       }
+  })
+
+  it('a harmless value has passed a hash -> it does not vouch for a secret', () => {
+    const codec = formatOf(format(inPlace(name.transform(digest)))).value
+    for (const x of ['', 'abc']) void codec.encode({ x })
+    expect(() => codec.encode({ x: password })).toThrow('removes it')
   })
 
   it('a new name that was met for two fields -> it does not vouch for both', () => {
@@ -235,6 +264,13 @@ describe('a key, or a codec that is called directly', () => {
       ),
       ' Ada',
       'ada',
+    ],
+    ['the form of a URL', text(z.url().transform((url) => new URL(url))), 'https://X.com', 'https://x.com/'],
+    [
+      'case before a split',
+      text(name.toLowerCase().transform((key) => ({ parts: key.split('/') }))),
+      'A/b',
+      'a/b',
     ],
     ['a number', text(name.transform(Number)), '07', '7'],
     ['a time', json(z.coerce.date()), '2024-01-01', AT],

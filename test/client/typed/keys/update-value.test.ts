@@ -39,6 +39,7 @@ const STORED: [title: string, schema: StandardSchema, stored: unknown, change: C
   ['a new field that the schema strips', Counter, { n: 1 }, () => A, { n: 1 }],
   ['a text that the schema normalizes', z.object({ mail: z.string().trim().toLowerCase() }), { mail: 'a' }, () => ({ mail: ' B' }), { mail: 'b' }],
   ['a Date that is passed on', Dated, { n: 1, at: AT }, count, { n: 2, at: AT }],
+  ['a day that is passed on', withX(z.iso.date().transform((day) => new Date(day))), { n: 1, x: '2024-01-01' }, count, { n: 2, x: '2024-01-01' }],
   ['the text for a Date', Dated, { n: 1, at: AT }, () => ({ n: 2, at: AT }), { n: 2, at: AT }],
   ['an old format that the schema upgrades', Upgraded, { tens: 3 }, count, { n: 31 }],
   ['the input of a renamed field', Renamed, { n: 1, nick_name: 'a' }, () => ({ n: 2, nick_name: 'b' }), { n: 2, nick_name: 'b' }],
