@@ -2,11 +2,20 @@
 // without backups writes nothing.
 import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
 import type { eraseKeys } from '../../../formats/protocol/keys/erasure-apis.ts'
+import type { backUpPartition } from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
+import type { JournaledErasure } from '../../../io/object-storage/backups/backup-format.ts'
 import { ErasureJournal } from '../../../io/object-storage/backups/erasure-journal.ts'
+import { markersBetween } from '../../../io/storage/keys/erasure-markers.ts'
+import type { KeyIndex } from '../../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { toPartitionError } from '../../common/partition-error.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
+import type { BackupContext } from './backup-context.ts'
+
+const ERASURES_PER_NOTE = 1_000
+/** Only an erasure that is repeated needs its id. */
+const UNUSED_ID = Uint8Array.of(0)
 
 type Response = ResponseOf<typeof eraseKeys>
 type Item = Response['partitions'][number]['items'][number]
@@ -65,6 +74,31 @@ export async function journalErasures(
     }
   })
   return { ...response, partitions: await Promise.all(partitions) }
+}
+
+/**
+ * A leader's last step in a backup. The brokers remove the copies of erased records, such as dead letters, only within `eraseMaxLagMs`, so
+ * the backup may have them. The notes let the restore of such a topic refuse them, even if the markers are gone by then.
+ */
+export async function journalRecentErasures(
+  { environment: { clock, cpu, random }, stores, image, settings }: BackupContext,
+  index: KeyIndex,
+  { backupId, topicId, partition, cut }: RequestOf<typeof backUpPartition>,
+): Promise<void> {
+  const { log } = index
+  if (!index.mayHaveErasureFrom(log.logStartOffset)) return
+  const timestampMs = Math.max(0, Math.floor(clock.wallMs() - settings.cleaner.eraseMaxLagMs))
+  const first = await log.offsetForTimestamp({ timestampMs, endOffset: cut.highWatermark })
+  const topic = image().topics.get(topicId)?.name
+  if (first === null || topic === undefined) return
+  const journal = new ErasureJournal(stores.own!, image().clusterId!, cpu)
+  const erasures: JournaledErasure[] = []
+  const flush = (): Promise<void> => journal.add(backupId, erasures.splice(0), random, 'before')
+  for await (const { offset, key } of markersBetween(index, first.offset, cut.highWatermark)) {
+    if (key !== null) erasures.push({ topic, topicId, partition, offset, key, id: UNUSED_ID })
+    if (erasures.length === ERASURES_PER_NOTE) await flush()
+  }
+  if (erasures.length > 0) await flush()
 }
 
 function isCommitted({ outcome }: Item): boolean {

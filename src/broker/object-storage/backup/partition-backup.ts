@@ -18,7 +18,7 @@ import type { WrittenObject } from '../../../io/object-storage/log/object-writer
 import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
 import { offsetAfter } from '../../../io/storage/partition-log/read-ahead.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { Offset } from '../../../model/ids.ts'
+import { type Offset, partitionKey } from '../../../model/ids.ts'
 import type { PartitionCut } from '../../../model/object-storage/backup-partition.ts'
 import { isUploading } from '../../../model/object-storage/backup-state.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
@@ -28,6 +28,7 @@ import { holdsLetters } from '../../upkeep/stored-letters.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import { type LogUploader, readForUpload } from '../tiering/log-uploader.ts'
 import type { BackupContext } from './backup-context.ts'
+import { journalRecentErasures } from './journal-erasures.ts'
 
 export interface PartitionBackupContext extends BackupContext {
   readonly reader: RemoteLogReader
@@ -70,6 +71,8 @@ export async function takeUploadStep(
   const { range } = plan.prefix
   const isLast = plan.action === 'finish'
   const written = await (isLast ? uploadTail(upload, range.endOffset) : uploadStable(upload, range))
+  const index = context.registry.find(partitionKey(topicId, partition))?.keyIndex
+  if (isLast && index) await journalRecentErasures(context, index, request)
   if (written.length > 0) checkCancelled()
   const stable = await updateRange(upload, range, {
     append: isLast ? [] : written,

@@ -88,7 +88,10 @@ async function checkCopies(context: RestoreContext, restore: TopicRestore): Prom
       const sourceId = restore.contents.image.topicIds.get(source.topic)
       if (key === null) continue
       if (!bySource.has(source.topic)) {
-        const erasures = await readErasures(context, restore, [source.topic])
+        const erasures = [
+          ...(await readErasures(context, restore, [source.topic])),
+          ...(await journalOf(context, restore)!.read(restore.backupId, source.topic, 'before')),
+        ]
         bySource.set(
           source.topic,
           groupBy(erasures, (erasure) => toByteString(erasure.key)),
@@ -98,7 +101,7 @@ async function checkCopies(context: RestoreContext, restore: TopicRestore): Prom
       if (ofKey?.some(({ topicId, offset }) => topicId !== sourceId || offset > source.offset))
         throw new VltavaError(
           'RESTORE_REFUSED',
-          `In backup ${restore.backupId}, ${topic.name} has copies of records that were erased from ${source.topic} since. ${REMEDY}`,
+          `In backup ${restore.backupId}, ${topic.name} has copies of records that were erased from ${source.topic}. ${REMEDY}`,
         )
     }
 }

@@ -78,7 +78,7 @@ export async function readErasures(
     for (const each of origins) if (each.sourceId === topicId) restored.set(each.topicId, each)
   const erasures: JournaledErasure[] = []
   for (const name of new Set([...names, ...Array.from(restored.values(), ({ topic }) => topic)]))
-    for (const erasure of await journal.since(backupId, name))
+    for (const erasure of await journal.read(backupId, name, 'since'))
       if (names.includes(name) || restored.has(erasure.topicId))
         erasures.push(inSource(erasure, restored, contents.image.topicIds.get(names[0]!)))
   return erasures

@@ -4,6 +4,9 @@
 //     <cluster id>/erasures/<backup id>/<checksum of the topic's name>/<random>
 //
 // It concerns that backup and the older ones, and is deleted with the last of them. Backups are ordered by their ids.
+//
+// A backup also notes the erasures that came shortly before it, under `before-<checksum>`. It has their markers, so no restore repeats
+// them. But it may also have copies of their records, in other topics.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Random } from '../../../base/random.ts'
@@ -20,6 +23,9 @@ const ERASURES_MAX_BYTES = 256 * 1024 * 1024
 /** An erasure as an object, and as the batch of its marker, without the key. */
 const ERASURE_BYTES = 500
 
+/** Whether erasures came after the start of a backup, or shortly before it. */
+type When = 'since' | 'before'
+
 export class ErasureJournal {
   readonly #store: ObjectStore
   readonly #prefix: string
@@ -32,8 +38,13 @@ export class ErasureJournal {
   }
 
   /** @param erasures at least one, and all of one topic */
-  add(newestBackupId: string, erasures: readonly JournaledErasure[], random: Random): Promise<void> {
-    const key = this.#directory(newestBackupId, erasures[0]!.topic) + newBackupToken(random)
+  add(
+    newestBackupId: string,
+    erasures: readonly JournaledErasure[],
+    random: Random,
+    when: When = 'since',
+  ): Promise<void> {
+    const key = this.#directory(newestBackupId, erasures[0]!.topic, when) + newBackupToken(random)
     return this.#store.put(key, encodeBackupFile(ERASURES_FILE, erasures, this.#cpu))
   }
 
@@ -42,14 +53,16 @@ export class ErasureJournal {
   }
 
   /**
-   * The erasures in any topic of this name since the backup began. The backup may have the markers of the first ones.
+   * The erasures in any topic of this name since the backup began, or before. The backup may have the markers of the first ones since.
    * @throws VltavaError RESTORE_REFUSED if there are too many; the errors of the store
    */
-  async since(backupId: string, topic: TopicName): Promise<JournaledErasure[]> {
+  async read(backupId: string, topic: TopicName, when: When): Promise<JournaledErasure[]> {
     const erasures: JournaledErasure[] = []
     let sizeBytes = 0
-    for (const later of (await this.#backupIds()).filter((id) => id >= backupId))
-      await this.#forEachKey(this.#directory(later, topic), async (key) => {
+    const backupIds =
+      when === 'before' ? [backupId] : (await this.#backupIds()).filter((id) => id >= backupId)
+    for (const id of backupIds)
+      await this.#forEachKey(this.#directory(id, topic, when), async (key) => {
         const bytes = await this.#store.get(key)
         for (const erasure of bytes === null
           ? []
@@ -61,7 +74,7 @@ export class ErasureJournal {
         if (sizeBytes > ERASURES_MAX_BYTES)
           throw new VltavaError(
             'RESTORE_REFUSED',
-            `Topic ${topic} has had more erasures since backup ${backupId} than a restore can repeat, which is about ${erasures.length}. Choose a later backup, or restore into another cluster and repeat the erasures there.`,
+            `Topic ${topic} has had more erasures ${when} backup ${backupId} than a restore can repeat, which is about ${erasures.length}. Choose a later backup, or restore into another cluster and repeat the erasures there.`,
           )
       })
     return erasures
@@ -85,8 +98,9 @@ export class ErasureJournal {
   }
 
   /** A topic's name may be no valid part of a key. */
-  #directory(backupId: string, topic: TopicName): string {
-    return `${this.#prefix}${backupId}/${(this.#cpu.crc32c(this.#cpu.encodeUtf8(topic)) >>> 0).toString(16)}/`
+  #directory(backupId: string, topic: TopicName, when: When): string {
+    const checksum = (this.#cpu.crc32c(this.#cpu.encodeUtf8(topic)) >>> 0).toString(16)
+    return `${this.#prefix}${backupId}/${when === 'before' ? 'before-' : ''}${checksum}/`
   }
 
   async #forEachKey(prefix: string, visit: (key: string) => Promise<void>): Promise<void> {

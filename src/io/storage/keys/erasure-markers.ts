@@ -19,10 +19,18 @@ export interface ErasureMarker {
 }
 
 /** Yields the markers below `belowOffset` whose erasure the log has not carried out yet, oldest first, as far as the index reaches. */
-export async function* pendingMarkers(index: KeyIndex, belowOffset: Offset): AsyncGenerator<ErasureMarker> {
-  const { compaction, firstReadableOffset } = index.log
+export function pendingMarkers(index: KeyIndex, belowOffset: Offset): AsyncGenerator<ErasureMarker> {
+  return markersBetween(index, index.log.compaction.erasedBelow, belowOffset)
+}
+
+/** Yields the markers in the range, oldest first, as far as the index reaches. */
+export async function* markersBetween(
+  index: KeyIndex,
+  fromOffset: Offset,
+  belowOffset: Offset,
+): AsyncGenerator<ErasureMarker> {
   const endOffset = Math.min(belowOffset, index.coveredBelow)
-  for (let startOffset = Math.max(compaction.erasedBelow, firstReadableOffset); startOffset < endOffset; ) {
+  for (let startOffset = Math.max(fromOffset, index.log.firstReadableOffset); startOffset < endOffset; ) {
     const offsets = await index.erasures({ startOffset, endOffset }, PAGE_MARKERS)
     for (const offset of offsets) yield await readErasureMarker(index, offset)
     startOffset = offsets.length < PAGE_MARKERS ? endOffset : offsets.at(-1)! + 1

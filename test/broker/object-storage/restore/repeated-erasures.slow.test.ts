@@ -51,9 +51,10 @@ it('erasures between two backups, and in an earlier restore -> each backup gets 
   await site.done(site.topic('t').erase('bob'))
   expect(await restore(first)).toEqual(['cy'])
 
-  expect(journal(site)).toHaveLength(2)
+  // The second backup has noted the erasure before it too.
+  expect(journal(site)).toHaveLength(3)
   await site.done(site.admin.backups.delete(first))
-  await site.virtual.until(() => journal(site).length === 1)
+  await site.virtual.until(() => journal(site).length === 2)
   expect(await restore(second)).toEqual(['ada again', 'cy'])
   await site.done(site.admin.backups.delete(second))
   await site.virtual.until(() => journal(site).length === 0)
@@ -152,4 +153,25 @@ it('a topic has the result of a job whose key is erased after the backup -> refu
   await expect(site.restore({ topic: 'results', as: 'copy' })).rejects.toMatchObject(
     error('RESTORE_REFUSED', 'copies of records that were erased from t'),
   )
+})
+
+it('the first backup begins before the copy of an erased record is removed -> only its restore is refused', async () => {
+  const { site, present } = await withKeys(['ada', 'bob'])
+  for (const key of ['ada', 'bob']) {
+    const deadLetterTopic = `dlq.t.${key}`
+    await site.done(site.admin.createTopic({ name: deadLetterTopic, partitions: 1 }))
+    await site.done(
+      sendAll(site.client, [letter(key, { key, deadLetterTopic, source: { topic: 't', offset: 0 } })]),
+    )
+  }
+  await site.done(site.topic('t').erase('ada'))
+  await site.done(site.topic('t').send('ada again', { key: 'ada' }))
+  await site.backUp()
+  await site.done(site.admin.deleteTopic('t'))
+  await expect(site.restore({ topic: 'dlq.t.ada', as: 'first' })).rejects.toMatchObject(
+    error('RESTORE_REFUSED', 'copies of records that were erased from t'),
+  )
+  await site.restore({ topic: 'dlq.t.bob', as: 'second' })
+  await site.restore({ topic: 't' })
+  expect(await present('t')).toEqual(['ada again', 'bob'])
 })
