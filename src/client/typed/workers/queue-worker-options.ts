@@ -2,7 +2,6 @@
 import { isDate } from '../../../base/type-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
-import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { SHARE_DELIVERY_COUNT_MAX } from '../../../model/limits.ts'
 import {
   type QueueOptions,
@@ -29,7 +28,6 @@ import {
   type ResolvedOptions,
   resolveOptions,
 } from '../../common/options.ts'
-import type { ConsumerRecord } from '../../common/records.ts'
 import { durationOption, toMs } from '../../common/unit-options.ts'
 import { callbackOption } from '../../consumer/consumer-options.ts'
 import type { Stall } from '../../groups/group-options.ts'
@@ -39,36 +37,17 @@ import { RESULTS_OPTION, type ResultsTopic } from '../jobs/job-result-format.ts'
 import { resolveFailureTopics } from './failure-topics.ts'
 import { LIMIT_OPTIONS, toLimitOptions } from './queue-worker-limits.ts'
 import { type QueueSource, toSubscriptions } from './queue-worker-topics.ts'
-import { requireGroupName, WORKER_OPTIONS } from './worker-options.ts'
+import { type FailedAttempt, requireGroupName, WORKER_OPTIONS } from './worker-options.ts'
 
 /** Describes a failed attempt to the `onError` of a queue worker. */
-export interface FailedQueueAttempt<Value = unknown, Key = unknown> {
-  /** The record's topic. For a replayed record, this and the next two fields name the original. */
-  readonly topic: string
-  /** The record's partition. */
-  readonly partition: PartitionIndex
-  /** The record's offset. */
-  readonly offset: Offset
-  /** The attempt that failed, from 1. */
-  readonly attempt: number
+export interface FailedQueueAttempt<Value = unknown, Key = unknown>
+  extends Omit<FailedAttempt<Value, Key>, 'action'> {
   /** What follows. After `'lock-lost'` the record is delivered again, unless the broker counts that as its last attempt. */
   readonly action: 'retry' | 'dead-letter' | 'discard' | 'lock-lost'
-  /** The decoded key, which is null if the record has none. Absent if the record was not decoded. */
-  readonly key?: Key | null
-  /** The decoded value. Absent if the record was not decoded. */
-  readonly value?: Value
-  /** The record as it is stored. */
-  readonly raw: ConsumerRecord
 }
 
 /** Tells `onAcknowledged` whether the broker stored the outcome of an attempt. */
-export interface QueueAcknowledgement {
-  /** The record's topic. For a replayed record, this and the next two fields name the original. */
-  readonly topic: string
-  /** The record's partition. */
-  readonly partition: PartitionIndex
-  /** The record's offset. */
-  readonly offset: Offset
+export interface QueueAcknowledgement extends Pick<FailedAttempt, 'topic' | 'partition' | 'offset' | 'raw'> {
   /** The attempt, from 1. */
   readonly attempt: number
   /** `'accept'` if the handler succeeded, `'reject'` if a retry cannot help, and `'release'` after `RetryLater` or any other error. */
@@ -81,8 +60,6 @@ export interface QueueAcknowledgement {
   readonly outcome: 'confirmed' | 'refused' | 'unknown'
   /** Why it was not confirmed; null if it was. */
   readonly error: VltavaError | null
-  /** The record as it is stored. */
-  readonly raw: ConsumerRecord
 }
 
 function optionalInteger(min: number, max: number): Option<number | null> {
