@@ -53,15 +53,17 @@ export async function beforeRecordDeletion(
   if (keyIndex === null || endOffset <= log.logStartOffset) return
   const deadlineMs = deadlineOf(context, timeoutMs)
   let hasMarkers: HasMarkers = 'maybe'
+  let marker: Offset | null = null
   try {
     const isCovered = keyIndex.coveredBelow >= Math.min(endOffset, keyIndex.unerasedFrom + 1)
-    const marker = await keyIndex.latestErasure(null, { startOffset: log.logStartOffset, endOffset })
+    marker = await keyIndex.latestErasure(null, { startOffset: log.logStartOffset, endOffset })
     if (marker !== null) hasMarkers = 'yes'
     else if (isCovered) hasMarkers = 'no'
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
   }
   await whenCopiesAreGone(context, topicId, hasMarkers, deadlineMs)
+  keyIndex.deletedErasure = Math.max(keyIndex.deletedErasure, marker ?? -1)
 }
 
 function deadlineOf({ environment }: Context, timeoutMs: number): number {

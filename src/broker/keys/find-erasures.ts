@@ -96,7 +96,8 @@ async function findMarkers(
     for (const [i, record] of records.entries()) areErased[i] = await isErased(record)
   }
   if (revision !== index.revision) throw logChangedError()
-  return { latestMarker, markers, areErased }
+  const isDeleted = index.deletedErasure >= 0 && index.deletedErasure < log.logStartOffset
+  return { latestMarker, markers, areErased, deletedMarker: isDeleted ? index.deletedErasure : undefined }
 }
 
 /**

@@ -26,9 +26,9 @@ import { checkTopicName } from '../../model/topic-name.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { ClusterView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
-import { fetchOffsets, type OffsetQueries } from '../cluster/partition-offsets.ts'
-import { ATTEMPT_TIMEOUT_MS, fetchMetadata, toBroker, toLeader } from '../cluster/routes.ts'
+import { ATTEMPT_TIMEOUT_MS, fetchMetadata, fetchTopic, toBroker, toLeader } from '../cluster/routes.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import { OneShotReader } from '../session/one-shot-reader.ts'
 
 const REQUESTS_IN_FLIGHT_MAX = 8
 
@@ -77,26 +77,47 @@ export async function isErasedResult(call: Call, record: ConsumerRecord): Promis
 }
 
 /**
- * Whether a record that a worker holds has been deleted, alone or with its topic. A marker of its key may have gone too, so that it cannot
- * be known any more whether the record was erased. Ask after `findErasedCopies`, because the deletion may come between the two.
+ * Whether a record that a worker holds may have been erased by a marker that was deleted since, alone or with its topic. Ask after
+ * `findErasedCopies`, because the deletion may come between the two. Throws as that function does.
  * @param topicId tells the record's topic from a later one with its name
  */
 export async function mayHaveLostMarker(
   context: ClientContext,
-  { topic, partition, offset, key }: ConsumerRecord,
+  { topic: name, partition, offset, key }: ConsumerRecord,
   topicId: TopicId,
 ): Promise<boolean> {
-  if (key === null || !mayHaveErasures(context, topic)) return false
-  const queriesFor = (current: TopicView): OffsetQueries =>
-    new Map(current.topicId === topicId ? [[partition, { type: 'earliest' }]] : [])
+  if (key === null || !mayHaveErasures(context, name)) return false
+  const call = new Call(context, context.settings.requestTimeoutMs)
   try {
-    const bounds = await fetchOffsets(new Call(context, context.settings.requestTimeoutMs), topic, {
-      queriesFor,
-    })
-    return offset < (bounds.get(partition)?.logStartOffset ?? Infinity)
+    const { topic } = await fetchTopic(call, name)
+    if (topic.topicId !== topicId) return true
+    return (
+      offset < ((await queryLeader(call, topic, partition, { keys: [], records: [] }))?.deletedMarker ?? -1)
+    )
   } catch (thrown) {
     if (toVltavaError(thrown).code === 'UNKNOWN_TOPIC_OR_PARTITION') return true
     throw thrown
+  }
+}
+
+/**
+ * Whether the record is a copy that the brokers have removed. A marker is deleted only after its copies, so this still tells of an erasure
+ * that `findErasedCopies` has missed. Compaction leaves the same gap, but retention leaves none.
+ */
+export async function isRemovedCopy(context: ClientContext, record: ConsumerRecord): Promise<boolean> {
+  const { topic, partition, offset: from } = record
+  const policy = context.metadata.view.topic(topic)?.allConfigs.get('cleanup.policy')
+  if (parseCopySources(record).length === 0 || policy?.includes('compact')) return false
+  const reader = new OneShotReader(context)
+  try {
+    const page = await reader.read({ topic, partition, from, limit: 1, isolation: 'read_uncommitted' }, null)
+    return page.nextOffset > from && page.records[0]?.offset !== from
+  } catch (thrown) {
+    if (['OFFSET_OUT_OF_RANGE', 'UNKNOWN_TOPIC_OR_PARTITION'].includes(toVltavaError(thrown).code))
+      return false
+    throw thrown
+  } finally {
+    reader.close()
   }
 }
 

@@ -1,6 +1,5 @@
 // Gives `topic.table()` what a table needs to load a topic: its codecs, a consumer, and a lookup of its end offsets. This is the version
 // for the full client; the browser's reader has a smaller one.
-
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'

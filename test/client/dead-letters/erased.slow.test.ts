@@ -218,6 +218,23 @@ describe.each(['work', 'consume', 'consumeBatches'] as const)('a replay for %s',
     expect((await stage.client.read({ topic: 'dlq.t.g', partition: 0, from: 0 })).nextOffset).toBe(2)
   })
 
+  it('erased and deleted with its marker during the last attempt -> no new letter of that key', async () => {
+    const stage = await startWithReplays()
+    const removed = deferred<void>()
+    await runWorker(stage, async (key) => {
+      if (key === 'ada') {
+        await stage.topic.erase('ada')
+        await stage.client.admin
+          .deleteRecords({ topic: 't', partition: 0, before: 'end' })
+          .then(() => removed.resolve(), removed.reject)
+      }
+      throw new PermanentError('again')
+    })
+    await removed.promise
+    await stage.cluster.advanceTime('5s')
+    expect(await stage.storedIn('dlq.t.g')).toEqual(['value of bob', 'value of bob'])
+  })
+
   it('its source cannot be checked for a while -> it waits, and loses no attempt', async () => {
     const stage = await startWithReplays()
     const refuse = () => Promise.reject(new VltavaError('INVALID_REQUEST'))
@@ -263,4 +280,18 @@ describe('a handler that fails after its record was erased and deleted', () => {
     await cluster.whenIdle()
     expect(await storedIn('dlq.t.g')).toEqual([])
   })
+})
+
+it('a handler fails after its record was deleted without an erasure -> a dead letter', async () => {
+  const { cluster, client, topic, storedIn } = await startLetters({ worker: false })
+  const failed = deferred<void>()
+  const handle = async (): Promise<void> => {
+    await client.admin.deleteRecords({ topic: 't', partition: 0, before: 'end' })
+    throw new PermanentError('too late')
+  }
+  topic.consume('g', handle, { deadLetter: true, onError: () => failed.resolve() })
+  await topic.send('kept', { key: 'ada' })
+  await failed.promise
+  await cluster.whenIdle()
+  expect(await storedIn('dlq.t.g')).toEqual(['kept'])
 })

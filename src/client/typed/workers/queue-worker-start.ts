@@ -1,5 +1,4 @@
 // Assembles the queue worker of `topic.work()` and `client.work()`.
-
 import { fetchStoredTopics, type StoredTopic } from '../../admin/queues/stored-options.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import type { LastAttemptGate } from '../../queues/last-attempt-gate.ts'

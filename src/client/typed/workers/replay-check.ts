@@ -8,7 +8,7 @@ import { Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import type { WorkerHandlerContext } from '../../groups/run-options.ts'
-import { findErasedCopies, lookUpTopic, mayHaveErasures } from '../../keys/erased-copies.ts'
+import { findErasedCopies, isRemovedCopy, lookUpTopic, mayHaveErasures } from '../../keys/erased-copies.ts'
 
 /** After this time the records are postponed, which frees their slots. */
 const CHECK_TIMEOUT_MS = 10_000
@@ -49,9 +49,11 @@ export function findErasedBeforeAttempt(
   return findErased(scope.context, records, attempt.signal)
 }
 
-/** @throws VltavaError LEADER_NOT_AVAILABLE if that is unknown */
+/** @throws VltavaError if that is unknown */
 export async function isErased(scope: ErasureScope, record: ConsumerRecord): Promise<boolean> {
-  return mayBeErased(scope, [record]) && (await findErased(scope.context, [record], null)).size > 0
+  if (!mayBeErased(scope, [record])) return false
+  const erased = await findErased(scope.context, [record], null)
+  return erased.size > 0 || (await isRemovedCopy(scope.context, record))
 }
 
 async function findErased(

@@ -222,6 +222,8 @@ export const findErasures = defineApi({
     markers: list(nullable(offsetSchema), KEYS_PER_REQUEST_MAX),
     /** For each of `records`, whether it is erased. False if retention or compaction may have removed it. */
     areErased: list(boolean(), ERASURE_OFFSETS_PER_REQUEST_MAX),
+    /** The last marker that a request to this leader has deleted. Any earlier record may have been erased. */
+    deletedMarker: optional(offsetSchema),
   }),
   errors: [
     'KEY_INDEX_REQUIRED',

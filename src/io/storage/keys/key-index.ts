@@ -61,6 +61,8 @@ export class KeyIndex implements AppendListener {
   unchangedBelow: Offset
   /** No record from this offset on is erased. That is true even while the index is behind. */
   unerasedFrom: Offset
+  /** The last marker that this broker has agreed to delete as the leader, or -1. Its records are gone too, but a worker may hold one. */
+  deletedErasure: Offset = -1
   readonly #options: KeyIndexOptions
   #hasher: KeyHasher | null = null
   /** Oldest first and without gaps, up to the start of the tail. A change replaces the array. */
