@@ -12,6 +12,7 @@ import type { LagTrends } from './groups/lag-trends.ts'
 import type { HostingBroker } from './host-partitions.ts'
 import { jobsFeature } from './jobs/jobs-feature.ts'
 import { type KeysFeature, keysFeature } from './keys/keys-feature.ts'
+import { journalErasures } from './object-storage/backup/journal-erasures.ts'
 import { RemoteStorage } from './object-storage/remote-storage.ts'
 import type { QueueRetention } from './queues/queue-retention.ts'
 import { queuesFeature } from './queues/queues-feature.ts'
@@ -79,8 +80,8 @@ export function addFeatures(broker: HostingBroker, late: LateBinding): WholeBrok
   const queues = add(queuesFeature(context(), { groups, budget, listOffsets, counters }))
   const { shares, inspector, jobErrors, erasedJobs, retention: queueRetention } = queues
   const { timers } = add(timersFeature(context(), { transactions, verifier, voterClockReader }))
-  const { stores } = broker.remoteReaders
-  const keys = add(keysFeature(context(), { counters, budget, indexes, erasedJobs, shares, timers, stores }))
+  const journal = journalErasures.bind(null, { ...broker, ...broker.remoteReaders })
+  const keys = add(keysFeature(context(), { counters, budget, indexes, erasedJobs, shares, timers, journal }))
   add(jobsFeature(context(), { keys, shares, inspector, timers, listOffsets }))
   add(erasureFeature(context(), { directory, jobErrors, letters }))
   add(cutFeature(context(), transactions))

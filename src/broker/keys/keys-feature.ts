@@ -14,8 +14,6 @@ import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
-import { journalErasures } from '../object-storage/backup/journal-erasures.ts'
-import type { ObjectStores } from '../object-storage/reads/object-stores.ts'
 import { announceJobOutcomes } from '../queues/dead-letter-space.ts'
 import type { ErasedJobs } from '../queues/erased-jobs.ts'
 import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
@@ -43,7 +41,8 @@ export function keysFeature(
     Pick<KeyServices['jobs'], 'shares'> & {
       readonly timers: TimerCoordinator
       readonly erasedJobs: Pick<ErasedJobs, 'afterErase'>
-      readonly stores: Pick<ObjectStores, 'own' | 'isCopy'>
+      /** Notes erasures in the object store, for a restore to repeat them. */
+      readonly journal: ErasedJobs['afterErase']
     },
 ): KeysFeature {
   const { environment, registry } = context
@@ -72,7 +71,7 @@ export function keysFeature(
         const deadlineMs = environment.clock.monotonicMs() + body.timeoutMs
         // The jobs of an erased key are cancelled first, so that they do not wait for the object store.
         const erased = await parts.erasedJobs.afterErase(body, await handleErase(erasing, body))
-        const journaled = await journalErasures({ ...context, stores: parts.stores }, body, erased)
+        const journaled = await parts.journal(body, erased)
         return { body: await whenReadersHaveMarkers(services, body, journaled, deadlineMs) }
       })
       router.handle(eraseTimers, async ({ body }) => ({

@@ -2,7 +2,7 @@
 import { isRegExp } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ASSIGNORS, checkGroupId, GROUP_NAME_PATTERN } from '../../model/group-names.ts'
-import type { Offset } from '../../model/ids.ts'
+import type { Offset, TopicId } from '../../model/ids.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
 import { checkTopicName, isInternalTopicName } from '../../model/topic-name.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -128,10 +128,12 @@ export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
   /** Not a public option: whether a typed worker runs the consumer, so that errors name the worker's options. */
   readonly isWorker: boolean
   /**
-   * Not a public option: a worker's check whether a record has been erased, so that it writes no dead letter of such a record. The promise
-   * rejects if that cannot be found out now.
+   * Not a public option: a worker's check whether a record may have been erased, so that it writes no dead letter of such a record. The
+   * promise rejects if that cannot be found out now.
    */
-  readonly isErased: ((client: ClientContext, record: ConsumerRecord) => Promise<boolean>) | null
+  readonly isErased:
+    | ((client: ClientContext, record: ConsumerRecord, topicId: TopicId) => Promise<boolean>)
+    | null
   /** Not a public option: the transactions of a worker with `exactlyOnce`. */
   readonly exactlyOnce: TransactionOptions | null
   /** Not a public option: set if the worker's handler takes batches. */

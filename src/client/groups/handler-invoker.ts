@@ -10,7 +10,6 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { mayHaveLostMarker } from '../keys/erased-copies.ts'
 import { codecPauseMs, costsNoAttempt, nextCodecOutage } from './codec-outage.ts'
 import { DeadLetterProducer } from './dead-letter-producer.ts'
 import { describeThrown } from './failure-reason.ts'
@@ -170,10 +169,9 @@ export class HandlerInvoker {
     givesUp: () => boolean,
   ): Promise<boolean | VltavaError> {
     const { client, options, clock, changeNotifier } = this.#context
-    if (options.isErased === null) return false
     for (let outage: RetryState | null = null; ; ) {
       try {
-        return (await options.isErased(client, record)) || (await mayHaveLostMarker(client, record, topicId))
+        return (await options.isErased?.(client, record, topicId)) === true
       } catch (thrown) {
         outage = nextCodecOutage(this.#context, outage, toVltavaError(thrown))
         if (await changeNotifier.until(givesUp, codecPauseMs(outage, clock.monotonicMs())))

@@ -25,6 +25,7 @@ import {
   resolveGroupOptions,
 } from '../../groups/group-options.ts'
 import { RETRY_OPTIONS, RUN_OPTIONS, type RunOptions } from '../../groups/run-options.ts'
+import { mayHaveLostMarker } from '../../keys/erased-copies.ts'
 import { TRANSACTION_OPTIONS, type TransactionOptions } from '../../transactions/transaction-options.ts'
 import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
 import { isErased } from './replay-check.ts'
@@ -231,7 +232,8 @@ export function translateWorkerOptions(
       topicsFromBeginning: retryTopics,
       isWorker: true,
       exactlyOnce,
-      isErased: (context, record) => isErased({ context, sourceTopic: topic }, record),
+      isErased: async (context, record, id) =>
+        (await isErased({ context, sourceTopic: topic }, record)) || mayHaveLostMarker(context, record, id),
     },
     run: { concurrency, maxAheadRecords, retry },
     attempts,
