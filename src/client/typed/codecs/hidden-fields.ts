@@ -33,6 +33,7 @@ interface Tried {
 
 /** What the trials have shown about the places of the output. */
 interface Evidence {
+  readonly output: unknown
   readonly places: Places
   /** The output when all fields have other values at once, if the schema accepts that. */
   readonly jointPlaces: Places | undefined
@@ -106,9 +107,7 @@ export function* findHiddenFields<Encoded>(
       ([place, value]) => value !== undefined && isMoved({ path: JSON.parse(place) as Path }),
     ),
   )
-  const hidden = findUnproven(suspects, { places, jointPlaces, sources, free }).filter(
-    (field) => field.effects.length > 0 || !isMappedEnum(field, result.value),
-  )
+  const hidden = findUnproven(suspects, { output: result.value, places, jointPlaces, sources, free })
 
   // What remains of the output may come from a hidden field, and then from its default once the field is left out.
   const isExplained = [...free.keys()].every((place) => sources.has(place))
@@ -138,7 +137,8 @@ export function onRead(root: unknown, path: Path, listener: (field: unknown) => 
     listener(field)
     return field
   }
-  Object.defineProperty(parent, path.at(-1)!, { get, set: (next) => (field = next), configurable: true })
+  const set = (next: unknown): unknown => (field = next)
+  Object.defineProperty(parent, path.at(-1)!, { get, set, configurable: true })
 }
 
 /** Puts a getter on every field, and returns a function that lists the outermost fields whose getter was not called. */
@@ -158,7 +158,8 @@ function watchFields(root: unknown): () => Path[] {
 }
 
 /** Returns the fields that the output is not proven to pass on, and takes the places of the others from `free`. */
-function findUnproven(suspects: readonly Tried[], { places, jointPlaces, sources, free }: Evidence): Tried[] {
+function findUnproven(suspects: readonly Tried[], evidence: Evidence): Tried[] {
+  const { output, places, jointPlaces, sources, free } = evidence
   const unproven = suspects.filter((field) => {
     const own = field.changed.filter(
       (place) =>
@@ -176,7 +177,7 @@ function findUnproven(suspects: readonly Tried[], { places, jointPlaces, sources
   // No trial tells about a field that accepts none of the other values, such as an enum. So the output must show its very value.
   return unproven.filter(({ leaves, effects, changed }) =>
     effects.length === 0
-      ? leaves[0]!.value !== null && !takeEqual(leaves, free)
+      ? leaves[0]!.value !== null && !takeEqual(leaves, free) && !isMappedEnum(leaves, output)
       : changed.length === 0 || !takeEqual(leaves, free),
   )
 }
@@ -196,7 +197,7 @@ function isOneToOne({ leaves, effects }: Tried, own: readonly string[], places: 
 }
 
 /** Whether the field is an enum that the schema maps in its place. A secret that accepts no similar value has a check digit, or a confirmation. */
-function isMappedEnum({ leaves }: Tried, output: unknown): boolean {
+function isMappedEnum(leaves: readonly Leaf[], output: unknown): boolean {
   return leaves.every(({ path, value }) => {
     const shown = leavesOf(valueAt(output, path)).map((leaf) => leaf.value ?? null)
     return !/\d{4}|.{33}/.test(String(value)) && !shown.includes(null) && !shown.some(isDigest)

@@ -130,11 +130,7 @@ export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sendin
       if ((yield* mismatchesOf(rest)).paths.length === 0) stored = rest
     }
 
-  // A candidate that was made from the output hides nothing.
-  const made = new Set(parts.flatMap(({ candidates }) => candidates.slice(0, -1)))
-  const isSuspect = (before: unknown, after: unknown): boolean =>
-    !made.has(before) && isMasked(before, placesOf(after))
-  const { needless, required } = yield* findHiddenFields(format, serialize(stored), isSuspect)
+  const { needless, required } = yield* findHiddenFields(format, serialize(stored), suspicionOf(parts))
   if (required.length > 0) throw refusal(required, REMOVED)
   if (needless.length > 0) {
     stored = without(format.parse(serialize(stored)), needless)
@@ -149,11 +145,8 @@ export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sendin
         isRefused ? timeMsOf(leaf.value) > nowMs - NOW_WITHIN_MS : !hasNow && isNow(leaf),
       ),
     )
-  if (fromClock.length > 0)
-    throw refusal(
-      fromClock.map(({ path }) => path),
-      GENERATED,
-    )
+    .map(({ path }) => path)
+  if (fromClock.length > 0) throw refusal(fromClock, GENERATED)
   return differences(given, stored).length === 0 ? encoded : serialize(stored)
 }
 
@@ -181,6 +174,12 @@ function* findIgnored<Encoded>(
       ignored.push(path)
   }
   return ignored
+}
+
+/** Tells whether a stored value may be masked in its place. A candidate that was made from the output hides nothing. */
+function suspicionOf(parts: readonly Part[]): (before: unknown, after: unknown) => boolean {
+  const made = new Set(parts.flatMap(({ candidates }) => candidates.slice(0, -1)))
+  return (before, after) => !made.has(before) && isMasked(before, placesOf(after))
 }
 
 function isNear({ value }: Leaf, nowMs: number): boolean {

@@ -15,7 +15,7 @@ export function isMasked(value: unknown, output: Places): boolean {
   if (typeof value === 'object' || typeof value === 'boolean' || value === undefined) return false
   if (shown.map(identityOf).includes(identityOf(value))) return false
   const text = [...output.keys(), ...shown.flatMap(spellingsOf)].join(' ').toLowerCase()
-  if (typeof value !== 'string' && shown.some(isDigest)) return !text.includes(String(value))
+  if (typeof value !== 'string' && shown.some(isDigest)) return !text.includes(`${value as number}`)
   if (typeof value !== 'string') return Number(value) > CODE_NUMBER_MAX && !/\d|true|false/.test(shown.join())
   const words = new Set(text.match(WORDS))
   const isShown = (word: string): boolean => words.has(word) || text.includes(word)

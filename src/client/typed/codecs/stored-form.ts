@@ -140,7 +140,8 @@ function conversionOf(input: unknown, output: unknown): string | number | null {
     if (/^\s*[[{]/.test(input)) return null
   }
   if (typeof input !== typeof output && !isMasked(input, placesOf(output))) return 'shown'
-  return String(input).length > REMEMBERED_MAX ? null : `=${String(input).replace(/\d/g, '0')}`
+  const text = `${input as string | number | boolean}`
+  return text.length > REMEMBERED_MAX ? null : `=${text.replace(/\d/g, '0')}`
 }
 
 /** Faster than `isDate`, which matters because it runs for every object of a record. */
