@@ -8,7 +8,7 @@ import { isOpaque, isSameLeaf, type Leaf, leavesOf, withValues } from './value-p
 /** The most fields that get trials of their own. Each costs validations of the whole value, so further fields share theirs. */
 const FIELDS_MAX = 64
 
-/** The nearest come first, so that a rounding or a threshold shows. The others suit ranges and multiples. */
+/** The nearest come first, so that a threshold shows. The others suit ranges and multiples. */
 const NUMBER_STEPS: readonly number[] = [1, -1, 2, -2, 0.01, -0.01, 100, -100, 1_000, -1_000]
 const DAY_MS = 86_400_000
 
@@ -41,13 +41,11 @@ export function* findEffects<Encoded>(
 /** Groups leaves into fields. The same field of many array items usually has the same schema, so one trial serves them all. */
 export function fieldsOf(leaves: readonly Leaf[]): Leaf[][] {
   const byNames = (start: number): Leaf[][] => {
-    const nameOf = ({ path, value }: Leaf): string =>
-      JSON.stringify([
-        typeof value,
-        value === null,
-        path.filter((step) => typeof step === 'string').slice(start),
-      ])
-    return [...groupBy(leaves, nameOf).values()]
+    const namesOf = ({ path }: Leaf): unknown[] =>
+      path.filter((step) => typeof step === 'string').slice(start)
+    const kindOf = (leaf: Leaf): string =>
+      JSON.stringify([typeof leaf.value, leaf.value === null, namesOf(leaf)])
+    return [...groupBy(leaves, kindOf).values()]
   }
   const exact = byNames(0)
   const fields = exact.length > FIELDS_MAX ? byNames(-1) : exact
@@ -85,17 +83,23 @@ function otherValues(value: unknown): unknown[] {
   if (value === null) return ['other', 7, true, false]
   if (typeof value === 'boolean') return [!value]
   if (typeof value === 'bigint') return [value + 1n, value - 1n, value + 2n, value - 2n]
-  if (typeof value === 'number')
-    return [...NUMBER_STEPS.map((step) => value + step), value / 2, value * 2].filter((one) => one !== value)
+  if (typeof value === 'number') {
+    // Twelve digits leave out the noise of arithmetic. A step in the last of them shows a rounding, and one in the first a cut-off start.
+    const [digits, exponent] = Math.abs(value).toExponential(11).split(/0*e/) as [string, string]
+    const last = Math.min(1, 10 ** (Number(exponent) - digits.length + 2))
+    const steps = new Set([last, Math.abs(value) < 1e6 ? 1 : -(10 ** Number(exponent)), ...NUMBER_STEPS])
+    return [...Array.from(steps, (step) => value + step), value / 2, value * 2].filter((one) => one !== value)
+  }
   if (isDate(value)) return [1, -1, 2, -2].map((days) => new Date(value.getTime() + days * DAY_MS))
   if (typeof value !== 'string') return [1, 2].map((bit) => (value as Uint8Array).map((byte) => byte ^ bit))
-  const signs = [...value.matchAll(/[\p{L}\d]/gu)]
+  // The first sign and the last that counts take turns, so that an output of only one shows. A time may lose its fraction of a second.
+  const signs = [...value.matchAll(/(?<!:\d\d\.\d{0,9})[\p{L}\d]/gu)]
   if (signs.length === 0) return [`${value}1`, `${value}2`]
-  const digit = signs.findLast(([sign]) => /\d/.test(sign))
-  return [...new Set([signs[0]!, digit ?? signs.at(-1)!])].flatMap(({ 0: sign, index }) =>
-    (/\d/.test(sign) ? ['1', '2', '3'] : /\p{Lu}/u.test(sign) ? ['A', 'B', 'C'] : ['a', 'b', 'c'])
-      .filter((other) => other !== sign)
-      .slice(0, 2)
-      .map((other) => value.slice(0, index) + other + value.slice(index + sign.length)),
+  const ends = [...new Set([signs[0]!, signs.findLast(([sign]) => /[1-9]/.test(sign)) ?? signs.at(-1)!])]
+  return [0, 1].flatMap((turn) =>
+    ends.map(({ 0: sign, index }) => {
+      const others = (/\d/.test(sign) ? '123' : /\p{Lu}/u.test(sign) ? 'ABC' : 'abc').replace(sign, '')
+      return value.slice(0, index) + others[turn] + value.slice(index + sign.length)
+    }),
   )
 }

@@ -93,13 +93,8 @@ export function* findHiddenFields<Encoded>(
   for (const place of fields.flatMap(({ changed }) => changed))
     sources.set(place, (sources.get(place) ?? 0) + 1)
   // A factor of 0 hides that another field affects a product. That shows when all fields have other values at once.
-  const joint = yield* readStored(
-    format,
-    withValues(
-      rest,
-      fields.flatMap(({ effects }) => effects[0]?.leaves ?? []),
-    ),
-  )
+  const otherLeaves = fields.flatMap(({ effects }) => effects[0]?.leaves ?? [])
+  const joint = yield* readStored(format, withValues(rest, otherLeaves))
   const jointPlaces = joint.issues ? undefined : placesOf(joint.value)
 
   const free = new Map(

@@ -28,7 +28,7 @@ const ROUNDS_MAX = 32
 const NOW_WITHIN_MS = 5_000
 
 const REMOVED =
-  'the schema reads this field and then removes it, or does not provably pass it on one to one, so the record could hold what readers never get. Keep the field in the output of the schema. Or remove or convert it before you send the value, and give the topic a schema for what remains'
+  'the schema reads this field and then removes it, or hashes, masks or rounds it, or does not provably pass it on one to one, so the record could hold what readers never get. Keep the field unchanged in the output of the schema. Or remove or convert it before you send the value, and give the topic a schema for what remains'
 const GENERATED =
   'the schema generates this anew for each reader, and accepts no stored form of it. Set the field before you send the value, or compute it outside the schema'
 
