@@ -80,8 +80,6 @@ async function list(topic: string | undefined, options: ListOptions, terminal: T
         printToStderr(terminal, 'No timer is pending. "vltava produce <topic> --delay 10m" makes one.')
       return printCounts(counts, json, terminal)
     }
-    // A misspelled topic would look like one without timers.
-    if (topic !== undefined) await admin.describeTopic(topic)
     const limit = given ?? (json ? null : DEFAULT_TABLE_LIMIT)
     await printTimers(admin.timers.stream({ topic, timerId, schedulesOnly }), { json, limit }, terminal)
     if (topic !== undefined) printBlocked(await admin.timers.count({ topic }), terminal)

@@ -16,6 +16,13 @@ const pendingIds = async (client: Client): Promise<string[]> =>
   (await client.admin.timers.list()).timers.map(({ timerId }) => timerId)
 
 describe('a delayed send', () => {
+  it('the timers of a misspelt topic -> an error, and no empty list', () =>
+    withTimers({ partitions: 1 }, async ({ client }) => {
+      const unknown = { code: 'UNKNOWN_TOPIC_OR_PARTITION' }
+      await expect(client.topic('refnuds', { value: text() }).listTimers()).rejects.toMatchObject(unknown)
+      await expect(client.admin.timers.count({ topic: 'refnuds' })).rejects.toMatchObject(unknown)
+    }))
+
   it.each(['none', 'lz4'] as const)(
     'key, partition, headers and tombstone, compression %s -> as if sent at the due time',
     (compression) =>

@@ -39,8 +39,8 @@ export class TimerAdmin {
 
   /**
    * Lists the timers that are due first. Needs `read` on their topics.
-   * @throws VltavaError TOPIC_AUTHORIZATION_FAILED for `topic`, or if ACLs hide every topic; INVALID_ARGUMENT, INVALID_TOPIC; the
-   * last error if a partition of the timer topic fails until `timeoutMs`
+   * @throws VltavaError TOPIC_AUTHORIZATION_FAILED for `topic`, or if ACLs hide every topic; UNKNOWN_TOPIC_OR_PARTITION,
+   * INVALID_ARGUMENT, INVALID_TOPIC; the last error if a partition of the timer topic fails until `timeoutMs`
    */
   async list(options: ListTimersOptions = {}): Promise<TimerList> {
     const name = 'timers.list'

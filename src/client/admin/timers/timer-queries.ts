@@ -12,12 +12,13 @@ import { toLeader } from '../../cluster/routes.ts'
 import { freshestMetadata } from '../metadata-freshness.ts'
 import type { PendingTimer, TimerCount } from './timer-types.ts'
 
-/** Empty before the first delayed record. Throws if ACLs hide them, or the target topic. */
+/** Empty before the first delayed record. Throws if ACLs hide them, or if the target topic is hidden or missing. */
 export async function timerPartitions(call: Call, target: string | null): Promise<readonly PartitionIndex[]> {
   const { topics } = await freshestMetadata(call, target === null ? [TIMERS_TOPIC] : [target, TIMERS_TOPIC])
   for (const topic of topics) {
     const error = topic.error && fromWireError(topic.error)
-    if (error?.retriable === true || error?.code === 'TOPIC_AUTHORIZATION_FAILED') throw error
+    if (!error) continue
+    if (topic.name === target || error.retriable || error.code === 'TOPIC_AUTHORIZATION_FAILED') throw error
   }
   return topics.find(({ name }) => name === TIMERS_TOPIC)?.partitions.map(({ partition }) => partition) ?? []
 }
