@@ -51,7 +51,7 @@ export async function measureDeadLetters(broker: BrokerNode): Promise<readonly N
   return pending.map(({ topic: { name } }) => ({
     code: 'dead-letters-pending',
     message: `Topic ${name} has dead letters that are yet to be replayed or skipped`,
-    advice: 'Fix the cause of the failures, and replay the letters before retention deletes them.',
+    advice: 'Fix the cause of the failures, and replay the letters.',
     command: `dlq list ${operand(shellQuote(name))}`,
     topics: [name],
   }))
