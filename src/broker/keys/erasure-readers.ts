@@ -2,7 +2,7 @@
 // for them, so a read that follows the response could otherwise still get the erased records from them. One that the leader has not heard
 // from is not waited for: if it was down, it serves no indexed topic before it has caught up.
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { wireError } from '../../formats/protocol/error-schema.ts'
+import { type WireError, wireError } from '../../formats/protocol/error-schema.ts'
 import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { KeyServices } from './key-requests.ts'
@@ -11,6 +11,7 @@ import type { KeyServices } from './key-requests.ts'
 const POLL_INTERVAL_MS = 10
 
 type Response = ResponseOf<typeof eraseKeys>
+type Result = Response['partitions'][number]
 
 /** If the wait fails, the outcome of the committed erasures becomes `unknown`, so the client repeats them. */
 export async function whenReadersHaveMarkers(
@@ -20,7 +21,7 @@ export async function whenReadersHaveMarkers(
   deadlineMs: number,
 ): Promise<Response> {
   const partitions = response.partitions.map(async (result, p) => {
-    const committed = result.items.filter(({ outcome }) => outcome === 'stored' || outcome === 'duplicate')
+    const committed = result.items.filter(isCommitted)
     if (committed.length === 0) return result
     const endOffset = Math.max(...committed.map(({ nextOffset }) => nextOffset))
     const findBehind = (): readonly number[] | undefined =>
@@ -40,11 +41,19 @@ export async function whenReadersHaveMarkers(
             'REQUEST_TIMED_OUT',
             `The key is erased at the leader, but broker ${behind.join(' and ')}, an observer or standby, is behind and may still serve its records. Let it catch up or stop it, and erase again.`,
           )
-    const unconfirmed = { outcome: 'unknown', error } as const
-    return {
-      ...result,
-      items: result.items.map((item) => (committed.includes(item) ? { ...item, ...unconfirmed } : item)),
-    }
+    return unconfirmed(result, error)
   })
   return { partitions: await Promise.all(partitions) }
+}
+
+export function isCommitted({ outcome }: Result['items'][number]): boolean {
+  return outcome === 'stored' || outcome === 'duplicate'
+}
+
+/** Reports the committed erasures of a partition as `unknown`. */
+export function unconfirmed(result: Result, error: WireError): Result {
+  const items = result.items.map((item) =>
+    isCommitted(item) ? { ...item, outcome: 'unknown' as const, error } : item,
+  )
+  return { ...result, items }
 }

@@ -21,6 +21,7 @@ import { acceptLossCommand } from '../upkeep/record-loss.ts'
 import { handleAppend } from './append-flow.ts'
 import { handleErase } from './erase-flow.ts'
 import { whenReadersHaveMarkers } from './erasure-readers.ts'
+import { whenPointsHaveMarkers } from './erasure-standbys.ts'
 import { handleFindErasures } from './find-erasures.ts'
 import { GetHandler } from './get-flow.ts'
 import { withoutHiddenQueues } from './job-ids.ts'
@@ -72,7 +73,8 @@ export function keysFeature(
         // The jobs of an erased key are cancelled first, so that they do not wait for the object store.
         const erased = await parts.erasedJobs.afterErase(body, await handleErase(erasing, body))
         const journaled = await parts.journal(body, erased)
-        return { body: await whenReadersHaveMarkers(services, body, journaled, deadlineMs) }
+        const copied = await whenReadersHaveMarkers(services, body, journaled, deadlineMs)
+        return { body: await whenPointsHaveMarkers(context, copied, deadlineMs) }
       })
       router.handle(eraseTimers, async ({ body }) => ({
         body: await parts.timers.eraseTimers({

@@ -25,6 +25,9 @@ const CHECK_INTERVAL_MS = 50
 /** After this long a wait counts as an obstacle, and is checked less often. */
 const PATIENCE_MS = 1_000
 const RETRY_MS = 500
+/** The least time between the starts of two points that are asked for early. Transactions cannot end during a cut, so they need the gap. */
+const EARLY_INTERVAL_MS = 100
+const EARLY_CHECK_INTERVAL_MS = 10
 
 const IN_CONFLICT: PointCheck = {
   state: 'impossible',
@@ -48,6 +51,9 @@ export class PointKeeper {
   #obstacle: string | null = null
   #wasStandby: boolean | null = null
   #hasHadPoint: boolean
+  /** The latest attempt to advance the point. Attempts are numbered from 1. */
+  #attempt = { number: 0, startedAtMs: Number.NEGATIVE_INFINITY }
+  #storedAttempt = 0
 
   constructor(options: PointKeeperOptions) {
     const { pointGuard, tasks, environment } = options
@@ -79,6 +85,24 @@ export class PointKeeper {
     return !this.#hasHadPoint && this.#isStandby
   }
 
+  /**
+   * Resolves to null once no recovery can go back to before this call, and to the obstacle if that takes longer than `timeoutMs`. A standby
+   * without a point has nothing to go back to.
+   */
+  async advanceEarly(timeoutMs: number): Promise<string | null> {
+    const { pointGuard, tasks, environment } = this.#options
+    const deadlineMs = environment.clock.monotonicMs() + timeoutMs
+    // The attempt in progress may have an older cut.
+    const { number, startedAtMs } = this.#attempt
+    while (this.#storedAttempt <= number && this.#isStandby && pointGuard.pointAtMs !== null) {
+      const nowMs = environment.clock.monotonicMs()
+      if (tasks.isStopped || nowMs >= deadlineMs) return this.report!.obstacle ?? 'It is still copying.'
+      if (this.#attempt.number === number && nowMs >= startedAtMs + EARLY_INTERVAL_MS) this.#loop.wake()
+      await tasks.sleep(EARLY_CHECK_INTERVAL_MS)
+    }
+    return null
+  }
+
   onImage(): void {
     if (this.#wasStandby === this.#isStandby) return
     this.#wasStandby = this.#isStandby
@@ -94,12 +118,14 @@ export class PointKeeper {
     const { pointGuard, settings, environment } = this.#options
     const intervalMs = settings.standbyPointIntervalMs
     const startedAtMs = environment.clock.monotonicMs()
+    this.#attempt = { number: this.#attempt.number + 1, startedAtMs }
     try {
       if (!this.#isStandby) {
         await pointGuard.remove('this node is no longer a standby')
         return NEVER
       }
       await this.#advance(pointGuard.beginNext())
+      this.#storedAttempt = this.#attempt.number
       this.#obstacle = null
       return Math.max(0, startedAtMs + intervalMs - environment.clock.monotonicMs())
     } catch (error) {

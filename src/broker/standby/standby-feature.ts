@@ -8,7 +8,7 @@ import { settledWithin } from '../../base/async/settled-within.ts'
 import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { describeStandbys } from '../../formats/protocol/standby.ts'
-import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
+import { advanceStandbyPoint, takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
 import { type StandbyReport, unreportedStatus } from '../../model/standby/standby-status.ts'
 import type { BrokerFeature } from '../feature/broker-feature.ts'
 import { CutService } from './cut-service.ts'
@@ -41,6 +41,9 @@ export function standbyFeature(options: StandbyFeatureOptions): StandbyFeature {
     storedImage: () => storedImageOf(options),
     addHandlers(router) {
       router.handle(takeStandbyCut, async ({ body }) => ({ body: await cuts.handle(body) }))
+      router.handle(advanceStandbyPoint, async ({ body }) => ({
+        body: { obstacle: await keeper.advanceEarly(body.timeoutMs) },
+      }))
       router.handle(describeStandbys, async ({ body }) => ({ body: await describe(options, keeper, body) }))
     },
     onImage() {

@@ -1,8 +1,9 @@
-// A standby sends this request to an ordinary broker to get the cut that is to become its next consistent point (ADR 111). The standby does
-// not take the cut itself: transaction markers are held back during a cut, and must not wait for a slow link to another region.
+// The requests that move a standby's consistent point forward (ADR 111). The standby gets each cut from an ordinary broker, and does not
+// take it itself: transaction markers are held back during a cut, and must not wait for a slow link to another region.
 import { integer, nullable, struct, text } from '../../base/schema.ts'
 import { metadataOffsetSchema } from '../../model/id-schemas.ts'
 import { partitionPointsSchema } from '../../model/standby/standby-point.ts'
+import { STANDBY_OBSTACLE_MAX_CHARACTERS } from '../../model/standby/standby-status.ts'
 import { defineApi } from './api.ts'
 
 export const takeStandbyCut = defineApi({
@@ -27,4 +28,21 @@ export const takeStandbyCut = defineApi({
     partitions: partitionPointsSchema,
   }),
   errors: ['CONCURRENT_TRANSACTIONS', 'FENCED_LEADER_EPOCH', 'LEADER_NOT_AVAILABLE', 'SERVER_BUSY'],
+})
+
+export const advanceStandbyPoint = defineApi({
+  key: 263,
+  name: 'advance-standby-point',
+  effect: 'read',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Makes a standby take its next consistent point early, and waits until it has stored one whose cut began after the request.',
+  request: struct({ timeoutMs: integer(0, 300_000) }),
+  response: struct({
+    /** Why the point has not advanced in time. null if it has, or if the standby has no point. */
+    obstacle: nullable(text(STANDBY_OBSTACLE_MAX_CHARACTERS)),
+  }),
+  errors: [],
 })

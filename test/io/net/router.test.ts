@@ -427,6 +427,7 @@ describe('router', () => {
         'move-cluster': client,
         'take-standby-cut': peer,
         'describe-copy': client,
+        'advance-standby-point': peer,
         'back-up-partition': peer,
         'change-restore': peer,
         'check-restore-source': peer,

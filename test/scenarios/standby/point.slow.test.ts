@@ -129,6 +129,42 @@ describe('the point of a standby', () => {
     expect((await regions.done(users.get('bob')))?.value).toBe('bob@example.com')
   })
 
+  it('the region is lost right after an erasure -> its record and its timer stay erased', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const users = regions.client.topic('users', { key: text(), value: json() })
+    await regions.done(users.create({ keyIndex: true, partitions: 1 }))
+    for (const key of ['ada', 'bob']) {
+      await regions.done(users.send('now', { key }))
+      await regions.done(users.send('later', { key, delay: '5m' }))
+    }
+    await regions.freezePoint()
+    await regions.done(users.erase('ada'))
+
+    await regions.failOver()
+    await regions.virtual.pass(310_000)
+    const values = (await regions.records('users')).filter(({ value }) => value !== null)
+    expect(values.map(({ key, value }) => [key, value])).toEqual([
+      ['bob', 'now'],
+      ['bob', 'later'],
+    ])
+  })
+
+  it('the point cannot advance -> an erasure fails and names the standby, until that is stopped', async () => {
+    const regions = await Regions.start()
+    const { client, virtual } = regions
+    const users = client.topic('users', { key: text(), value: json() })
+    await regions.done(users.create({ keyIndex: true, partitions: 1 }))
+    await regions.done(client.admin.createTopic({ name: 'single', partitions: 3, replicationFactor: 1 }))
+    await regions.untilPoint()
+    await regions.stop(3)
+    await virtual.pass(1_000)
+
+    const failure = await regions.done(users.erase('ada').catch((error) => error))
+    expect(failure.message).toMatch(/a recovery on standby 4 would bring it back/)
+    await regions.stop(4)
+    await regions.done(users.erase('ada'))
+  })
+
   it('a standby copies the ended timer of an overdue erasure -> it removes it without another wait', async () => {
     const settings = { 'log.cleaner.erase.max.lag.ms': 1_800_000, 'log.segment.delete.delay.ms': 0 }
     const regions = await Regions.start({ ordinary: 1, settings, startsStandbys: false })

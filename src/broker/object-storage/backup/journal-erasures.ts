@@ -10,6 +10,7 @@ import type { KeyIndex } from '../../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { toPartitionError } from '../../common/partition-error.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
+import { isCommitted, unconfirmed } from '../../keys/erasure-readers.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import type { BackupContext } from './backup-context.ts'
 
@@ -18,7 +19,6 @@ const ERASURES_PER_NOTE = 1_000
 const UNUSED_ID = Uint8Array.of(0)
 
 type Response = ResponseOf<typeof eraseKeys>
-type Item = Response['partitions'][number]['items'][number]
 
 interface JournalContext extends Pick<BrokerContext, 'environment' | 'newestImage'> {
   readonly stores: Pick<ObjectStores, 'own' | 'isCopy'>
@@ -67,10 +67,7 @@ export async function journalErasures(
       if (stores.isCopy) return result
       const detail = `The key is erased in the topic, but a restore would bring it back, because the erasure was not noted in the object store. Repeat the call once the store works. ${cause.message}`
       const error = toPartitionError(new VltavaError('REQUEST_TIMED_OUT', detail, { cause }))
-      const items = result.items.map(
-        (item): Item => (isCommitted(item) ? { ...item, outcome: 'unknown', error } : item),
-      )
-      return { ...result, items }
+      return unconfirmed(result, error)
     }
   })
   return { ...response, partitions: await Promise.all(partitions) }
@@ -99,8 +96,4 @@ export async function journalRecentErasures(
     if (erasures.length === ERASURES_PER_NOTE) await flush()
   }
   if (erasures.length > 0) await flush()
-}
-
-function isCommitted({ outcome }: Item): boolean {
-  return outcome === 'stored' || outcome === 'duplicate'
 }

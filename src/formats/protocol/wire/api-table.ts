@@ -99,7 +99,7 @@ import { createToken } from '../security/create-token.ts'
 import { logIn } from '../security/login.ts'
 import { describePermissions } from '../security/permissions.ts'
 import { changeStandby, describeStandbys, moveCluster } from '../standby.ts'
-import { takeStandbyCut } from '../standby-cut.ts'
+import { advanceStandbyPoint, takeStandbyCut } from '../standby-cut.ts'
 import { surveyGroupHistory } from '../surveys/group-history.ts'
 import { surveyProblems } from '../surveys/problems.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
@@ -260,6 +260,7 @@ export const APIS: readonly AnyApi[] = [
   takeStandbyCut,
   moveCluster,
   describeCopy,
+  advanceStandbyPoint,
   removeErasedCopies,
 ]
 
