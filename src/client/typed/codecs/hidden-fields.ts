@@ -97,11 +97,8 @@ export function* findHiddenFields<Encoded>(
   const joint = yield* readStored(format, withValues(rest, otherLeaves))
   const jointPlaces = joint.issues ? undefined : placesOf(joint.value)
 
-  const free = new Map(
-    [...places].filter(
-      ([place, value]) => value !== undefined && isMoved({ path: JSON.parse(place) as Path }),
-    ),
-  )
+  const isNew = (place: string): boolean => isMoved({ path: JSON.parse(place) as Path })
+  const free = new Map([...places].filter(([place, value]) => value !== undefined && isNew(place)))
   const hidden = findUnproven(suspects, { output: result.value, places, jointPlaces, sources, free })
 
   // What remains of the output may come from a hidden field, and then from its default once the field is left out.
@@ -117,10 +114,8 @@ export function* findHiddenFields<Encoded>(
 }
 
 export function without(value: unknown, paths: readonly Path[]): unknown {
-  return withValues(
-    value,
-    paths.map((path) => ({ path, value: undefined })),
-  )
+  const absent = paths.map((path) => ({ path, value: undefined }))
+  return withValues(value, absent)
 }
 
 /** Puts a getter on the field, which need not exist. */

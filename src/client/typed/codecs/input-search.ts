@@ -110,10 +110,8 @@ export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sendin
   const serialize = (value: unknown): Encoded => format.serialize(value, { isConverted: false, losses: [] })
   let stored: unknown
   for (let round = 1; ; round++) {
-    stored = withValues(
-      given,
-      parts.map(({ path, candidates }) => ({ path, value: candidates[0] })),
-    )
+    const best = parts.map(({ path, candidates }) => ({ path, value: candidates[0] }))
+    stored = withValues(given, best)
     const { paths, isRefused } = yield* mismatchesOf(stored)
     if (paths.length === 0) break
     const blamed = round < ROUNDS_MAX ? blame(parts, paths) : []

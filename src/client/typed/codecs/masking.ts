@@ -5,7 +5,7 @@ import { isUint8Array } from '../../../base/type-checks.ts'
 import type { Places } from './field-effects.ts'
 import { timeMsOf } from './schema-trial.ts'
 
-/** A flag or a code such as 'yes', 'CZ' or 404 is too short to be a secret, and often becomes a label. */
+/** A flag or a code such as 'yes', 'CZ' or 404 is too short to be a secret, and often becomes a label. A hash or stars show otherwise. */
 const SHORT_CODE = /^(?:\p{L}{0,3}|\d)$/u
 const CODE_NUMBER_MAX = 999
 const WORDS = /[\p{L}\d]+/gu
@@ -15,11 +15,19 @@ export function isMasked(value: unknown, output: Places): boolean {
   if (typeof value === 'object' || typeof value === 'boolean' || value === undefined) return false
   if (shown.map(identityOf).includes(identityOf(value))) return false
   const text = [...output.keys(), ...shown.flatMap(spellingsOf)].join(' ').toLowerCase()
-  if (typeof value !== 'string' && shown.some(isDigest)) return !text.includes(`${value as number}`)
-  if (typeof value !== 'string') return Number(value) > CODE_NUMBER_MAX && !/\d|true|false/.test(shown.join())
+  const isBlanked = shown.some(isDigest) || /[*•]{2}/.test(text)
+  if (typeof value !== 'string')
+    return isBlanked ? !text.includes(`${value as number}`) : hidesDigits(Number(value), shown.join())
   const words = new Set(text.match(WORDS))
   const isShown = (word: string): boolean => words.has(word) || text.includes(word)
-  return !SHORT_CODE.test(value) && !(value.toLowerCase().match(WORDS) ?? []).every(isShown)
+  return (isBlanked || !SHORT_CODE.test(value)) && !(value.toLowerCase().match(WORDS) ?? []).every(isShown)
+}
+
+/** Whether the text has three or more of a long number's last digits, or no digit. Anything else is taken for a conversion. */
+function hidesDigits(value: number, text: string): boolean {
+  const [all, some] = [value, text].map((one) => String(one).replace(/\D/g, '')) as [string, string]
+  const isEnd = some.length > 2 && some !== all && all.endsWith(some)
+  return value > CODE_NUMBER_MAX && (isEnd || !/\d|true|false/.test(text))
 }
 
 export function isDigest(value: unknown): boolean {

@@ -93,6 +93,11 @@ const REFUSED: [title: string, schema: StandardSchema, sent: unknown, message: R
   ['the same under a new name', renamed(date.transform((day) => day.getUTCFullYear())), { old: '1984-03-10T00:00:00.000Z' }, /^old: .*removes it/],
   ['a renamed number that is rounded', renamed(n.transform((one) => Number(one.toFixed(1)))), { old: 50.087451 }, /^old: .*rounds it/],
   ['a renamed number of which the last digits remain', renamed(n.transform((one) => one % 10_000)), { old: 4_242_424_242_421_234 }, /^old: .*masks/],
+  ['a number of which stars and four digits remain', z.object({ phone: n.transform((one) => `***${String(one).slice(-4)}`) }), { phone: 4_155_550_132 }, /^phone: .*masks/],
+  ['the same without stars', z.object({ ssn: n.transform((one) => String(one).slice(-4)) }), { ssn: 123_456_789 }, /^ssn: .*masks/],
+  ['the same as a number', z.object({ card: n.min(1e9).transform((one) => one % 10_000) }), { card: 4_242_424_242_421_234 }, /^card: .*masks/],
+  ['a short number that becomes stars', z.object({ cvv: n.transform(() => '***') }), { cvv: 737 }, /^cvv: .*masks/],
+  ['a short name that is hashed', z.object({ who: name.transform((one) => createHash('sha256').update(one).digest('hex')) }), { who: '王小明' }, /^who: .*hashes/],
   ['a dropped enum', dropped(plan), { user_id: 'a', secret: 'pro' }, /^secret: .*removes it/],
   ['the same with the value of a renamed field', dropped(plan), { user_id: 'pro', secret: 'pro' }, /^secret: .*removes it/],
   ['a dropped tag', dropped(z.literal('v1')), { user_id: 'a', secret: 'v1' }, /^secret: .*removes it/],
@@ -176,7 +181,7 @@ describe.each([json, msgpack])('the values of a topic with %o', (format) => {
 
   it('a harmless value has passed a hash -> it does not vouch for a secret', () => {
     const codec = formatOf(format(inPlace(name.transform(digest)))).value
-    for (const x of ['', 'abc']) void codec.encode({ x })
+    void codec.encode({ x: '' })
     expect(() => codec.encode({ x: password })).toThrow('removes it')
   })
 
