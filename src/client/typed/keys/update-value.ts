@@ -16,6 +16,8 @@ import type { UpdateOptions } from './key-options.ts'
 import { findOverwritten, folded } from './overwritten-fields.ts'
 
 const FIELDS_IN_MESSAGE_MAX = 10
+const NO_INPUT =
+  'the schema converts or renames fields, and does not accept them back. Return those fields in the form that you pass to send, or convert them in your own code'
 
 /**
  * @param stored the key's value; null if the key is absent
@@ -85,19 +87,17 @@ function* checkResult(
         problem: `the schema would transform the function's result a second time, so readers would get something else for ${describePaths(changed.map(({ path }) => path))}. Use a schema without that transform, and convert the value in your own code`,
       }
   }
-  return { input: result, problem: null }
+  const [given, returned] = [yield* readStored(format, current), yield* readStored(format, result)]
+  const isOutput = stored !== null && given.issues && differences(given.issues, returned.issues).length === 0
+  return { input: result, problem: isOutput ? NO_INPUT : null }
 }
 
 /** The result, and then the result with its Dates in each form from which a schema may have made them. */
 function* inputsOf(result: unknown): Generator<unknown> {
   yield result
   const dates = leavesOf(result).filter(({ path, value }) => isDate(value) && valueAt(result, path) === value)
-  if (dates.length === 0) return
-  for (const toInput of TIME_INPUTS)
-    yield withValues(
-      result,
-      dates.map(({ path, value }) => ({ path, value: toInput((value as Date).getTime()) })),
-    )
+  const forms = TIME_INPUTS.map((to) => dates.map(({ path, value }) => ({ path, value: to(Number(value)) })))
+  if (dates.length > 0) for (const form of forms) yield withValues(result, form)
 }
 
 /** Whether readers may get `after` where the function returned `before`, because the schema does that for the first time. */

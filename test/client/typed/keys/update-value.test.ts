@@ -70,6 +70,8 @@ const REFUSED: [title: string, schema: StandardSchema, stored: unknown, change: 
   ['a generated fallback', withX(z.uuid().catch(() => crypto.randomUUID())), A, count, `${LESS}x`],
   ['a rounded number', withX(z.coerce.number()), { n: 1, x: '9007199254740993' }, count, `${LESS}x`],
   ['microseconds', withX(z.coerce.date()), { n: 1, x: '2024-01-01T00:00:00.123456+02:00' }, count, `${LESS}x`],
+  ['a bigint that is passed on', withX(z.string().transform(BigInt)), { n: 1, x: '7' }, count, 'Return those fields in the form that you pass to send'],
+  ['the same with a list from a text', withX(z.string().transform((x) => x.split(','))), A, count, 'Return those fields'],
   ['an invalid result', Counter, { n: 1 }, () => ({ n: 'two' }), 'invalid value: n:'],
   ['a missing return', Counter, { n: 1 }, () => {}, 'it is undefined'],
 ]
