@@ -1,5 +1,6 @@
 // Holds back the response to an erasure until the consistent point of each running standby is past it. A recovery on a standby goes back to
 // that point (ADR 111), and would otherwise bring back the key's records, timers and jobs.
+import { settledWithin } from '../../base/async/settled-within.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { wireError } from '../../formats/protocol/error-schema.ts'
 import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -11,6 +12,7 @@ import { isCommitted, unconfirmed } from './erasure-readers.ts'
 
 /** The share of the remaining time for which a standby waits. The rest lets its obstacle reach the client. */
 const STANDBY_WAIT_SHARE = 0.8
+const FENCE_CHECK_INTERVAL_MS = 100
 
 type Response = ResponseOf<typeof eraseKeys>
 type Context = Pick<BrokerContext, 'environment' | 'newestImage' | 'peers'>
@@ -21,8 +23,7 @@ export async function whenPointsHaveMarkers(
   response: Response,
   deadlineMs: number,
 ): Promise<Response> {
-  const { standbys, brokers } = context.newestImage()
-  const running = (standbys?.nodeIds ?? []).filter((id) => brokers.get(id)?.fenced === false)
+  const running = (context.newestImage().standbys?.nodeIds ?? []).filter((id) => isRunning(context, id))
   if (running.length === 0 || !response.partitions.some(({ items }) => items.some(isCommitted)))
     return response
   const obstacles = await Promise.all(running.map((id) => findObstacle(context, id, deadlineMs)))
@@ -35,7 +36,22 @@ export async function whenPointsHaveMarkers(
   return { partitions: response.partitions.map((result) => unconfirmed(result, error)) }
 }
 
-async function findObstacle(
+async function findObstacle(context: Context, standbyId: NodeId, deadlineMs: number): Promise<string | null> {
+  const asked = askToAdvance(context, standbyId, deadlineMs)
+  // A standby behind a silent link never responds, and is waited for only until the controller has noticed that.
+  while (isRunning(context, standbyId)) {
+    const pause = settledWithin(context.environment.clock, [asked], FENCE_CHECK_INTERVAL_MS)
+    const obstacle = await Promise.race([asked, pause])
+    if (obstacle !== undefined) return obstacle
+  }
+  return null
+}
+
+function isRunning({ newestImage }: Context, standbyId: NodeId): boolean {
+  return newestImage().brokers.get(standbyId)?.fenced === false
+}
+
+async function askToAdvance(
   { peers, environment }: Context,
   standbyId: NodeId,
   deadlineMs: number,

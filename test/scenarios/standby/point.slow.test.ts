@@ -165,6 +165,21 @@ describe('the point of a standby', () => {
     await regions.done(users.erase('ada'))
   })
 
+  it('the link to a standby falls silent -> an erasure waits only until that standby is fenced', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const users = regions.client.topic('users', { key: text(), value: json() })
+    await regions.done(users.create({ keyIndex: true, partitions: 1 }))
+    await regions.untilPoint()
+    regions.setLink(1, { blocked: true })
+    const outcomes: unknown[] = []
+    users.erase('ada').then(
+      (receipt) => outcomes.push(receipt),
+      (error) => outcomes.push(error),
+    )
+    await regions.virtual.pass(5_000)
+    expect(outcomes).toMatchObject([{ offset: 0 }])
+  })
+
   it('a standby copies the ended timer of an overdue erasure -> it removes it without another wait', async () => {
     const settings = { 'log.cleaner.erase.max.lag.ms': 1_800_000, 'log.segment.delete.delay.ms': 0 }
     const regions = await Regions.start({ ordinary: 1, settings, startsStandbys: false })
