@@ -206,6 +206,17 @@ describe.skipIf(lacksGo)('Porcupine (needs Go)', () => {
     expect(verdicts).not.toContain('Unknown')
   })
 
+  it('a get waits through an append, forty later gets and thousands of failures -> decided', async () => {
+    const history: History = [
+      { kind: 'stored', expected: '', version: 'a', call: 1, return: 3 },
+      { kind: 'get', expected: '', version: '', call: 2, return: 6 },
+      ...Array(40).fill({ kind: 'get', expected: '', version: 'a', call: 4, return: 5 }),
+      ...Array(5_000).fill({ kind: 'unknown', expected: 'a', version: 'lost', call: 4, return: 5 }),
+      { kind: 'final-read', expected: '', version: 'a', call: 7, return: 7 },
+    ]
+    expect(await check('model', [history])).toEqual(['Ok'])
+  })
+
   // An operation reads `kind expected>version call-return`.
   it.each<[string, string, string, Verdict]>([
     ['one of two writers wins', 'conflict >a 1-3, stored >a 2-4', 'a', 'Ok'],

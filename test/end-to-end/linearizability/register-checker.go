@@ -25,33 +25,62 @@ type operation struct {
 	Return   int64
 }
 
+func (op operation) isAppend() bool { return op.Kind == "stored" || op.Kind == "unknown" }
+
 type register struct {
 	version string
-	// Whether the final read has happened.
-	isClosed bool
+	// How many operations have read this version.
+	reads int
 }
 
-func step(state, input, _ any) (bool, any) {
-	current, op := state.(register), input.(operation)
-	matches := current.version == op.Expected
-	switch op.Kind {
-	case "stored":
-		return matches, register{version: op.Version}
-	case "conflict":
-		return !matches && current.version == op.Version, current
-	case "get", "replica-get":
-		return current.version == op.Version, current
-	case "unknown":
-		// An append without effect could be placed anywhere. Placing it only after the final read accepts the same histories, and
-		// spares the search every subset of such appends.
-		if current.isClosed {
-			return true, current
+// A version never comes back, so an append must follow every read of the version that it replaces. A model that demands this accepts the
+// same histories, and spares the search each order in which a read that waited through a fault comes too late.
+func modelOf(history []operation) porcupine.Model {
+	reads := map[string]int{}
+	for _, op := range history {
+		if !op.isAppend() {
+			reads[op.Version]++
 		}
-		return matches, register{version: op.Version}
-	case "final-read":
-		return current.version == op.Version, register{version: current.version, isClosed: true}
 	}
-	panic("unknown kind of operation: " + op.Kind)
+	step := func(state, input, _ any) (bool, any) {
+		current, op := state.(register), input.(operation)
+		matches := current.version == op.Expected
+		afterRead := register{current.version, current.reads + 1}
+		switch op.Kind {
+		case "stored", "unknown":
+			return matches && current.reads == reads[current.version], register{version: op.Version}
+		case "conflict":
+			return !matches && current.version == op.Version, afterRead
+		case "get", "replica-get", "final-read":
+			return current.version == op.Version, afterRead
+		}
+		panic("unknown kind of operation: " + op.Kind)
+	}
+	return porcupine.Model{Init: func() any { return register{} }, Step: step}
+}
+
+// Versions are unique, and the final read or a later append names every version that the register took. So an append with an unknown
+// outcome had an effect exactly if another operation names its version. The others are left out: they never return, so each step of the
+// search would try them all, and a slow machine makes thousands of them.
+func toOperations(history []operation) []porcupine.Operation {
+	isNamed := map[string]bool{}
+	for _, op := range history {
+		isNamed[op.Expected] = true
+		if op.Kind != "unknown" {
+			isNamed[op.Version] = true
+		}
+	}
+	var operations []porcupine.Operation
+	for _, op := range history {
+		if op.Kind == "unknown" {
+			// It can take effect long after its caller gave up.
+			op.Return = math.MaxInt64
+		}
+		if isNamed[op.Version] {
+			operations = append(operations, porcupine.Operation{Input: op, Call: op.Call, Return: op.Return})
+		}
+	}
+	return operations
 }
 
 func main() {
@@ -63,16 +92,7 @@ func main() {
 	if err := json.Unmarshal(text, &histories); err != nil {
 		log.Fatal(err)
 	}
-	model := porcupine.Model{Init: func() any { return register{} }, Step: step}
 	for _, history := range histories {
-		operations := make([]porcupine.Operation, len(history))
-		for i, op := range history {
-			operations[i] = porcupine.Operation{Input: op, Call: op.Call, Return: op.Return}
-			if op.Kind == "unknown" {
-				// It can take effect long after its caller gave up.
-				operations[i].Return = math.MaxInt64
-			}
-		}
-		fmt.Println(porcupine.CheckOperationsTimeout(model, operations, timeout))
+		fmt.Println(porcupine.CheckOperationsTimeout(modelOf(history), toOperations(history), timeout))
 	}
 }
