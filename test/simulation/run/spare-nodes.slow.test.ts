@@ -8,11 +8,13 @@ interface Situation {
   readonly full?: number
   /** The node that still takes its disk for full. */
   readonly readOnly?: number
+  /** The node that reaches the controller through another. */
+  readonly relayed?: number
   readonly hasBlockedLinks?: boolean
 }
 
 /** Three ready nodes, each with an in-sync replica of one partition. */
-function spareNodesOf({ minIsr, full, readOnly, hasBlockedLinks = false }: Situation): SpareNodes {
+function spareNodesOf({ minIsr, full, readOnly, relayed, hasBlockedLinks = false }: Situation): SpareNodes {
   const ids = [1, 2, 3]
   const partition = { partition: 0, replicas: ids, isr: ids, observers: [], reassignment: null }
   const configs = new Map([['min.insync.replicas', String(minIsr)]])
@@ -21,7 +23,10 @@ function spareNodesOf({ minIsr, full, readOnly, hasBlockedLinks = false }: Situa
     id,
     isReady: true,
     disk: { faults: { full: id === full } },
-    server: { directory: { readOnlyReason: id === readOnly ? 'no room' : null } },
+    server: {
+      directory: { readOnlyReason: id === readOnly ? 'no room' : null },
+      broker: { isControllerRelayed: id === relayed },
+    },
   }))
   return new SpareNodes({
     plan: { nodes: 3, voters: 3, topics: [{ name: 't' }] },
@@ -39,6 +44,7 @@ describe('the disk of node 1 may be replaced', () => {
     [{ minIsr: 1, full: 1, readOnly: 1 }, true],
     [{ minIsr: 1, full: 2 }, false],
     [{ minIsr: 1, readOnly: 2 }, false],
+    [{ minIsr: 1, relayed: 2 }, false],
     [{ minIsr: 1, hasBlockedLinks: true }, false],
     [{ minIsr: 2, full: 2, readOnly: 2, hasBlockedLinks: true }, true],
   ])('%j -> %s', (situation, mayWipe) => {

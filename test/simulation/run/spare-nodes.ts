@@ -85,14 +85,15 @@ export class SpareNodes {
   }
 
   /**
-   * Whether no earlier fault can still take another node out of an ISR. A full disk or a cut link does so after a delay, and with
-   * min.insync.replicas=1 the replaced disk could then be the only copy that counts.
+   * Whether no earlier fault can still take another node out of an ISR. A full disk or a cut link does so after a delay, and a
+   * broker whose link to the controller is relayed can be fenced along with its relay. With min.insync.replicas=1, the replaced disk could
+   * then be the only copy that counts.
    */
   #areOthersSound(id: NodeId): boolean {
     const { cluster, hasBlockedLinks } = this.#options
-    const hasRoom = ({ disk, server }: SimulatedNode): boolean =>
-      !disk.faults.full && server?.directory.readOnlyReason === null
-    return !hasBlockedLinks() && cluster.nodes.every((node) => node.id === id || hasRoom(node))
+    const isSound = ({ disk, server }: SimulatedNode): boolean =>
+      !disk.faults.full && server?.directory.readOnlyReason === null && !server.broker?.isControllerRelayed
+    return !hasBlockedLinks() && cluster.nodes.every((node) => node.id === id || isSound(node))
   }
 
   /** The controllers that lost their disk and have no vote with the new one. */
