@@ -2,16 +2,16 @@
 // for them, so a read that follows the response could otherwise still get the erased records from them. One that the leader has not heard
 // from is not waited for: if it was down, it serves no indexed topic before it has caught up.
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { type WireError, wireError } from '../../formats/protocol/error-schema.ts'
+import { wireError } from '../../formats/protocol/error-schema.ts'
 import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
 import { partitionKey } from '../../model/ids.ts'
+import { isCommitted, unconfirmed } from './erasure-outcomes.ts'
 import type { KeyServices } from './key-requests.ts'
 
 /** Erasures are rare, so they poll, and the path of a follower's fetch stays as it is. */
 const POLL_INTERVAL_MS = 10
 
 type Response = ResponseOf<typeof eraseKeys>
-type Result = Response['partitions'][number]
 
 /** If the wait fails, the outcome of the committed erasures becomes `unknown`, so the client repeats them. */
 export async function whenReadersHaveMarkers(
@@ -44,16 +44,4 @@ export async function whenReadersHaveMarkers(
     return unconfirmed(result, error)
   })
   return { partitions: await Promise.all(partitions) }
-}
-
-export function isCommitted({ outcome }: Result['items'][number]): boolean {
-  return outcome === 'stored' || outcome === 'duplicate'
-}
-
-/** Reports the committed erasures of a partition as `unknown`. */
-export function unconfirmed(result: Result, error: WireError): Result {
-  const items = result.items.map((item) =>
-    isCommitted(item) ? { ...item, outcome: 'unknown' as const, error } : item,
-  )
-  return { ...result, items }
 }

@@ -8,7 +8,7 @@ import { advanceStandbyPoint } from '../../formats/protocol/standby-cut.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
-import { isCommitted, unconfirmed } from './erasure-readers.ts'
+import { isCommitted, unconfirmed } from './erasure-outcomes.ts'
 
 /** The share of the remaining time for which a standby waits. The rest lets its obstacle reach the client. */
 const STANDBY_WAIT_SHARE = 0.8

@@ -10,7 +10,7 @@ import type { KeyIndex } from '../../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { toPartitionError } from '../../common/partition-error.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
-import { isCommitted, unconfirmed } from '../../keys/erasure-readers.ts'
+import { isCommitted, unconfirmed } from '../../keys/erasure-outcomes.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import type { BackupContext } from './backup-context.ts'
 
