@@ -13,6 +13,7 @@ const OPTION_TO_FLAG_REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
   [/^append: (.*)"partition"/, 'append: $1--partition'],
   [/^get: "linearizable"(.*)"readFrom"/, '--linearizable$1--read-from'],
   [/, or pass tls: false to allow plaintext/g, ', or give ws:// addresses to --bootstrap'],
+  [/to start at a time, pass a Date\./, 'a time begins with @, as in --from @2h.'],
   [/"ifEndOffset"/, '--if-end-offset'],
   [/^(?:createClient: )?bootstrap: /, '--bootstrap: '],
   [/^(?:admin\.)?(?:users|acls|quotas|tokens)\.\w+: /, ''],

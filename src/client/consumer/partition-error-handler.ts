@@ -201,6 +201,9 @@ export function withPartitionContext(
   return new VltavaError(error.code, detail, { definite, retriable, cause: error })
 }
 
+/** As milliseconds since the epoch, this is in 2001. */
+const LIKELY_TIMESTAMP_MIN = 1e12
+
 export function offsetOutOfRangeError(
   topic: string,
   { partition, position: { fetchOffset } }: PositionedPartition,
@@ -208,6 +211,7 @@ export function offsetOutOfRangeError(
 ): VltavaError {
   const detail =
     `Topic "${topic}" partition ${partition}: offset ${fetchOffset} is outside of the log: ${error.message} ` +
+    (fetchOffset >= LIKELY_TIMESTAMP_MIN ? 'A number is an offset; to start at a time, pass a Date. ' : '') +
     'Seek to another offset, or set autoOffsetReset to "earliest" or "latest".'
   return new VltavaError('OFFSET_OUT_OF_RANGE', detail, { cause: error })
 }

@@ -98,6 +98,14 @@ describe('consumer: errors', () => {
     await expectCleanClose(harness)
   })
 
+  it('a time in milliseconds as the start: the error says to pass a Date', async () => {
+    const harness = await withTopic([1])
+    const reading = new Reading(harness.client.consumer({ topic: 'orders', from: Date.UTC(2026, 0) }))
+    await harness.clock.run(7_000)
+    expect(reading.error!.message).toContain('to start at a time, pass a Date')
+    await expectCleanClose(harness)
+  })
+
   it('nothing but failed partitions: each new loop fails with the reason, instead of waiting for ever', async () => {
     const harness = await withTopic([1])
     const consumer = harness.client.consumer({ topic: 'orders', from: 5 })

@@ -208,7 +208,7 @@ export const RECORD_OPTION_NAMES = [
   ...DELAY_NAMES,
 ] as const
 
-const UNIQUE_REMEDY = [['unique'], 'It needs an "id", and a call without "tx".'] as const
+const UNIQUE_REMEDY = [['unique'], 'It exists only beside an "id", and without "tx".'] as const
 
 const SEND_NAMES = writeNames([...RECORD_OPTION_NAMES, 'signal', 'timeout', 'tx'], [UNIQUE_REMEDY])
 
