@@ -1,5 +1,5 @@
-// Notifies clients of changed leaders and topic configs, so that they need not wait for an error or their next refresh. A client
-// is subscribed once it has requested metadata.
+// Notifies clients of changed leaders, changed topic configs and deleted topics, so that they need not wait for an error or their next
+// refresh. A client is subscribed once it has requested metadata.
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { imageDeltaForBroker } from '../../core/metadata/image-delta.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -30,10 +30,15 @@ export class MetadataNotifier {
 
   publish(nodeId: number, images: { readonly before: ClusterImage; readonly after: ClusterImage }): void {
     if (this.#connections.size === 0) return
-    const { newOrChangedPartitions, reconfiguredTopics } = imageDeltaForBroker(
+    const { newOrChangedPartitions, reconfiguredTopics, deletedTopics } = imageDeltaForBroker(
       nodeId,
       images.before,
       images.after,
+    )
+    // Only the earlier image has the names of the deleted topics, which tell who may see them.
+    this.requestRefresh(
+      deletedTopics.map(({ topicId }) => topicId),
+      { ...images.before, metadataOffset: images.after.metadataOffset },
     )
     const partitions = newOrChangedPartitions
       .filter(

@@ -166,7 +166,7 @@ export const metadataChanged = defineApi({
       }),
       PARTITIONS_PER_TOPIC_MAX,
     ),
-    /** Topics whose configs changed, or whose leaders this broker cannot confirm; clients that use one should refresh its metadata. */
+    /** Topics that were reconfigured or deleted, or whose leaders this broker cannot confirm. A client that uses one refreshes it. */
     configuredTopics: withFallback(list(topicIdSchema, TOPICS_PER_REQUEST_MAX), []),
   }),
   response: struct({}),

@@ -50,6 +50,17 @@ describe('sessions', () => {
       expect(await failureOf(session.read({ topic }))).toMatch(/^INVALID_TOKEN .*deleted topic/)
       expect(valuesOf(await session.read({ topic }))).toEqual(['new'])
     }))
+
+  it('another client creates the topic again -> the first consumer of a client that wrote to the old one reads it', () =>
+    play({}, async ({ client, virtual, sleep }) => {
+      await client.session().send({ topic, value: 'old' })
+      const other = virtual.cluster.client().client
+      await other.admin.deleteTopic(topic)
+      await other.admin.createTopic({ name: topic, partitions: 1 })
+      await other.session().send({ topic, value: 'new' })
+      await sleep(1_000)
+      expect(await take(client.consumer({ topic, from: 'beginning' }), 1)).toEqual(['new'])
+    }))
 })
 
 describe('consumers with a token', () => {

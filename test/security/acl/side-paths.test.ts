@@ -117,7 +117,7 @@ describe('SEC-37: a hidden topic or group', () => {
     )
   })
 
-  it('a change of settings -> no push about it; a visible topic shows only the settings that writers need', async () => {
+  it('a change of settings, or a deletion -> no push about it; a visible topic shows only the settings that writers need', async () => {
     const pushed: string[] = []
     ann.router.handle(metadataChanged, ({ body }) => {
       pushed.push(...body.configuredTopics, ...body.partitions.map(({ topicId }) => topicId))
@@ -127,6 +127,7 @@ describe('SEC-37: a hidden topic or group', () => {
     await cluster.root.admin.createTopic({ name: 'secret-2', partitions: 1 })
     const set = { 'retention.ms': '-1', 'max.message.bytes': '50000' }
     for (const topic of ['secret', 'shop.orders']) await cluster.root.admin.alterConfigs({ topic, set })
+    await cluster.root.admin.deleteTopic('secret-2')
     const { topics } = await ask(clusterMetadata, { topics: ['shop.orders'] })
     expect(pushed).toEqual([cluster.ordersId])
     expect(topics[0]!.configs).toMatchObject([{ name: 'max.message.bytes', value: '50000' }])
