@@ -141,7 +141,8 @@ async function findObstacle(
     return {
       scheduled: `Broker ${brokerId} has yet to find or remove them, which a running backup or a failover can delay. Try again.`,
       tiered: `Broker ${brokerId} cannot remove them from a topic with tiered storage. Delete those records first; \`vltava erase --status\` names the topic.`,
-      'replica-down': 'A broker that may have them is down. Start it, or decommission it, and try again.',
+      'replica-down':
+        'A broker or standby that may have them is down. Start it, or remove it from the cluster, and try again.',
     }[reason]
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error

@@ -193,9 +193,8 @@ export class LetterEraser {
       const broker = image.brokers.get(brokerId)
       return broker !== undefined && !isBrokerUnfenced(broker)
     }
-    return letters.hasEverErasedFrom(name) && partitionOf(image, partition)?.replicas.some(isDown)
-      ? 'replica-down'
-      : null
+    const holders = [...(partitionOf(image, partition)?.replicas ?? []), ...(image.standbys?.nodeIds ?? [])]
+    return letters.hasEverErasedFrom(name) && holders.some(isDown) ? 'replica-down' : null
   }
 
   #startSearch(): Search {

@@ -180,6 +180,28 @@ describe('the point of a standby', () => {
     expect(outcomes).toMatchObject([{ offset: 0 }])
   })
 
+  it('a standby is down with the dead letter of an erased key -> the topic is deleted only after its return', async () => {
+    const regions = await Regions.start({ ordinary: 1, settings: { 'log.segment.delete.delay.ms': 0 } })
+    const users = regions.client.topic('users', { value: text() })
+    await regions.done(users.create({ keyIndex: true, partitions: 1 }))
+    await regions.done(users.send('secret', { key: 'ada' }))
+    const worker = users.work('mail', () => Promise.reject(new Error('no')), { retry: { attempts: 1 } })
+    await regions.virtual.pass(10_000)
+    await regions.done(worker.close())
+    await regions.untilPoint()
+    regions.stage.kill(2)
+    await regions.virtual.pass(5_000)
+    await regions.done(users.erase('ada'))
+    const remove = () => regions.done(regions.client.admin.deleteTopic('users'))
+    await expect(remove()).rejects.toThrow('standby that may have them is down')
+    await regions.stage.startNodes(2)
+    await regions.virtual.pass(10_000)
+    await remove()
+    await regions.untilPoint()
+    await regions.failOver()
+    expect(await regions.values('dlq.users.mail')).toEqual([])
+  })
+
   it('a standby copies the ended timer of an overdue erasure -> it removes it without another wait', async () => {
     const settings = { 'log.cleaner.erase.max.lag.ms': 1_800_000, 'log.segment.delete.delay.ms': 0 }
     const regions = await Regions.start({ ordinary: 1, settings, startsStandbys: false })
