@@ -1,9 +1,8 @@
 // Finds the fields of a value that its schema hides from readers. A field that the output lacks counts as hidden, unless it is proven
 // that a transform passes it on: one to one, into a place of the output that no other field affects.
-import { isDate } from '../../../base/type-checks.ts'
 import { changedPlaces, type Effect, fieldsOf, findEffects, type Places, placesOf } from './field-effects.ts'
 import { valueAt } from './loss-probe.ts'
-import { identityOf, isDigest, isMasked } from './masking.ts'
+import { identityOf, isDigest, isMasked, isParsed } from './masking.ts'
 import { readStored, type Trials } from './schema-trial.ts'
 import type { Format } from './value-check.ts'
 import {
@@ -182,8 +181,8 @@ function isOneToOne({ leaves, effects }: Tried, own: readonly string[], places: 
   if (!outputs.every((a, i) => outputs.slice(0, i).every((b) => differ(a, b)))) return false
   const shown = new Map(own.map((place) => [place, places.get(place)]))
   // Other texts have given other numbers or times, so those were parsed from it.
-  const isParsed = [...shown.values()].every((one) => /number|bigint/.test(typeof one) || isDate(one))
-  return leaves.every(({ value }) => (isParsed && /\d/.test(String(value))) || !isMasked(value, shown))
+  const areParsed = [...shown.values()].every(isParsed)
+  return leaves.every(({ value }) => (areParsed && /\d/.test(String(value))) || !isMasked(value, shown))
 }
 
 /** Whether the field is an enum that the schema maps in its place. A secret that accepts no similar value has a check digit, or a confirmation. */

@@ -24,6 +24,10 @@ import {
 /** Bounds the validations of one value. A round settles all parts at once, so a search needs about as many as one part has candidates. */
 const ROUNDS_MAX = 32
 
+/** A default with few values, such as a random flag, passes a few trials by chance. */
+const REPEATS_MAX = 200
+const REPEATED_BYTES_MAX = 1e6
+
 /** A time this close to the clock may come from it, and then no trial shows that later readers get another one. */
 const NOW_WITHIN_MS = 5_000
 
@@ -81,9 +85,13 @@ export function* tryCandidate<Encoded>(
 
 /**
  * Searches part by part. Returns `encoded` itself if the input is stored as it came.
+ * @param steady the names of the fields that readers have been seen to compute alike
  * @throws ValidationError if no stored value is right
  */
-export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sending<Encoded>): Trials<Encoded> {
+export function* searchParts<Encoded extends { readonly length: number }>(
+  { format, encoded, output, nowMs }: Sending<Encoded>,
+  steady: Set<string>,
+): Trials<Encoded> {
   const isNow = (leaf: Leaf): boolean => isNear(leaf, nowMs)
   // The schema may have modified `input`.
   const given = format.parse(encoded)
@@ -135,9 +143,17 @@ export function* searchParts<Encoded>({ format, encoded, output, nowMs }: Sendin
     const isGiven = needless.some((path) => valueAt(given, path) !== undefined)
     if ((yield* mismatchesOf(stored)).paths.length > 0) throw refusal(needless, isGiven ? REMOVED : GENERATED)
   }
+  const computed = parts.filter(({ path }) => valueAt(stored, path) === undefined)
+  const names = [...new Set(computed.map(({ path }) => path.at(-1)))].join()
+  if (names !== '' && !steady.has(names) && steady.size < ROUNDS_MAX) {
+    for (let i = 0; i < Math.min(REPEATS_MAX, REPEATED_BYTES_MAX / encoded.length); i++) {
+      const { paths } = yield* mismatchesOf(stored)
+      if (paths.length > 0) throw refusal(paths, GENERATED)
+    }
+    steady.add(names)
+  }
   const hasNow = givenLeaves.some(isNow)
-  const fromClock = parts
-    .filter(({ path }) => valueAt(stored, path) === undefined)
+  const fromClock = computed
     .flatMap(({ path, after, isRefused }) =>
       leavesOf(after, path).filter((leaf) =>
         isRefused ? timeMsOf(leaf.value) > nowMs - NOW_WITHIN_MS : !hasNow && isNow(leaf),
@@ -193,9 +209,20 @@ function toPart<Encoded>(format: Format<Encoded>, difference: Difference): Part 
   // A text may hold JSON, from which the schema strips fields in turn.
   if (typeof before === 'string' && /^\s*[[{]/.test(before) && outputs.length > 0)
     outputs.push(
-      JSON.stringify(after, (_, part: unknown) => (typeof part === 'bigint' ? String(part) : part)),
+      isJsonOf(before, after)
+        ? before
+        : JSON.stringify(after, (_, part: unknown) => (typeof part === 'bigint' ? String(part) : part)),
     )
   return { ...difference, candidates: [...outputs, before], isRefused: false }
+}
+
+/** Such a text is stored as it came, because writing it again would round long numbers and break a signature. */
+function isJsonOf(text: string, value: unknown): boolean {
+  try {
+    return differences(JSON.parse(text), value).length === 0
+  } catch {
+    return false
+  }
 }
 
 /**

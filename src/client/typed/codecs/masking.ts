@@ -1,26 +1,41 @@
 // Tells whether a schema's output still shows a text or a number of its input. One that only determines the output, as a password does its
 // hash, is as hidden as one that is dropped, and must not be stored.
 import { toBase64 } from '../../../base/bytes.ts'
-import { isUint8Array } from '../../../base/type-checks.ts'
+import { groupBy } from '../../../base/group-by.ts'
+import { isDate, isUint8Array } from '../../../base/type-checks.ts'
 import type { Places } from './field-effects.ts'
 import { timeMsOf } from './schema-trial.ts'
 
 /** A flag or a code such as 'yes', 'CZ' or 404 is too short to be a secret, and often becomes a label. A hash or stars show otherwise. */
-const SHORT_CODE = /^(?:\p{L}{0,3}|\d)$/u
+const SHORT_CODE = /^(?:[a-z]{0,3}|\d)$/i
 const CODE_NUMBER_MAX = 999
-const WORDS = /[\p{L}\d]+/gu
+/** These may contain a short text by chance. */
+const FILLERS = /[\p{L}\d]{24,}|\b[\da-f]{12,}\b|redacted/giu
+const CHANCE_LENGTH_MAX = 7
 
 export function isMasked(value: unknown, output: Places): boolean {
   const shown = [...output.values()]
   if (typeof value === 'object' || typeof value === 'boolean' || value === undefined) return false
-  if (shown.map(identityOf).includes(identityOf(value))) return false
-  const text = [...output.keys(), ...shown.flatMap(spellingsOf)].join(' ').toLowerCase()
-  const isBlanked = shown.some(isDigest) || /[*•]{2}/.test(text)
-  if (typeof value !== 'string')
-    return isBlanked ? !text.includes(`${value as number}`) : hidesDigits(Number(value), shown.join())
-  const words = new Set(text.match(WORDS))
-  const isShown = (word: string): boolean => words.has(word) || text.includes(word)
-  return (isBlanked || !SHORT_CODE.test(value)) && !(value.toLowerCase().match(WORDS) ?? []).every(isShown)
+  if (value === '' || shown.map(identityOf).includes(identityOf(value))) return false
+  const [given, text] = [`${value as string | number}`, shown.join()]
+  const isBlanked = shown.some(isDigest) || /[*•]{2}|redacted/i.test(text)
+  if (!isBlanked && typeof value !== 'string') return hidesDigits(Number(value), text)
+  if (!isBlanked && SHORT_CODE.test(given)) return false
+  const whole = wordsOf(given).join('')
+  if (whole === '') return isBlanked && !text.includes(given)
+  if (
+    wordsOf(whole.length > CHANCE_LENGTH_MAX ? text : text.replace(FILLERS, ''))
+      .join('')
+      .includes(whole)
+  )
+    return false
+  // A word of the output accounts for one word only, or the last group of 4242 4242 4242 4242 would show all four.
+  const unused = groupBy(wordsOf([...output.keys(), ...shown.flatMap(spellingsOf)].join()), String)
+  return !wordsOf(given).every((word) => unused.get(word)?.pop())
+}
+
+function wordsOf(text: string): string[] {
+  return text.toLowerCase().match(/[\p{L}\d]+/gu) ?? []
 }
 
 /** Whether the text has three or more of a long number's last digits, or no digit. Anything else is taken for a conversion. */
@@ -30,8 +45,12 @@ function hidesDigits(value: number, text: string): boolean {
   return value > CODE_NUMBER_MAX && (isEnd || !/\d|true|false/.test(text))
 }
 
+export function isParsed(value: unknown): boolean {
+  return /number|bigint/.test(typeof value) || isDate(value)
+}
+
 export function isDigest(value: unknown): boolean {
-  return isUint8Array(value) || (typeof value === 'string' && /[\w+/.]{24}/.test(value))
+  return isUint8Array(value) || (typeof value === 'string' && /[\w+/.]{24}|(?=[a-z]*\d)\w{12}/i.test(value))
 }
 
 /** The same for the spellings of a text, a number or a time. */

@@ -7,7 +7,7 @@ import type { AnyCodec } from './contextual-codec.ts'
 import { placesOf } from './field-effects.ts'
 import { type Sending, searchParts, tryCandidate } from './input-search.ts'
 import { checkLosses, valueAt } from './loss-probe.ts'
-import { isMasked } from './masking.ts'
+import { isMasked, isParsed } from './masking.ts'
 import { runTrials, type Trials } from './schema-trial.ts'
 import { type Store, withSchema } from './standard-schema.ts'
 import type { TopicFormat } from './topic-codecs.ts'
@@ -32,6 +32,7 @@ export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFor
   const definition = definitionOf(topicFormat.value)
   if (definition?.schema === undefined) return topicFormat
   const root = newPlace()
+  const steady = new Set<string>()
   let placesCount = 0
   const placeAt = (path: Path): Place | undefined => {
     let place = root
@@ -67,7 +68,7 @@ export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFor
   function* search(sending: Sending<Encoded>): Trials<Encoded> {
     const found = yield* tryCandidate(sending, withKnownInputs(sending.input, sending.output, root))
     if (found !== null && found !== sending.encoded) return found
-    const stored = found ?? (yield* searchParts(sending))
+    const stored = found ?? (yield* searchParts(sending, steady))
     remember(sending, stored)
     return stored
   }
@@ -128,20 +129,20 @@ function withKnownInputs(input: unknown, output: unknown, place: Place): unknown
 
 /**
  * Names the kind of a conversion, or returns null if it must be searched each time. An output that may leave out some of its input, as a
- * masked text or a mapped enum does, is known only for the same input, apart from its digits.
+ * masked text or a mapped enum does, is known only for the same input. A number or a time is parsed alike from any digits.
  */
 function conversionOf(input: unknown, output: unknown): string | number | null {
   if (input === undefined || typeof input === 'object' || output === undefined || output === null) return null
   if (typeof input !== 'string' ? typeof output === 'number' : Number(input) === output) return typeof input
   if (typeof input === 'string') {
-    if (typeof output === 'string' && output.includes(input)) return 'longer'
+    if (typeof output === 'string' && input !== '' && output.includes(input)) return 'longer'
     // The length tells one spelling of a time from another.
     if (isTime(output) && new Date(input).getTime() === output.getTime()) return input.length
     if (/^\s*[[{]/.test(input)) return null
   }
-  if (typeof input !== typeof output && !isMasked(input, placesOf(output))) return 'shown'
+  if (!isMasked(input, placesOf(output))) return 'shown'
   const text = `${input as string | number | boolean}`
-  return text.length > REMEMBERED_MAX ? null : `=${text.replace(/\d/g, '0')}`
+  return text.length > REMEMBERED_MAX ? null : `=${isParsed(output) ? text.replace(/\d/g, '0') : text}`
 }
 
 /** Faster than `isDate`, which matters because it runs for every object of a record. */

@@ -116,6 +116,7 @@ const digest = (value: unknown) => createHash('sha256').update(String(value)).di
 const inPlace = (x: z.ZodType) => z.object({ x })
 const xs = (...values: unknown[]) => values.map((x) => ({ x }))
 const lines = [0, 1, 5].flatMap((price) => [0, 1, 5].map((qty) => ({ price, qty })))
+const pins = Array.from({ length: 200 }, (_, i) => 700 + i)
 const olds = (...values: unknown[]) => values.map((old) => ({ old }))
 
 // biome-ignore format: one row a line
@@ -135,7 +136,17 @@ const FOR_EVERY_VALUE: [title: string, isStored: boolean, schema: StandardSchema
   ['a list in a text', true, inPlace(name.transform((one) => one.split(','))), xs('', 'alpha,beta')],
   ['base64', true, inPlace(name.transform((one) => Buffer.from(one, 'base64'))), xs(btoa(password), btoa('\xff\xfe?>>>'))],
   ['a text in base64', true, inPlace(name.transform((one) => `${atob(one)}!`.slice(0, -1))), xs(btoa(password))],
-  ['JSON in a text', true, inPlace(name.transform((one) => JSON.parse(one))), xs('{"tags":[],"note":"first\\nsecond"}')],
+  ['JSON in a text', true, inPlace(name.transform((one) => JSON.parse(one))), xs('{"tags":[],"note":"first\\nsecond"}', '{ "id": 12345678901234567890, "x": 1.50 }')],
+  ['a prefix', true, inPlace(name.transform((one) => `user${one}`)), xs('', '12345', '!!', 'Ada Lovelace')],
+  ['a prefix instead of dashes', true, inPlace(name.transform((one) => `u:${one.replaceAll('-', '')}`)), xs('550e8400-e29b-41d4-a716-446655440000', '42-42')],
+  ['a number in a long text', true, inPlace(n.transform((one) => `https://example.com/customers/orders/${one}`)), xs(7, 4_821)],
+  ['a masked card number', false, inPlace(name.length(19).transform((one) => `**** ${one.slice(-4)}`)), xs('4242 4242 4242 4242', '4532 0151 1283 0366')],
+  ['a date that becomes its month', false, inPlace(z.iso.date().transform((one) => one.slice(0, 7))), xs('1912-06-06', '1912-03-12', '1966-04-18')],
+  ['a masked address', false, inPlace(z.ipv4().transform((one) => one.replace(/\d+$/, 'xxx'))), xs('116.193.122.122', '116.193.122.1', '191.155.244.219')],
+  ['a masked mail address', false, inPlace(z.email().transform((one) => one.replace(/(?<=.).*@/, '***@'))), xs('mail@gmail.com')],
+  ['a redacted name', false, inPlace(name.max(5).transform(() => '[redacted]')), xs('王小明', 'Eva', 'Ed')],
+  ['a hash of three digits or of symbols', false, inPlace(name.transform((one) => digest(one).toString('hex'))), xs('!@#$%^&*()', ...pins.map(String))],
+  ['a shortened hash of a number', false, inPlace(n.transform((one) => digest(one).toString('hex').slice(0, 12))), xs(...pins)],
   ['a hash as bytes', false, inPlace(name.transform(digest)), xs(password, '123456')],
   ['a hash in an object', false, inPlace(name.transform((one) => ({ algorithm: 'sha256', hash: digest(one).toString('hex') }))), xs(password, '123456')],
   ['the last digits', false, inPlace(name.transform((one) => ({ last: Number(one.slice(-4)) }))), xs('4000123412341234')],
@@ -182,7 +193,19 @@ describe.each([json, msgpack])('the values of a topic with %o', (format) => {
   it('a harmless value has passed a hash -> it does not vouch for a secret', () => {
     const codec = formatOf(format(inPlace(name.transform(digest)))).value
     void codec.encode({ x: '' })
-    expect(() => codec.encode({ x: password })).toThrow('removes it')
+    for (const x of [password, '774']) expect(() => codec.encode({ x })).toThrow('removes it')
+  })
+
+  it('a mask has shown all of one value -> it does not vouch for other digits', () => {
+    const codec = formatOf(format(inPlace(z.ipv4().transform((one) => one.replace(/\d+$/, '0/24'))))).value
+    void codec.encode({ x: '10.1.2.0' })
+    expect(() => codec.encode({ x: '10.1.2.7' })).toThrow('removes it')
+  })
+
+  it('a renamed default that is seldom true -> refused every time', () => {
+    const random = seededRandom(1)
+    const codec = formatOf(format(renamed(z.boolean().default(() => random.below(10) === 0)))).value
+    for (let i = 0; i < 20; i++) expect(() => codec.encode({})).toThrow('anew for each reader')
   })
 
   it('a new name that was met for two fields -> it does not vouch for both', () => {
