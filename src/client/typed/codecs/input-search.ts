@@ -92,7 +92,6 @@ export function* searchParts<Encoded extends { readonly length: number }>(
   { format, encoded, output, nowMs }: Sending<Encoded>,
   steady: Set<string>,
 ): Trials<Encoded> {
-  const isNow = (leaf: Leaf): boolean => isNear(leaf, nowMs)
   // The schema may have modified `input`.
   const given = format.parse(encoded)
   const givenLeaves = leavesOf(given)
@@ -152,14 +151,7 @@ export function* searchParts<Encoded extends { readonly length: number }>(
     }
     steady.add(names)
   }
-  const hasNow = givenLeaves.some(isNow)
-  const fromClock = computed
-    .flatMap(({ path, after, isRefused }) =>
-      leavesOf(after, path).filter((leaf) =>
-        isRefused ? timeMsOf(leaf.value) > nowMs - NOW_WITHIN_MS : !hasNow && isNow(leaf),
-      ),
-    )
-    .map(({ path }) => path)
+  const fromClock = findClockTimes(computed, givenLeaves, nowMs)
   if (fromClock.length > 0) throw refusal(fromClock, GENERATED)
   return differences(given, stored).length === 0 ? encoded : serialize(stored)
 }
@@ -194,6 +186,18 @@ function* findIgnored<Encoded>(
 function suspicionOf(parts: readonly Part[]): (before: unknown, after: unknown) => boolean {
   const made = new Set(parts.flatMap(({ candidates }) => candidates.slice(0, -1)))
   return (before, after) => !made.has(before) && isMasked(before, placesOf(after))
+}
+
+/** The times in these unstored parts that each reader may take from its own clock. */
+function findClockTimes(parts: readonly Part[], given: readonly Leaf[], nowMs: number): Path[] {
+  const hasNow = given.some((leaf) => isNear(leaf, nowMs))
+  return parts.flatMap(({ path, after, isRefused }) =>
+    leavesOf(after, path)
+      .filter((leaf) =>
+        isRefused ? timeMsOf(leaf.value) > nowMs - NOW_WITHIN_MS : !hasNow && isNear(leaf, nowMs),
+      )
+      .map((leaf) => leaf.path),
+  )
 }
 
 function isNear({ value }: Leaf, nowMs: number): boolean {
