@@ -1,13 +1,14 @@
 // Holds back a deletion that would take erasure markers with it, until the copies of the erased records are gone. The brokers that hold dead
 // letters and job results learn of an erasure only from its marker, so without the marker those copies would stay for good (ADR 117).
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import { isBrokerUnfenced, type TopicImage } from '../../core/metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerUnfenced, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { AnyApi, RequestOf } from '../../formats/protocol/api.ts'
 import { findErasures, removeErasedCopies } from '../../formats/protocol/keys/erasure-apis.ts'
 import { changeTopic, deleteTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { Partition } from '../partition/partition.ts'
 
@@ -20,7 +21,7 @@ const REMOVAL_REQUEST_TIMEOUT_MS = 3_000
 const CONCURRENT_REQUESTS = 64
 
 type Context = Pick<BrokerContext, 'environment' | 'peers' | 'newestImage'>
-/** `maybe` if a leader could not tell. */
+/** `maybe` if a leader could not tell. That counts as `yes`, and is asked again. */
 type HasMarkers = 'yes' | 'no' | 'maybe'
 
 /**
@@ -35,9 +36,9 @@ export function beforeTopicDeletion<A extends AnyApi>(
   const topic = context.newestImage().topics.get(deletedTopicId(context, api, request) ?? '')
   if (topic === undefined || !hasKeyIndex(topic.configs)) return null
   const deadlineMs = deadlineOf(context, request.timeoutMs)
-  return findMarkers(context, topic).then((hasMarkers) =>
-    whenCopiesAreGone(context, topic.topicId, hasMarkers, deadlineMs),
-  )
+  const find = (): Promise<HasMarkers> =>
+    findMarkers(context, context.newestImage().topics.get(topic.topicId) ?? topic)
+  return whenCopiesAreGone(context, topic.topicId, find, deadlineMs)
 }
 
 /**
@@ -52,17 +53,19 @@ export async function beforeRecordDeletion(
 ): Promise<void> {
   if (keyIndex === null || endOffset <= log.logStartOffset) return
   const deadlineMs = deadlineOf(context, timeoutMs)
-  let hasMarkers: HasMarkers = 'maybe'
   let marker: Offset | null = null
-  try {
-    const isCovered = keyIndex.coveredBelow >= Math.min(endOffset, keyIndex.unerasedFrom + 1)
-    marker = await keyIndex.latestErasure(null, { startOffset: log.logStartOffset, endOffset })
-    if (marker !== null) hasMarkers = 'yes'
-    else if (isCovered) hasMarkers = 'no'
-  } catch (error) {
-    if (!(error instanceof VltavaError)) throw error
+  const find = async (): Promise<HasMarkers> => {
+    try {
+      const isCovered = keyIndex.coveredBelow >= Math.min(endOffset, keyIndex.unerasedFrom + 1)
+      marker = await keyIndex.latestErasure(null, { startOffset: log.logStartOffset, endOffset })
+      if (marker !== null) return 'yes'
+      if (isCovered) return 'no'
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+    }
+    return 'maybe'
   }
-  await whenCopiesAreGone(context, topicId, hasMarkers, deadlineMs)
+  await whenCopiesAreGone(context, topicId, find, deadlineMs)
   keyIndex.deletedErasure = Math.max(keyIndex.deletedErasure, marker ?? -1)
 }
 
@@ -98,42 +101,61 @@ async function findMarkers({ peers }: Context, { topicId, partitions }: TopicIma
 async function whenCopiesAreGone(
   context: Context,
   topicId: TopicId,
-  hasMarkers: HasMarkers,
+  find: () => Promise<HasMarkers>,
   deadlineMs: number,
 ): Promise<void> {
-  if (hasMarkers === 'no') return
   const { clock } = context.environment
   const done = new Set<NodeId>()
+  let hasMarkers: HasMarkers = 'maybe'
   for (;;) {
-    const { brokers, topics } = context.newestImage()
-    const topic = topics.get(topicId)?.name
-    if (topic === undefined) return
-    const asked = [...brokers.values()].filter((one) => isBrokerUnfenced(one) && !done.has(one.brokerId))
+    if (hasMarkers === 'maybe') hasMarkers = await find()
+    const image = context.newestImage()
+    const topic = image.topics.get(topicId)?.name
+    if (hasMarkers === 'no' || topic === undefined) return
+    const asked = [...image.brokers.values()].filter(
+      (one) => isBrokerUnfenced(one) && !done.has(one.brokerId),
+    )
     const obstacles = await Promise.all(
       asked.map(async ({ brokerId }) => {
-        const obstacle = await findObstacle(context, brokerId, topicId, hasMarkers)
+        const obstacle = await findObstacle(context, brokerId, topicId)
         if (obstacle === null) done.add(brokerId)
         return obstacle
       }),
     )
-    const obstacle = obstacles.find((one) => one !== null)
-    if (obstacle === undefined) return
+    const obstacle = obstacles.find((one) => one !== null) ?? findAbsentHolder(image, topicId, done)
+    if (obstacle === null) return
     if (clock.monotonicMs() >= deadlineMs)
       throw new VltavaError(
         'POLICY_VIOLATION',
-        `Nothing was deleted, because dead letters or job results of keys that were erased in ${topic} would then stay for good. ${obstacle}`,
+        `Nothing was deleted, because dead letters or job results of keys that were erased in ${topic} could then stay for good. ${obstacle}`,
       )
     await new Promise<void>((resolve) => clock.setTimer(POLL_INTERVAL_MS, resolve))
   }
 }
 
-/** Resolves to the cause and the remedy, or to null. It names no other topic, which the caller may not be allowed to know. */
-async function findObstacle(
-  { peers }: Context,
-  brokerId: NodeId,
+/** Any other topic can hold copies, and the running replicas keep no trace of those that they have removed. So nobody can answer for it. */
+function findAbsentHolder(
+  { brokers, topics }: ClusterImage,
   topicId: TopicId,
-  hasMarkers: HasMarkers,
-): Promise<string | null> {
+  done: ReadonlySet<NodeId>,
+): string | null {
+  const others = [...topics.values()].filter(
+    (one) => one.topicId !== topicId && !isInternalTopicName(one.name),
+  )
+  for (const { brokerId, isStandby } of brokers.values()) {
+    if (done.has(brokerId)) continue
+    if (
+      others.some(
+        ({ partitions }) => isStandby || partitions.some(({ replicas }) => replicas.includes(brokerId)),
+      )
+    )
+      return `${isStandby ? 'Standby' : 'Broker'} ${brokerId} may have them, and is down. Start it, or ${isStandby ? 'remove' : 'decommission'} it, and try again.`
+  }
+  return null
+}
+
+/** Resolves to the cause and the remedy, or to null. It names no other topic, which the caller may not be allowed to know. */
+async function findObstacle({ peers }: Context, brokerId: NodeId, topicId: TopicId): Promise<string | null> {
   try {
     const options = { timeoutMs: REMOVAL_REQUEST_TIMEOUT_MS }
     const { reason } = (await peers.toBroker(brokerId, removeErasedCopies, { topicId }, options)).body
@@ -141,13 +163,11 @@ async function findObstacle(
     return {
       scheduled: `Broker ${brokerId} has yet to find or remove them, which a running backup or a failover can delay. Try again.`,
       tiered: `Broker ${brokerId} cannot remove them from a topic with tiered storage. Delete those records first; \`vltava erase --status\` names the topic.`,
-      'replica-down':
-        'A broker or standby that may have them is down. Start it, or remove it from the cluster, and try again.',
     }[reason]
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
     // A broker of release 0.6.0 cannot be asked, and must not prevent deletions for the whole of an upgrade.
-    if (error.code === 'UNSUPPORTED_VERSION' || hasMarkers === 'maybe') return null
+    if (error.code === 'UNSUPPORTED_VERSION') return null
     return `Broker ${brokerId} could not be checked for them. Try again. ${error.message}`
   }
 }

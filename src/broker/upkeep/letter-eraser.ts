@@ -8,13 +8,13 @@
 // A replay is the copy by which a dead letter is delivered again. A letter's source is the partition of the original record. To probe a log
 // is to sample it for letters.
 import { agingTimeMs } from '../../base/time-skips.ts'
-import { isBrokerUnfenced, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
+import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { removeErasedCopies } from '../../formats/protocol/keys/erasure-apis.ts'
 import type { RewriteOptions } from '../../io/storage/upkeep/log-compaction.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId, Offset } from '../../model/ids.ts'
+import type { Offset } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
@@ -166,7 +166,7 @@ export class LetterEraser {
         if (!(thrown instanceof VltavaError)) throw thrown
         needs.add('scheduled')
       }
-    return (['tiered', 'replica-down', 'scheduled'] as const).find((need) => needs.has(need)) ?? null
+    return (['tiered', 'scheduled'] as const).find((need) => needs.has(need)) ?? null
   }
 
   async #settle(
@@ -187,14 +187,7 @@ export class LetterEraser {
       this.#options.onUrgent?.()
       return 'scheduled'
     }
-    if (!isChecked || sources.hasFailed(topicId)) return 'scheduled'
-    const image = this.#options.registry.appliedImage
-    const isDown = (brokerId: NodeId): boolean => {
-      const broker = image.brokers.get(brokerId)
-      return broker !== undefined && !isBrokerUnfenced(broker)
-    }
-    const holders = [...(partitionOf(image, partition)?.replicas ?? []), ...(image.standbys?.nodeIds ?? [])]
-    return letters.hasEverErasedFrom(name) && holders.some(isDown) ? 'replica-down' : null
+    return !isChecked || sources.hasFailed(topicId) ? 'scheduled' : null
   }
 
   #startSearch(): Search {

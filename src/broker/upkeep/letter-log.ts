@@ -103,8 +103,6 @@ export class LetterLog {
   /** Whether the last scan stopped before it reached its end offset. */
   #isCutShort = false
   #isChecking = false
-  /** The source topics of the erased letters that were found, also of the removed ones. */
-  readonly #erasedTopics = new Set<string>()
   /**
    * The erased letters, by offset. `origin` names the source record, which protects another record that gets the same offset after a
    * truncation.
@@ -151,10 +149,6 @@ export class LetterLog {
     return [...this.#erased].some(
       ([offset, letter]) => letter.topic === topic && offset >= firstReadableOffset && offset < logEndOffset,
     )
-  }
-
-  hasEverErasedFrom(topic: string): boolean {
-    return this.#erasedTopics.has(topic)
   }
 
   async #scan(sources: LetterSources, endOffset: Offset, run: RewriteOptions): Promise<void> {
@@ -261,7 +255,6 @@ export class LetterLog {
       const { topic } = source
       if (this.#erased.get(offset)?.origin !== origin)
         this.#erased.set(offset, { topic, origin, batchEndOffset })
-      if (this.#erasedTopics.size < DEAD_LETTER_SOURCES_MAX) this.#erasedTopics.add(topic)
     }
   }
 

@@ -298,8 +298,8 @@ export const removeErasedCopies = defineApi({
   doc: "Reports whether this broker still needs a topic's erasure markers to remove dead letters, replays or results, and hastens their removal.",
   request: struct({ topicId: topicIdSchema }),
   response: struct({
-    /** `scheduled`: the search or the removal goes on. `tiered`: a copy cannot be removed. `replica-down`: a fenced broker may have one. null: none is left. */
-    reason: nullable(oneOf(['scheduled', 'tiered', 'replica-down'])),
+    /** `scheduled`: the search or the removal goes on. `tiered`: a copy cannot be removed. null: none is left. */
+    reason: nullable(oneOf(['scheduled', 'tiered'])),
   }),
   errors: ['UNKNOWN_TOPIC_ID'],
 })
