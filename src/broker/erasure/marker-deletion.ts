@@ -21,7 +21,7 @@ const REMOVAL_REQUEST_TIMEOUT_MS = 3_000
 const CONCURRENT_REQUESTS = 64
 
 type Context = Pick<BrokerContext, 'environment' | 'peers' | 'newestImage'>
-/** `maybe` if a leader could not tell. That counts as `yes`, and is asked again. */
+/** `maybe` if a partition has no leader, or its leader could not tell. That counts as `yes`, and is asked again. */
 type HasMarkers = 'yes' | 'no' | 'maybe'
 
 /**
@@ -80,10 +80,10 @@ function deletedTopicId({ newestImage }: Context, api: AnyApi, request: unknown)
   return change.type === 'delete' && !validateOnly ? change.topicId : undefined
 }
 
-/** A partition without a leader is passed over, because its loss may be the reason for the deletion. */
 async function findMarkers({ peers }: Context, { topicId, partitions }: TopicImage): Promise<HasMarkers> {
   let result: HasMarkers = 'no'
   await forEachConcurrently(partitions, CONCURRENT_REQUESTS, async ({ partition, leader }) => {
+    if (leader === null && result === 'no') result = 'maybe'
     if (leader === null || result !== 'no') return
     const request = { topicId, partition, currentLeaderEpoch: -1, keys: [], records: [] }
     try {
@@ -110,7 +110,7 @@ async function whenCopiesAreGone(
   for (;;) {
     if (hasMarkers === 'maybe') hasMarkers = await find()
     const image = context.newestImage()
-    const topic = image.topics.get(topicId)?.name
+    const topic = image.topics.get(topicId)
     if (hasMarkers === 'no' || topic === undefined) return
     const asked = [...image.brokers.values()].filter(
       (one) => isBrokerUnfenced(one) && !done.has(one.brokerId),
@@ -122,15 +122,21 @@ async function whenCopiesAreGone(
         return obstacle
       }),
     )
-    const obstacle = obstacles.find((one) => one !== null) ?? findAbsentHolder(image, topicId, done)
-    if (obstacle === null) return
+    const obstacle = findAbsentHolder(image, topicId, done) ?? obstacles.find((one) => one !== null)
+    if (obstacle === undefined) return
     if (clock.monotonicMs() >= deadlineMs)
       throw new VltavaError(
         'POLICY_VIOLATION',
-        `Nothing was deleted, because dead letters or job results of keys that were erased in ${topic} could then stay for good. ${obstacle}`,
+        `Nothing was deleted, because dead letters or job results of keys that were erased in ${topic.name} could then stay for good. ${findOfflinePartition(topic) ?? obstacle}`,
       )
     await new Promise<void>((resolve) => clock.setTimer(POLL_INTERVAL_MS, resolve))
   }
+}
+
+function findOfflinePartition({ partitions }: TopicImage): string | null {
+  const offline = partitions.find(({ leader }) => leader === null)
+  if (offline === undefined) return null
+  return `Partition ${offline.partition} has no leader, so its erasures are unknown. Start its brokers, on empty disks if theirs are lost, and follow \`vltava cluster health\`.`
 }
 
 /** Any other topic can hold copies, and the running replicas keep no trace of those that they have removed. So nobody can answer for it. */
@@ -142,14 +148,14 @@ function findAbsentHolder(
   const others = [...topics.values()].filter(
     (one) => one.topicId !== topicId && !isInternalTopicName(one.name),
   )
-  for (const { brokerId, isStandby } of brokers.values()) {
-    if (done.has(brokerId)) continue
+  for (const { brokerId, isStandby, fenced } of brokers.values()) {
+    if (done.has(brokerId) || !fenced) continue
     if (
       others.some(
         ({ partitions }) => isStandby || partitions.some(({ replicas }) => replicas.includes(brokerId)),
       )
     )
-      return `${isStandby ? 'Standby' : 'Broker'} ${brokerId} may have them, and is down. Start it, or ${isStandby ? 'remove' : 'decommission'} it, and try again.`
+      return `${isStandby ? 'Standby' : 'Broker'} ${brokerId} may have them, and is down. Start it, or ${isStandby ? 'remove' : 'drain and unregister'} it, and try again.`
   }
   return null
 }

@@ -68,7 +68,7 @@ export class LetterSources {
     return step.value
   }
 
-  /** Whether a leader of the topic has left a request without a result. A partition without a leader does not count. */
+  /** Whether a partition of the topic has left a request without a result, also for lack of a leader. */
   hasFailed(topicId: TopicId): boolean {
     return this.#failedTopics.has(topicId)
   }
@@ -103,8 +103,7 @@ export class LetterSources {
   ): Promise<ResponseOf<typeof findErasures> | null> {
     const { peers, image, timeoutMs } = this.#options
     const { leader } = partitionOf(image, target)!
-    if (leader === null) return null
-    if (this.#silentBrokers.has(leader)) {
+    if (leader === null || this.#silentBrokers.has(leader)) {
       this.#failedTopics.add(target.topicId)
       return null
     }
