@@ -17,7 +17,7 @@ type StandbyChange = 'remove' | 'promote'
 
 const DONE_MESSAGES: Readonly<Record<StandbyChange, (nodeId: NodeId) => string>> = {
   remove: (nodeId) =>
-    `Node ${nodeId} is no longer a standby. To use it again, run "vltava standby add ${nodeId}" before you start it.`,
+    `Node ${nodeId} is no longer a standby. To use it again, empty its data directory and run "vltava standby add ${nodeId}" before you start it.`,
   promote: (nodeId) =>
     `Node ${nodeId} is an ordinary node now. As it catches up, it joins the ISR of each partition, ` +
     'and writes then wait for it. It gets a vote like any new controller. "vltava partition reassign --list" shows the progress. ' +

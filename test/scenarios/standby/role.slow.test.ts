@@ -149,7 +149,7 @@ describe('the role of a standby', () => {
     expect(await timeToCopy(() => regions.untilPoint())).toBeLessThan(2_000)
   })
 
-  it('a removed standby returns -> it stays out until it is added again', async () => {
+  it('a removed standby returns -> it stays out until it is added again with an empty disk', async () => {
     const regions = await Regions.start()
     const { stage, virtual } = regions
     const { standbys } = regions.client.admin
@@ -163,6 +163,11 @@ describe('the role of a standby', () => {
     expect(stage.imageOn(1).voters).toHaveLength(3)
 
     await regions.done(standbys.add({ nodeId: 4 }))
+    await virtual.pass(20_000)
+    expect(stage.imageOn(1).brokers.has(4)).toBe(false)
+    stage.kill(4)
+    stage.node(4).wipeDisk()
+    await stage.startNodes(4)
     await regions.untilPoint()
   })
 

@@ -5,12 +5,7 @@ import { VltavaError } from '../../../model/errors.ts'
 import { checkHost } from '../../../model/host.ts'
 import type { BrokerEpoch, IncarnationId, NodeId } from '../../../model/ids.ts'
 import { checkRack } from '../../../model/rack.ts'
-import {
-  type BrokerImage,
-  isInIsrOrElr,
-  isRegisteredBeforeRecovery,
-  isStandbyNode,
-} from '../cluster-image.ts'
+import { type BrokerImage, isInIsrOrElr, isRegisteredBeforeRecovery } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { brokerEligibilityWithOverride, changePartition, partitionsOf } from '../partition-change.ts'
 import { checkMetadataVersion } from '../readable-records.ts'
@@ -41,15 +36,16 @@ export function decideRegisterBroker(
   checkRack(brokerId, rack)
   checkHost(brokerId, host)
   checkMetadataVersion(context.image, { nodeId: brokerId, metadataVersion })
+  const registered = context.image.brokers.get(brokerId)
+  // Release 0.6.0 admitted such a directory again, and then it stays.
   if (
     context.image.standbys?.removedDirectoryIds.includes(directoryId) &&
-    !isStandbyNode(context.image, brokerId)
+    registered?.directoryId !== directoryId
   )
     throw new VltavaError(
       'INVALID_REQUEST',
-      `Node ${brokerId} is a standby that was removed. Stop it, or add it again (vltava standby add ${brokerId}).`,
+      `Node ${brokerId} is a standby that was removed, so its logs may have records that were erased or deleted since. Stop it. To use it again, empty its data directory, and run "vltava standby add ${brokerId}".`,
     )
-  const registered = context.image.brokers.get(brokerId)
   if (registered?.incarnationId === incarnationId) {
     return { records: [], response: { brokerEpoch: registered.brokerEpoch } }
   }

@@ -112,8 +112,8 @@ function requireNoDuties(
 }
 
 /**
- * Removes a stopped standby, and remembers its directory, which can then register again only if the node is added as a standby once more. A
- * standby that was only cut off would otherwise return as an ordinary node, and get a vote and replicas across the link to its site.
+ * Removes a stopped standby, and remembers its directory, which can never register again: erasures and compaction no longer wait for
+ * it. A standby that was only cut off would also return as an ordinary node, and get a vote and replicas across the link to its site.
  */
 function removeRecords(
   context: DecisionContext,
