@@ -20,12 +20,12 @@ const MARKER_REQUEST_TIMEOUT_MS = 1_000
 const REMOVAL_REQUEST_TIMEOUT_MS = 3_000
 const CONCURRENT_REQUESTS = 64
 
-type Context = Pick<BrokerContext, 'environment' | 'peers' | 'newestImage'>
+type Context = Pick<BrokerContext, 'environment' | 'peers' | 'newestImage' | 'freshImage'>
 /** `maybe` if a partition has no leader, or its leader could not tell. That counts as `yes`, and is asked again. */
 type HasMarkers = 'yes' | 'no' | 'maybe'
 
 /**
- * For a request to the controller; null unless it deletes a topic with a key index.
+ * For a request to the controller; null unless it deletes a topic.
  * @throws VltavaError POLICY_VIOLATION
  */
 export function beforeTopicDeletion<A extends AnyApi>(
@@ -33,12 +33,17 @@ export function beforeTopicDeletion<A extends AnyApi>(
   api: A,
   request: RequestOf<A>,
 ): Promise<void> | null {
-  const topic = context.newestImage().topics.get(deletedTopicId(context, api, request) ?? '')
-  if (topic === undefined || !hasKeyIndex(topic.configs)) return null
+  const topicIn = deletedTopicOf(api, request)
+  if (topicIn === null) return null
   const deadlineMs = deadlineOf(context, request.timeoutMs)
-  const find = (): Promise<HasMarkers> =>
-    findMarkers(context, context.newestImage().topics.get(topic.topicId) ?? topic)
-  return whenCopiesAreGone(context, topic.topicId, find, deadlineMs)
+  // A broker that is starting, or is behind, may not know the topic or its key index yet.
+  return context.freshImage().then(async (image) => {
+    const topic = topicIn(image)
+    if (topic === undefined || !hasKeyIndex(topic.configs)) return
+    const find = (): Promise<HasMarkers> =>
+      findMarkers(context, context.newestImage().topics.get(topic.topicId) ?? topic)
+    await whenCopiesAreGone(context, topic.topicId, find, deadlineMs)
+  })
 }
 
 /**
@@ -73,11 +78,17 @@ function deadlineOf({ environment }: Context, timeoutMs: number): number {
   return environment.clock.monotonicMs() + Math.min(WAIT_MAX_MS, timeoutMs / 2)
 }
 
-function deletedTopicId({ newestImage }: Context, api: AnyApi, request: unknown): TopicId | undefined {
-  if (api === deleteTopic) return newestImage().topicIds.get((request as RequestOf<typeof deleteTopic>).name)
-  if (api !== changeTopic) return undefined
+/** null for a request that deletes no topic. */
+function deletedTopicOf(
+  api: AnyApi,
+  request: unknown,
+): ((image: ClusterImage) => TopicImage | undefined) | null {
+  if (api === deleteTopic)
+    return ({ topics, topicIds }) =>
+      topics.get(topicIds.get((request as RequestOf<typeof deleteTopic>).name) ?? '')
+  if (api !== changeTopic) return null
   const { change, validateOnly } = request as RequestOf<typeof changeTopic>
-  return change.type === 'delete' && !validateOnly ? change.topicId : undefined
+  return change.type === 'delete' && !validateOnly ? ({ topics }) => topics.get(change.topicId) : null
 }
 
 async function findMarkers({ peers }: Context, { topicId, partitions }: TopicImage): Promise<HasMarkers> {
@@ -136,7 +147,7 @@ async function whenCopiesAreGone(
 function findOfflinePartition({ partitions }: TopicImage): string | null {
   const offline = partitions.find(({ leader }) => leader === null)
   if (offline === undefined) return null
-  return `Partition ${offline.partition} has no leader, so its erasures are unknown. Start its brokers, on empty disks if theirs are lost, and follow \`vltava cluster health\`.`
+  return `Partition ${offline.partition} has no leader, so its erasures are unknown. Start its brokers. If their disks are lost, start them on empty ones, elect a leader, and erase the keys of that partition again.`
 }
 
 /** Any other topic can hold copies, and the running replicas keep no trace of those that they have removed. So nobody can answer for it. */
@@ -155,7 +166,7 @@ function findAbsentHolder(
         ({ partitions }) => isStandby || partitions.some(({ replicas }) => replicas.includes(brokerId)),
       )
     )
-      return `${isStandby ? 'Standby' : 'Broker'} ${brokerId} may have them, and is down. Start it, or ${isStandby ? 'remove' : 'drain and unregister'} it, and try again.`
+      return `${isStandby ? 'Standby' : 'Broker'} ${brokerId} may have them, and is down. Start it, ${isStandby ? 'or remove it' : 'on an empty disk if its own is lost'}, and try again.`
   }
   return null
 }

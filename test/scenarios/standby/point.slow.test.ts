@@ -196,7 +196,7 @@ describe('the point of a standby', () => {
     await expect(remove()).rejects.toThrow('Standby 2 may have them')
     // The broker has removed its own copy by now, and starts without a trace of it.
     regions.stage.kill(1)
-    await regions.stage.startNodes(1)
+    regions.stage.node(1).start()
     await expect(remove()).rejects.toThrow('Standby 2 may have them')
     const trimming = regions.client.admin.deleteRecords({ topic: 'users', partition: 0, before: 'end' })
     await expect(regions.done(trimming)).rejects.toThrow('Standby 2 may have them')
