@@ -188,8 +188,11 @@ export class ReplicaFetcher {
   /** Call when the partition's fetch state may have changed, so that the next request checks whether to list it. */
   markChanged(partition: Partition): void {
     this.#sessionReader.markMaybeChanged(partition.key)
-    if (!this.#continued.has(partition.key)) return
-    this.#continued.check(partition.key)
+    if (this.#continued.has(partition.key)) this.#continued.check(partition.key)
+    // The fetch state may be the one that the leader has already answered, so an idle partition would get no response.
+    else if (partition.follower?.logChanges.hasReleasedRecords)
+      this.#sessionReader.markForResending(partition.key)
+    else return
     this.#maybeSendFetch()
   }
 

@@ -92,6 +92,11 @@ export class FollowerLogChanges {
     return this.#leaderLogStartOffset > this.#log.localLogStartOffset
   }
 
+  /** Whether a standby's point has released deleted records since the last response. Only the next response removes them. */
+  get hasReleasedRecords(): boolean {
+    return this.#frozenHighWatermark === null && this.#pendingLogStartOffset !== null
+  }
+
   /**
    * The log start offset to send in a fetch. It leaves out the records that a standby keeps only for its point, because the leader
    * responds to a fetch at once as long as this offset is below its own start.
