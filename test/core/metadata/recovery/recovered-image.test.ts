@@ -131,3 +131,9 @@ describe('a forced recovery on node 1', () => {
     expect(() => recover(given)).toThrow(message)
   })
 })
+
+it('a recovery on a standby that was removed -> only its own directory is admitted again', () => {
+  const standbys = { nodeIds: [], removedDirectoryIds: [directory(9), directory(8)] }
+  const { image } = recover({ image: { ...imageWith(), standbys }, directoryId: directory(9) })
+  expect(image.standbys!.removedDirectoryIds).toEqual([directory(8)])
+})
