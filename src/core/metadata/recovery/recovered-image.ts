@@ -76,11 +76,7 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
   // `isAtPoint` means that the survivor is a standby which has gone back to its point. `pointEpoch` is the leader epoch of the latest such
   // recovery, and coordinators remove the group members from before it. Any other recovery keeps the earlier value.
   const pointEpoch = input.isAtPoint ? leaderEpoch : image.recovery?.pointEpoch
-  // The survivor may be a standby that was removed. Its own cluster must not refuse its directory.
-  const standbys = image.standbys && {
-    ...standbysWithout(image, nodeId),
-    removedDirectoryIds: image.standbys.removedDirectoryIds.filter((id) => id !== input.directoryId),
-  }
+  const standbys = recoverStandbys(input)
   const recovery: Recovery = {
     recoveryId,
     atMs: Math.max(0, Math.round(input.wallMs)),
@@ -126,6 +122,13 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     metadataVersion: finalizedVersion(image),
   }
   return { image: recovered, term }
+}
+
+/** The survivor may be a standby that was removed. Its own cluster must not refuse its directory. */
+function recoverStandbys({ image, nodeId, directoryId }: RecoveryInput): ClusterImage['standbys'] {
+  if (image.standbys === undefined) return undefined
+  const { nodeIds, removedDirectoryIds } = standbysWithout(image, nodeId)
+  return { nodeIds, removedDirectoryIds: removedDirectoryIds.filter((id) => id !== directoryId) }
 }
 
 function highestEpoch({ image, logs }: Survivor): number {
