@@ -20,7 +20,7 @@ const MARKER_REQUEST_TIMEOUT_MS = 1_000
 const REMOVAL_REQUEST_TIMEOUT_MS = 3_000
 const CONCURRENT_REQUESTS = 64
 
-type Context = Pick<BrokerContext, 'environment' | 'peers' | 'newestImage' | 'freshImage'>
+type Context = Pick<BrokerContext, 'environment' | 'peers' | 'newestImage' | 'freshImage' | 'tasks'>
 /** `maybe` if a partition has no leader, or its leader could not tell. That counts as `yes`, and is asked again. */
 type HasMarkers = 'yes' | 'no' | 'maybe'
 
@@ -140,7 +140,9 @@ async function whenCopiesAreGone(
         'POLICY_VIOLATION',
         `Nothing was deleted, because dead letters or job results of keys that were erased in ${topic.name} could then stay for good. ${findOfflinePartition(topic) ?? obstacle}`,
       )
-    await new Promise<void>((resolve) => clock.setTimer(POLL_INTERVAL_MS, resolve))
+    await context.tasks.sleep(POLL_INTERVAL_MS)
+    if (context.tasks.isStopped)
+      throw new VltavaError('BROKER_FENCED', 'The broker is stopping.', { definite: true })
   }
 }
 

@@ -5,8 +5,8 @@ import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { wireError } from '../../formats/protocol/error-schema.ts'
 import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
 import { partitionKey } from '../../model/ids.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import { isCommitted, unconfirmed } from './erasure-outcomes.ts'
-import type { KeyServices } from './key-requests.ts'
 
 /** Erasures are rare, so they poll, and the path of a follower's fetch stays as it is. */
 const POLL_INTERVAL_MS = 10
@@ -15,7 +15,7 @@ type Response = ResponseOf<typeof eraseKeys>
 
 /** If the wait fails, the outcome of the committed erasures becomes `unknown`, so the client repeats them. */
 export async function whenReadersHaveMarkers(
-  { registry, environment: { clock } }: Pick<KeyServices, 'registry' | 'environment'>,
+  { registry, tasks, environment: { clock } }: Pick<BrokerContext, 'registry' | 'tasks' | 'environment'>,
   { partitions: targets }: RequestOf<typeof eraseKeys>,
   response: Response,
   deadlineMs: number,
@@ -30,8 +30,8 @@ export async function whenReadersHaveMarkers(
         ?.leader?.observersBehind(endOffset)
     let behind = findBehind()
     while (behind !== undefined && behind.length > 0 && clock.monotonicMs() < deadlineMs) {
-      await new Promise<void>((resolve) => clock.setTimer(POLL_INTERVAL_MS, resolve))
-      behind = findBehind()
+      await tasks.sleep(POLL_INTERVAL_MS)
+      behind = tasks.isStopped ? undefined : findBehind()
     }
     if (behind?.length === 0) return result
     const error =

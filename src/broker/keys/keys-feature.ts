@@ -73,7 +73,7 @@ export function keysFeature(
         // The jobs of an erased key are cancelled first, so that they do not wait for the object store.
         const erased = await parts.erasedJobs.afterErase(body, await handleErase(erasing, body))
         const journaled = await parts.journal(body, erased)
-        const copied = await whenReadersHaveMarkers(services, body, journaled, deadlineMs)
+        const copied = await whenReadersHaveMarkers(context, body, journaled, deadlineMs)
         return { body: await whenPointsHaveMarkers(context, copied, deadlineMs) }
       })
       router.handle(eraseTimers, async ({ body }) => ({

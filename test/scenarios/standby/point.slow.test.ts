@@ -194,8 +194,12 @@ describe('the point of a standby', () => {
     await regions.done(users.erase('ada'))
     const remove = () => regions.done(regions.client.admin.deleteTopic('users'))
     await expect(remove()).rejects.toThrow('Standby 2 may have them')
+    // A deletion that waits must leave no timer in a broker that stops.
+    const waiting = regions.client.admin.deleteTopic('users', { timeoutMs: 5_000 }).catch(() => 'failed')
+    await regions.virtual.pass(110)
+    await regions.stop(1)
+    expect(await regions.done(waiting)).toBe('failed')
     // The broker has removed its own copy by now, and starts without a trace of it.
-    regions.stage.kill(1)
     regions.stage.node(1).start()
     await expect(remove()).rejects.toThrow('Standby 2 may have them')
     const trimming = regions.client.admin.deleteRecords({ topic: 'users', partition: 0, before: 'end' })
