@@ -89,7 +89,7 @@ export interface BrokerLifecycleOptions {
   readonly previousRun: PreviousRun
   readonly appliedMetadata?: () => MetadataPosition | undefined
   readonly standbyReport?: () => StandbyReport | undefined
-  readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason'>
+  readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason' | 'diskReport'>
   /** The latest metadata that the broker has fetched. */
   readonly image: () => ClusterImage
   readonly registry: () => LogStatusSource
@@ -280,6 +280,7 @@ export class BrokerLifecycle {
           logConflicts: logConflicts.length > 0 ? logConflicts : undefined,
           standby: this.#options.standbyReport?.(),
           applied: this.#options.appliedMetadata?.(),
+          disk: directory.diskReport,
           sentAfter: this.#controllerTimeNow(),
           host: this.#options.identity.host,
         },

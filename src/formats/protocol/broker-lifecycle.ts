@@ -16,6 +16,7 @@ import {
   withFallback,
   withOmittedFallback,
 } from '../../base/schema.ts'
+import { diskReportSchema } from '../../model/disk-space.ts'
 import { hostSchema } from '../../model/host.ts'
 import {
   brokerEpochSchema,
@@ -160,6 +161,8 @@ export const brokerHeartbeat = defineApi({
     host: hostSchema,
     /** As in `register-broker`. A controller on an old disk must report the conflict, and not that the broker is unknown. */
     applied: optional(metadataPositionSchema),
+    /** The free space, which decides where new replicas go; absent if it is unknown. */
+    disk: optional(diskReportSchema),
   }),
   response: struct({
     fenced: boolean(),

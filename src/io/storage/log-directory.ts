@@ -20,6 +20,7 @@ import type { Process } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'
 import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
 import { ProducerBudget } from '../../core/log/producer-budget.ts'
+import type { DiskReport } from '../../model/disk-space.ts'
 import { splitFileDescriptorLimit } from '../../model/file-descriptor-limits.ts'
 import {
   type BrokerEpoch,
@@ -314,6 +315,14 @@ export class LogDirectory {
   /** How much can be appended before the disk counts as full; null if it is unknown. */
   get spareBytes(): number | null {
     return this.#diskSpace.spareBytes
+  }
+
+  /** The free space, as the placement of replicas needs it; undefined if it is unknown. */
+  get diskReport(): DiskReport | undefined {
+    const { spareBytes, isDiskSpaceLow: isLow } = this
+    return spareBytes === null
+      ? undefined
+      : { spareBytes: Math.min(spareBytes, Number.MAX_SAFE_INTEGER), isLow }
   }
 
   get isDiskSpaceLow(): boolean {

@@ -92,7 +92,7 @@ function lifecycleAt(
       cleanShutdown: true,
       mayBeRolledBack: false,
     },
-    directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null },
+    directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null, diskReport: undefined },
     image: () => controllers.image,
     registry: () => ({
       areStartupLogsOpen: true,

@@ -313,6 +313,22 @@ function readBrokerHeartbeatRequestApplied(reader: MsgpackReader): BrokerHeartbe
   return value
 }
 
+type BrokerHeartbeatRequestDisk = NonNullable<BrokerHeartbeatRequest['disk']>
+function writeBrokerHeartbeatRequestDisk(writer: MsgpackWriter, value: BrokerHeartbeatRequestDisk): void {
+  writer.arrayLength(2)
+  writer.integer(value.spareBytes)
+  writer.boolean(value.isLow)
+}
+function readBrokerHeartbeatRequestDisk(reader: MsgpackReader): BrokerHeartbeatRequestDisk {
+  const length = reader.arrayLength(2, Infinity)
+  const value: BrokerHeartbeatRequestDisk = {
+    spareBytes: reader.integer(0, 9007199254740991),
+    isLow: reader.boolean(),
+  }
+  if (length > 2) reader.skip(length - 2)
+  return value
+}
+
 type BrokerHeartbeatRequest = Infer<typeof brokerHeartbeat.request>
 function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbeatRequest): void {
   let length = 10
@@ -328,6 +344,7 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (value.sentAfter !== undefined) length = 20
   if (value.host !== undefined) length = 21
   if (value.applied !== undefined) length = 22
+  if (value.disk !== undefined) length = 23
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.metadataOffset)
@@ -373,6 +390,9 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (length === 21) return
   if (value.applied === undefined) writer.nil()
   else writeBrokerHeartbeatRequestApplied(writer, value.applied)
+  if (length === 22) return
+  if (value.disk === undefined) writer.nil()
+  else writeBrokerHeartbeatRequestDisk(writer, value.disk)
 }
 function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatRequest {
   const length = reader.arrayLength(7, Infinity)
@@ -399,8 +419,9 @@ function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatReque
     sentAfter: length <= 19 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestSentAfter(reader),
     host: length <= 20 ? undefined : reader.takeNil() ? undefined : reader.text(253),
     applied: length <= 21 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestApplied(reader),
+    disk: length <= 22 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestDisk(reader),
   }
-  if (length > 22) reader.skip(length - 22)
+  if (length > 23) reader.skip(length - 23)
   return value
 }
 
