@@ -2,19 +2,18 @@
 // `vltava broker drain` can continue it.
 
 import { followMoves, type MoveRound } from '../../src/client/admin/follow-moves.ts'
-import type { Admin, DrainPlan, NodeId } from '../../src/client/browser.ts'
+import type { Admin, Drained, NodeId } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
-import { applyThrottle } from '../topics/throttle.ts'
 import { replicasLeft } from './drain-review.ts'
 
-export function previewDrain(admin: Admin, broker: NodeId): Promise<DrainPlan> {
+export function previewDrain(admin: Admin, broker: NodeId): Promise<Drained> {
   return admin.brokers.drain({ broker, movesMax: 0, ...SHORT_TIMEOUT })
 }
 
 export interface DrainRun {
   readonly broker: NodeId
   readonly movesMax: number
-  /** The replication throttle; null leaves it as it is. */
+  /** The throttle of the moves; null for none. */
   readonly bytesPerSecond: number | null
   /** Stops starting moves. Those in progress go on. */
   readonly signal: AbortSignal
@@ -23,32 +22,26 @@ export interface DrainRun {
 
 /** Resolves when the broker is empty or the signal has aborted. Rejects when the remaining replicas cannot move. */
 export async function runDrain(admin: Admin, run: DrainRun): Promise<void> {
-  const restoreThrottle = run.bytesPerSecond === null ? null : await applyThrottle(admin, run.bytesPerSecond)
-  try {
-    // Not `usePoll`, which would pause the drain while the tab is hidden.
-    await followMoves(
-      () => round(admin, run),
-      (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
-    )
-  } finally {
-    // The throttle is cluster-wide, so it stays while anything moves.
-    if (restoreThrottle !== null && (await admin.listReassignments(SHORT_TIMEOUT)).length === 0)
-      await restoreThrottle()
-  }
+  // Not `usePoll`, which would pause the drain while the tab is hidden.
+  await followMoves(
+    () => round(admin, run),
+    (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
+  )
 }
 
 /** Starts as many moves as `movesMax` allows. */
 async function round(
   admin: Admin,
-  { broker, movesMax, signal, onProgress }: DrainRun,
+  { broker, movesMax, bytesPerSecond, signal, onProgress }: DrainRun,
 ): Promise<MoveRound<'paused' | 'drained'>> {
   if (signal.aborted) return { outcome: 'paused' }
-  const drained = await admin.brokers.drain({ broker, movesMax })
+  const drained = await admin.brokers.drain({ broker, movesMax, throttleBytesPerSecond: bytesPerSecond })
   const { underWay, results, stuck } = drained
   const left = replicasLeft(drained)
   onProgress(left)
   if (underWay > 0 || results.some(({ error }) => error === null)) return { left }
   if (results[0]?.error) throw results[0].error
-  if (stuck[0]) throw new Error(`${stuck[0].topic}/${stuck[0].partition} stays: ${stuck[0].reason}.`)
+  if (stuck[0])
+    throw new Error(`${stuck[0].topic}/${stuck[0].partition} stays: ${stuck[0].reason.replace(/\.$/, '')}.`)
   return { outcome: 'drained' }
 }

@@ -71,7 +71,7 @@ export function DrainDialog(props: {
           defaultValue={String(CONCURRENT_MOVES_DEFAULT)}
         />
       </Field>
-      <ThrottleField hint="It holds for all moves of the cluster until the drain ends. Empty changes nothing." />
+      <ThrottleField hint="Each broker copies no more than this for the drain. Empty sets no limit." />
       {moves.length > 0 && (
         <details class="moves">
           <summary>Show every move</summary>

@@ -1,16 +1,14 @@
 // Judges a drain plan before it runs. The plan says where replicas would go, but not whether they can get there. No I/O.
-import type { BrokerView, DrainPlan, NodeId } from '../../src/client/browser.ts'
+import type { BrokerView, Drained, DrainPlan, NodeId } from '../../src/client/browser.ts'
 import { plural } from '../ui/format.ts'
 import type { ReplicaRow } from './replica-rows.ts'
 
 export interface DrainState {
   readonly broker: NodeId
-  readonly plan: DrainPlan
+  readonly plan: DrainPlan & Partial<Pick<Drained, 'waiting'>>
   /** The replicas that the broker hosts. */
   readonly replicas: readonly ReplicaRow[]
-  readonly brokers: readonly (Pick<BrokerView, 'brokerId' | 'fenced' | 'cordoned' | 'rack'> & {
-    readonly answer: { readonly isDiskFull: boolean } | null
-  })[]
+  readonly brokers: readonly Pick<BrokerView, 'brokerId' | 'fenced' | 'cordoned' | 'rack'>[]
 }
 
 export interface PlannedMove {
@@ -43,11 +41,11 @@ export function plannedMoves({ plan, replicas, brokers }: DrainState): readonly 
 /** Why a drain cannot empty the broker now, with the remedy; null if it can. */
 export function drainBlocker(state: DrainState): string | null {
   const { broker, replicas, brokers } = state
-  const stuck = stuckReason(state)
-  if (stuck !== null) return stuck
   const offline = replicas.find(({ leader }) => leader === null)
   if (offline !== undefined)
     return `${offline.name} is offline, so there is no leader to copy it from. The page of its topic shows how to bring it back.`
+  const stuck = stuckReason(state)
+  if (stuck !== null) return stuck
   // A reassignment completes only when all remaining replicas, except observers, are in sync.
   for (const { brokerId } of brokers.filter(({ brokerId, fenced }) => fenced && brokerId !== broker)) {
     const shared = replicas.find(
@@ -56,11 +54,7 @@ export function drainBlocker(state: DrainState): string | null {
     if (shared !== undefined)
       return `Broker ${brokerId} is down and also hosts ${shared.name}, whose move would wait for it. Start broker ${brokerId}, or move the partition off both brokers on its topic’s page.`
   }
-  const targets = new Set(plannedMoves(state).map(({ target }) => target))
-  const full = brokers.find(({ brokerId, answer }) => answer?.isDiskFull && targets.has(brokerId))
-  return full === undefined
-    ? null
-    : `Broker ${full.brokerId} would receive replicas, but its disk is full. Free space there, or cordon it.`
+  return null
 }
 
 function stuckReason({ broker, plan, replicas, brokers }: DrainState): string | null {

@@ -37,6 +37,7 @@ export function Maintenance(props: MaintenanceProps): VNode {
     onChanged()
   })
   const left = state === null ? 0 : replicasLeft(state.plan)
+  const waiting = state?.plan.waiting?.[0]
   const close = (): void => setDialog(null)
   const actions = drain.progress ? (
     <button key="pause" type="button" onClick={drain.pause}>
@@ -67,6 +68,11 @@ export function Maintenance(props: MaintenanceProps): VNode {
       <p id="drain-status" role="status" class="muted">
         {blocker === null ? statusText(broker, state, drain) : `A drain cannot finish now. ${blocker}`}
       </p>
+      {waiting && (
+        <p class="notice warn">
+          The move of {waiting.topic}/{waiting.partition} {waiting.reason}.
+        </p>
+      )}
       <ErrorNotice error={drain.error}>The drain has stopped.</ErrorNotice>
       <ThrottleNotice />
       {dialog === 'cordon' && <CordonDialog {...props} onClose={close} />}

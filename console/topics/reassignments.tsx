@@ -3,14 +3,13 @@ import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import { splitList } from '../../src/base/text-list.ts'
 import type { Admin, PartitionView, WantedReplicas } from '../../src/client/browser.ts'
-import { toVltavaError } from '../../src/model/errors.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { Field, FormDialog } from '../ui/dialog.tsx'
+import { byteSize } from '../ui/format.ts'
 import { ErrorNotice } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
-import { applyThrottle } from './throttle.ts'
 import { ThrottleField, ThrottleNotice, typedThrottle } from './throttle-controls.tsx'
 
 export function ReassignDialog(props: {
@@ -26,9 +25,7 @@ export function ReassignDialog(props: {
   const { admin } = useClient()
   const move = async (field: (name: string) => string): Promise<void> => {
     const reassignment = { topic, partition, replicas: splitList(field('replicas')).map(Number) }
-    const bytesPerSecond = typedThrottle(field)
-    if (bytesPerSecond === null) await reassign(admin, reassignment)
-    else await reassignWithThrottle(admin, reassignment, bytesPerSecond)
+    await reassign(admin, reassignment, typedThrottle(field))
   }
   return (
     <FormDialog
@@ -49,7 +46,7 @@ export function ReassignDialog(props: {
           defaultValue={replicas.join(', ')}
         />
       </Field>
-      <ThrottleField hint="It holds for all moves of the cluster until you remove it. Empty changes nothing." />
+      <ThrottleField hint="It holds for this move, and ends with it. Empty sets no limit." />
     </FormDialog>
   )
 }
@@ -70,6 +67,12 @@ export function Reassignments({ topic }: { readonly topic: string }): VNode {
     { title: 'Moving partition', cell: (move) => move.partition },
     { title: 'From', cell: (move) => move.original.join(', ') },
     { title: 'To', cell: (move) => move.target.join(', ') },
+    {
+      title: 'Limit',
+      cell: ({ throttleBytesPerSecond: rate }) =>
+        rate === undefined ? 'None' : `${byteSize(rate)} a second`,
+    },
+    { title: 'State', cell: ({ obstacle }) => (obstacle === undefined ? 'In progress' : `It ${obstacle}.`) },
   ]
   if (allowed.includes('alter'))
     columns.push({
@@ -97,25 +100,14 @@ export function Reassignments({ topic }: { readonly topic: string }): VNode {
   )
 }
 
-/**
- * Sets the throttle first, so that the reassignment does not start at full speed. The throttle is cluster-wide, so the previous
- * one is restored if the reassignment is rejected.
- */
-async function reassignWithThrottle(
+async function reassign(
   admin: Admin,
   reassignment: WantedReplicas,
-  bytesPerSecond: number,
+  throttleBytesPerSecond: number | null = null,
 ): Promise<void> {
-  const restoreThrottle = await applyThrottle(admin, bytesPerSecond)
-  try {
-    await reassign(admin, reassignment)
-  } catch (error) {
-    if (toVltavaError(error).definite) await restoreThrottle()
-    throw error
-  }
-}
-
-async function reassign(admin: Admin, reassignment: WantedReplicas): Promise<void> {
-  const [result] = await admin.reassignPartitions([reassignment], SHORT_TIMEOUT)
+  const [result] = await admin.reassignPartitions([reassignment], {
+    ...SHORT_TIMEOUT,
+    throttleBytesPerSecond,
+  })
   if (result?.error) throw result.error
 }

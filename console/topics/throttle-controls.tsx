@@ -1,4 +1,4 @@
-// The cluster-wide throttle of reassignments, for moves of single partitions and for drains.
+// The throttle of a move or a drain, and the notice of a throttle that is set for all brokers.
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import { isNoLimit } from '../../src/client/common/config-text.ts'
@@ -12,9 +12,7 @@ import { ErrorNotice } from '../ui/states.tsx'
 
 const MIB = 1024 * 1024
 
-/** Renders nothing for a user who may not set the throttle. */
-export function ThrottleField({ hint }: { readonly hint: string }): VNode | null {
-  if (!usePermissions().cluster.includes('alter-configs')) return null
+export function ThrottleField({ hint }: { readonly hint: string }): VNode {
   return (
     <Field label="Limit in MiB per second" hint={hint}>
       <input name="limit" type="number" min={0.001} step="any" />
@@ -22,12 +20,12 @@ export function ThrottleField({ hint }: { readonly hint: string }): VNode | null
   )
 }
 
-/** The value of a form's `ThrottleField` in bytes per second; null if it is empty or absent. */
+/** The value of a form's `ThrottleField` in bytes per second; null if it is empty. */
 export function typedThrottle(field: (name: string) => string): number | null {
   return field('limit') === '' ? null : Math.round(Number(field('limit')) * MIB)
 }
 
-/** Shows the throttle while one is set. */
+/** Shows the cluster-wide throttle while one is set. */
 export function ThrottleNotice(): VNode | null {
   const { brokers } = useClient().admin
   const allowed = usePermissions().cluster

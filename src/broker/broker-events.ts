@@ -60,8 +60,8 @@ function applySettings(broker: WholeBroker, image: ClusterImage): void {
   const hasChanged = changed.length > 0
   if (hasChanged) maintenance.settingsChanged()
   // Wake throttled fetches: the rate may have changed, or their replica may have joined the ISR.
-  if (hasChanged || leaderThrottle.isOn) leaderThrottle.wake()
-  if (hasChanged || followerThrottle.isOn) fetchers.wake()
+  if (hasChanged || leaderThrottle.sweep()) leaderThrottle.wake()
+  if (hasChanged || followerThrottle.sweep()) fetchers.wake()
 }
 
 /** A broker-only node learns its cluster id from its first metadata image. */

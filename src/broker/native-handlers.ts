@@ -11,6 +11,7 @@ import { measureLag } from '../formats/protocol/groups/measure-lag.ts'
 import { listOffsets } from '../formats/protocol/list-offsets.ts'
 import { initProducerId, produce } from '../formats/protocol/produce.ts'
 import { addVoter, describeQuorum, removeVoter } from '../formats/protocol/quorum-admin.ts'
+import { measureLogs } from '../formats/protocol/reassign.ts'
 import {
   compactionProgress,
   flushNotification,
@@ -36,6 +37,7 @@ import { ClientAddresses } from './requests/client-addresses.ts'
 import { describeCluster } from './requests/describe-cluster.ts'
 import { groupConfigsPage } from './requests/describe-configs.ts'
 import { handleDescribeLogEnds } from './requests/describe-log-ends.ts'
+import { handleMeasureLogs } from './requests/measure-logs.ts'
 import { StaleMetadataGate } from './requests/stale-metadata-gate.ts'
 
 export interface NativeHandlerOptions {
@@ -140,6 +142,7 @@ function addReplicationHandlers(router: AuthorizingRouter, options: NativeHandle
   router.handle(replicaFetch, (call) => followerFetch.handle(call.body, call.connection, call.response))
   router.handle(replicaRead, (call) => handleRepairRead(call, registry, budget))
   router.handle(describeLogEnds, ({ body }) => ({ body: handleDescribeLogEnds(registry, body) }))
+  router.handle(measureLogs, async ({ body }) => ({ body: await handleMeasureLogs(options.broker, body) }))
   router.handle(compactionProgress, ({ body }) => ({ body: maintenance.compactionPeers.handle(body) }))
   router.handle(flushNotification, ({ connection, body }) => {
     followerFetch.handleFlushNotification(body, connection.identity!.nodeId)

@@ -1,11 +1,23 @@
 // `vltava broker list | drain | cordon | uncordon | unregister`: lists the brokers, and decommissions one. A cordoned broker gets no new
 // replicas. A drain cordons a broker and moves its replicas to the others.
+
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
-import type { BrokerListing, Drained } from '../client/admin/broker-admin.ts'
+import type { BrokerListing, Drained, DrainOptions as Wanted } from '../client/admin/broker-admin.ts'
 import { followMoves, type MoveRound } from '../client/admin/follow-moves.ts'
+import { partitionName } from '../client/admin/reassign-calls.ts'
 import type { Client } from '../client/client.ts'
-import { AT_ONCE_OPTION, parseAtOnce, reportUnmovablePartitions } from './moves/move-options.ts'
+import {
+  AT_ONCE_OPTION,
+  noteBrokerThrottle,
+  obstaclePrinter,
+  parseAtOnce,
+  parseThrottle,
+  reportUnmovablePartitions,
+  stayingText,
+  THROTTLE_OPTION,
+  waitingText,
+} from './moves/move-options.ts'
 import { progressBar } from './moves/progress-bar.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { painter } from './terminal/colors.ts'
@@ -29,6 +41,7 @@ type BrokerChange = 'cordon' | 'uncordon' | 'unregister'
 
 interface DrainOptions extends CommonOptions {
   readonly atOnce: string
+  readonly throttle?: string
   readonly allowFewerReplicas?: boolean
   readonly dryRun?: boolean
 }
@@ -44,6 +57,7 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
       'prepare a broker for decommissioning: cordon it, move all its replicas to other brokers, and wait until none is left',
     )
     .option(...AT_ONCE_OPTION)
+    .option(...THROTTLE_OPTION)
     .option(
       '--allow-fewer-replicas',
       'drop the replicas that no other broker can take, to shrink the cluster',
@@ -131,7 +145,12 @@ const DONE_MESSAGES: Readonly<Record<BrokerChange, (broker: number) => string>> 
 async function drain(id: string, options: DrainOptions, terminal: Terminal): Promise<number> {
   const broker = parseId(id, '<broker>')
   const movesMax = parseAtOnce(options.atOnce)
-  const wanted = { broker, movesMax, allowFewerReplicas: options.allowFewerReplicas === true }
+  const wanted = {
+    broker,
+    movesMax,
+    throttleBytesPerSecond: parseThrottle(options.throttle),
+    allowFewerReplicas: options.allowFewerReplicas === true,
+  }
   return withClient(options, terminal, async (client) => {
     if (options.dryRun !== true) return drainAll(client, wanted, terminal)
     const plan = await client.admin.brokers.drain({ ...wanted, movesMax: 0 })
@@ -146,24 +165,30 @@ async function drain(id: string, options: DrainOptions, terminal: Terminal): Pro
   })
 }
 
-async function drainAll(
-  client: Client,
-  wanted: { readonly broker: number; readonly movesMax: number; readonly allowFewerReplicas: boolean },
-  terminal: Terminal,
-): Promise<number> {
+async function drainAll(client: Client, wanted: Wanted, terminal: Terminal): Promise<number> {
   const { broker } = wanted
+  await noteBrokerThrottle(client.admin, terminal)
   let left = 0
   let total = 1
   const progress = new ProgressLine(
     terminal,
     () => `${progressBar(1 - left / total)}  ${plural(left, 'replica')} left on broker ${broker}`,
   )
+  const printObstacles = obstaclePrinter((text) => progress.printLine(text))
+  // The sizes in a reason change from round to round, so a partition keeps its first one.
+  let reasons = new Map<string, string>()
   const round = async (): Promise<MoveRound<number>> => {
     const drained = await client.admin.brokers.drain(wanted)
     left = drained.moves.length + drained.underWay + drained.stuck.length
     total = Math.max(total, left)
     const outcome = drainOutcome(drained)
-    if (outcome === null) return { left }
+    if (outcome === null) {
+      reasons = new Map(
+        drained.stuck.map((one) => [partitionName(one), reasons.get(partitionName(one)) ?? stayingText(one)]),
+      )
+      printObstacles([...reasons.values(), ...drained.waiting.map(waitingText)])
+      return { left }
+    }
     progress.end()
     return { outcome: reportOutcome(outcome, { broker, drained }, terminal) }
   }
@@ -189,7 +214,7 @@ export function drainOutcome({
   underWay,
   stuck,
   results,
-}: Drained): 'drained' | 'stuck' | 'refused' | null {
+}: Omit<Drained, 'waiting'>): 'drained' | 'stuck' | 'refused' | null {
   const isRejected = results.length > 0 && results.every(({ error }) => error !== null)
   if (underWay > 0) return null
   if (moves.length > 0) return isRejected ? 'refused' : null

@@ -1,22 +1,16 @@
-// `vltava partition reassign` moves the replicas of partitions to other brokers, like kafka-reassign-partitions. The throttle limits the
-// copying, and stays set until a later --verify or --cancel finds that nothing moves.
+// `vltava partition reassign` moves the replicas of partitions to other brokers, like kafka-reassign-partitions.
 import type { Command } from 'commander'
 import { decodeText } from '../base/text-encoding.ts'
 import { splitList } from '../base/text-list.ts'
-import { removeThrottleIfUnused, setThrottle, type ThrottleState } from '../client/admin/move-throttle.ts'
-import type {
-  OngoingReassignment,
-  ReassignmentStarted,
-  WantedReplicas,
-} from '../client/admin/reassign-calls.ts'
-import type { Client } from '../client/client.ts'
+import { waitingMoves } from '../client/admin/drain-plan.ts'
+import type { OngoingReassignment, WantedReplicas } from '../client/admin/reassign-calls.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
 import { readBoundedFile } from '../server/security/bounded-file.ts'
-import { parseThrottle, printThrottleState } from './moves/move-options.ts'
+import { noteBrokerThrottle, parseThrottle, THROTTLE_OPTION, waitingText } from './moves/move-options.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
-import { table } from './terminal/output.ts'
+import { formatByteSize, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
@@ -49,17 +43,14 @@ export function addReassignCommand(partition: Command, terminal: Terminal, run: 
     )
     .option('--cancel', 'cancel the reassignment and return to the previous replicas')
     .option('--list', 'show the reassignments in progress')
-    .option(
-      '--throttle <bytes>',
-      'the most bytes per second that each broker sends and receives for new replicas, such as 10MiB; --verify and --cancel remove the throttle',
-    )
-    .option('--verify', 'show the reassignments in progress, and remove the throttle when there are none')
+    .option(...THROTTLE_OPTION)
+    .option('--verify', 'like --list, under the name that it has in Kafka')
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
       examples(
         'vltava partition reassign orders/0 --replicas 2,3,4 --throttle 10MiB',
-        'vltava partition reassign --verify',
+        'vltava partition reassign --list',
         'vltava partition reassign orders/0 --cancel',
       ),
     )
@@ -74,41 +65,24 @@ async function reassign(
   terminal: Terminal,
 ): Promise<number> {
   const rate = parseThrottleOption(options)
-  if (options.verify === true) return verifyReassignments(options, terminal)
-  if (options.list === true) return listReassignments(options, terminal)
+  if (options.list === true || options.verify === true) return listReassignments(options, terminal)
   const text = options.file === undefined ? null : await readReassignmentFile(options.file)
   const wanted = parseReassignments({ ...options, name }, text)
-  const { results, throttle } = await withClient(options, terminal, ({ admin }) =>
-    startReassignments(admin, { wanted, throttle: rate, isCancelled: options.cancel === true }),
-  )
+  const results = await withClient(options, terminal, async ({ admin }) => {
+    if (options.cancel !== true && options.json !== true) await noteBrokerThrottle(admin, terminal)
+    return admin.reassignPartitions(wanted, { throttleBytesPerSecond: rate })
+  })
   if (options.json === true) {
     const partitions = results.map(({ error, ...of }) => ({ ...of, error: error?.message ?? null }))
-    printJson(terminal, { partitions, throttle })
+    const isThrottled = rate !== null && results.some(({ error }) => error === null)
+    printJson(terminal, { partitions, throttle: isThrottled ? 'kept' : 'none' })
   } else {
     const done =
       options.cancel === true ? 'back to the replicas of before.' : 'the move is in progress or done.'
     for (const { topic, partition, error } of results)
       printToStderr(terminal, error?.message ?? `${topic}/${partition}: ${done}`)
-    printThrottleState(throttle, terminal)
   }
   return results.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done
-}
-
-/** Submits the reassignments. The throttle is set first, and removed again if no reassignment is in progress. */
-async function startReassignments(
-  admin: Client['admin'],
-  request: {
-    readonly wanted: readonly WantedReplicas[]
-    readonly throttle: number | null
-    readonly isCancelled: boolean
-  },
-): Promise<{ readonly results: readonly ReassignmentStarted[]; readonly throttle: ThrottleState }> {
-  if (request.throttle !== null) await setThrottle(admin, request.throttle)
-  const results = await admin.reassignPartitions(request.wanted)
-  const allFailed = request.throttle !== null && results.every(({ error }) => error !== null)
-  if (request.isCancelled || allFailed)
-    return { results, throttle: (await removeThrottleIfUnused(admin)).throttle }
-  return { results, throttle: request.throttle === null ? 'none' : 'kept' }
 }
 
 /** Parses --throttle into bytes per second; null if absent. It is only valid when starting a reassignment. */
@@ -184,29 +158,30 @@ function parseReassignmentFile(text: string): readonly WantedReplicas[] {
   })
 }
 
-async function verifyReassignments(options: ReassignOptions, terminal: Terminal): Promise<number> {
-  const { ongoing, throttle } = await withClient(options, terminal, ({ admin }) =>
-    removeThrottleIfUnused(admin),
-  )
-  if (options.json === true) printJson(terminal, { ongoing, throttle })
+async function listReassignments(options: ReassignOptions, terminal: Terminal): Promise<number> {
+  const ongoing = await withClient(options, terminal, (client) => client.admin.listReassignments())
+  const isThrottled = ongoing.some(({ throttleBytesPerSecond }) => throttleBytesPerSecond !== undefined)
+  if (options.json === true)
+    printJson(
+      terminal,
+      options.verify === true ? { ongoing, throttle: isThrottled ? 'kept' : 'none' } : ongoing,
+    )
+  else if (ongoing.length === 0) printToStderr(terminal, 'No replicas are being moved.')
   else {
-    printReassignments(ongoing, terminal)
-    printThrottleState(throttle, terminal)
+    const rows = ongoing.map((move) => [
+      ...reassignmentRow(move),
+      ...(isThrottled ? [throttleCell(move)] : []),
+    ])
+    terminal.stdout.write(
+      table(`TOPIC PARTITION LEADER FROM TO ISR WAITS-FOR${isThrottled ? ' THROTTLE' : ''}`, rows),
+    )
+    for (const move of waitingMoves(ongoing)) printToStderr(terminal, waitingText(move))
   }
   return EXIT.done
 }
 
-async function listReassignments(options: ReassignOptions, terminal: Terminal): Promise<number> {
-  const ongoing = await withClient(options, terminal, (client) => client.admin.listReassignments())
-  if (options.json === true) printJson(terminal, ongoing)
-  else printReassignments(ongoing, terminal)
-  return EXIT.done
-}
-
-function printReassignments(ongoing: readonly OngoingReassignment[], terminal: Terminal): void {
-  if (ongoing.length === 0) printToStderr(terminal, 'No replicas are being moved.')
-  else
-    terminal.stdout.write(table('TOPIC PARTITION LEADER FROM TO ISR WAITS-FOR', ongoing.map(reassignmentRow)))
+function throttleCell({ throttleBytesPerSecond }: OngoingReassignment): string {
+  return throttleBytesPerSecond === undefined ? '-' : `${formatByteSize(throttleBytesPerSecond)}/s`
 }
 
 /** Formats a table row. Its WAITS-FOR column lists the target replicas, except observers, that are not in the ISR yet. */

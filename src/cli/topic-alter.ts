@@ -2,10 +2,9 @@
 // validates the later ones first where it can.
 import { splitList } from '../base/text-list.ts'
 import type { Admin } from '../client/admin/admin.ts'
-import { removeThrottleIfUnused, setThrottle } from '../client/admin/move-throttle.ts'
 import type { ReplicationFactorProgress } from '../client/admin/replication-factor.ts'
 import { REPLICAS_MAX } from '../model/limits.ts'
-import { parseThrottle, printThrottleState } from './moves/move-options.ts'
+import { noteBrokerThrottle, obstaclePrinter, parseThrottle, THROTTLE_OPTION } from './moves/move-options.ts'
 import { progressBar } from './moves/progress-bar.ts'
 import { type CommonOptions, withClient } from './terminal/client-options.ts'
 import { plural } from './terminal/output.ts'
@@ -23,10 +22,7 @@ export const REPLICATION_FACTOR_OPTIONS = {
     'the new number of replicas of each partition, or "default"; only this option takes several topics',
   ],
   wait: ['--wait', 'wait until every partition has the new replication factor'],
-  throttle: [
-    '--throttle <bytes>',
-    'the most bytes per second that each broker copies to and from new replicas, such as 50MiB',
-  ],
+  throttle: THROTTLE_OPTION,
 } as const
 
 export interface AlterOptions extends CommonOptions, TopicOption {
@@ -104,7 +100,7 @@ function parseFactorChange(topics: readonly string[], options: AlterOptions): Fa
           max: REPLICAS_MAX,
         })
   const waits = options.wait === true
-  const throttle = options.throttle === undefined ? null : parseThrottle(options.throttle)
+  const throttle = parseThrottle(options.throttle)
   if (replicationFactor !== null) return { topics, replicationFactor, waits, throttle }
   if (waits || throttle !== null)
     throw new UsageError('--wait and --throttle need --replication-factor <count>')
@@ -113,12 +109,13 @@ function parseFactorChange(topics: readonly string[], options: AlterOptions): Fa
 
 async function changeFactor(admin: Admin, change: FactorChange, terminal: Terminal): Promise<number> {
   const { topics, waits, throttle } = change
-  if (throttle !== null) await setThrottle(admin, throttle)
+  await noteBrokerThrottle(admin, terminal)
   // Start the change of every topic before waiting for any, or an interrupted wait would leave some of them unchanged.
   for (const topic of waits && topics.length === 1 ? [] : topics) {
     const { replicationFactor } = await admin.alterReplicationFactor({
       topic,
       replicationFactor: change.replicationFactor,
+      throttleBytesPerSecond: throttle,
     })
     if (!waits)
       printToStderr(
@@ -128,7 +125,6 @@ async function changeFactor(admin: Admin, change: FactorChange, terminal: Termin
   }
   for (const topic of waits ? topics : [])
     if (!(await follow(admin, { ...change, topic }, terminal))) return EXIT.interrupted
-  if (throttle !== null) printThrottleState((await removeThrottleIfUnused(admin)).throttle, terminal)
   return EXIT.done
 }
 
@@ -140,23 +136,21 @@ async function follow(
 ): Promise<boolean> {
   const { topic } = change
   let last: ReplicationFactorProgress | null = null
-  let hasShownObstacle = false
   const line = new ProgressLine(terminal, () =>
     last === null
       ? ''
       : `${progressBar(1 - last.partitionsLeft / last.partitions)}  ${plural(last.partitionsLeft, 'partition')} of ${topic} left`,
   )
+  const printObstacles = obstaclePrinter((text) => line.printLine(text))
   const onProgress = (progress: ReplicationFactorProgress): void => {
-    // Print an obstacle only if it is still there at the next progress report.
-    const lasts = progress.obstacle !== null && progress.obstacle === last?.obstacle
-    if (lasts && !hasShownObstacle) line.printLine(`Waiting: ${progress.obstacle}.`)
-    hasShownObstacle = lasts
+    printObstacles(progress.obstacle === null ? [] : [`Waiting: ${progress.obstacle}.`])
     last = progress
   }
   try {
     const { replicationFactor } = await admin.alterReplicationFactor({
       topic,
       replicationFactor: change.replicationFactor,
+      throttleBytesPerSecond: change.throttle,
       wait: true,
       onProgress,
       signal: terminal.interrupted,
@@ -166,7 +160,6 @@ async function follow(
   } catch (error) {
     if (!terminal.interrupted.aborted || last === null) throw error
     line.printLine('The change goes on. Run the command again to wait for it.')
-    if (change.throttle !== null) printThrottleState('kept', terminal)
     return false
   } finally {
     line.end()

@@ -175,6 +175,7 @@ export type { QuotaAdmin, QuotaChanges, QuotaTarget } from './admin/quota-admin.
 export type {
   OngoingReassignment,
   ReassignmentStarted,
+  ReassignOptions,
   WantedReplicas,
 } from './admin/reassign-calls.ts'
 export type { RecordLossPlan } from './admin/record-loss.ts'

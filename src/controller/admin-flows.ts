@@ -26,12 +26,13 @@ import {
 } from '../core/metadata/decisions/decide-create-topic.ts'
 import { decideDeleteTopic } from '../core/metadata/decisions/decide-delete-topic.ts'
 import { decideKeyCheckReport } from '../core/metadata/decisions/decide-key-check.ts'
-import { decideReassign } from '../core/metadata/decisions/decide-reassign.ts'
+import { decideReassign, partitionsThatGain } from '../core/metadata/decisions/decide-reassign.ts'
 import { decideReplicaRole } from '../core/metadata/decisions/decide-replica-role.ts'
 import type { DecisionContext } from '../core/metadata/decisions/decision.ts'
 import type { ElectLeadersResult } from '../core/metadata/decisions/election-results.ts'
+import { partitionsOf } from '../core/metadata/partition-change.ts'
 import type { BrokersExpectedToRegister } from '../core/metadata/placement/awaited-brokers.ts'
-import { reassignmentsOf } from '../core/metadata/reassignment.ts'
+import { whyMoveWaits } from '../core/metadata/reassignment.ts'
 import type { GroupConfigBounds } from '../core/metadata/settings/group-configs.ts'
 import { newDeadLetterTopic } from '../core/metadata/settings/share-group-configs.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'
@@ -42,7 +43,11 @@ import { wireErrorOrNone } from '../formats/protocol/error-schema.ts'
 import type { createOffsetsTopic } from '../formats/protocol/groups/group-admin.ts'
 import type { reportKeyCheck } from '../formats/protocol/keys/report-key-check.ts'
 import type { readMetadataLog } from '../formats/protocol/metadata-log.ts'
-import type { alterPartitionReassignments, listPartitionReassignments } from '../formats/protocol/reassign.ts'
+import {
+  type alterPartitionReassignments,
+  type listPartitionReassignments,
+  OBSTACLE_MAX_CHARACTERS,
+} from '../formats/protocol/reassign.ts'
 import type { changeReplicaRole } from '../formats/protocol/replica-role.ts'
 import type { createTimersTopic } from '../formats/protocol/timers/timers.ts'
 import type { changeTopic, createPartitions, createTopic, deleteTopic } from '../formats/protocol/topics.ts'
@@ -184,8 +189,11 @@ export class AdminHandlers {
     body: request,
   }: Call<typeof alterPartitionReassignments>): Reply<typeof alterPartitionReassignments> {
     const { controller, replicaAdjuster, replicaRemovals } = this.#options
+    const { throttleBytesPerSecond } = request
+    const wanted = request.partitions.map((one) => ({ ...one, throttleBytesPerSecond }))
+    await controller.disks.measure(partitionsThatGain(controller.image, wanted))
     const { partitions } = await controller.runNonIdempotent((context) => {
-      const decision = decideReassign(context, request.partitions, (brokerId, log) =>
+      const decision = decideReassign(context, wanted, (brokerId, log) =>
         replicaAdjuster.isKnownDamaged(brokerId, log),
       )
       // Null replicas cancel a reassignment. The adjuster then pauses the topic's automatic growth, or it would start the move again.
@@ -202,13 +210,27 @@ export class AdminHandlers {
   async listPartitionReassignments({
     body: request,
   }: Call<typeof listPartitionReassignments>): Reply<typeof listPartitionReassignments> {
-    this.#options.replicaAdjuster.stepIfDue()
-    const body = await this.#options.controller.run(({ image }) => {
-      const all = [...reassignmentsOf(image)]
-      const partitions = all.slice(0, PARTITIONS_PER_REQUEST_MAX)
+    const { controller, replicaAdjuster, replicaRemovals } = this.#options
+    await replicaAdjuster.stepIfDue()
+    const body = await controller.run(({ image }) => {
+      const { isDiskFull } = replicaAdjuster.facts(image)
+      const all = [...partitionsOf(image)].filter(({ partition }) => partition.reassignment !== null)
+      const partitions = all.slice(0, PARTITIONS_PER_REQUEST_MAX).map(({ topic, partition: one }) => {
+        const { partition, leader, isr, observers, reassignment } = one
+        const reason =
+          whyMoveWaits(image, one, isDiskFull) ??
+          replicaRemovals.obstacleOf({ topicId: topic.topicId, partition })
+        const obstacle = reason?.slice(0, OBSTACLE_MAX_CHARACTERS)
+        return { topic: topic.name, partition, leader, isr, observers, ...reassignment!, obstacle }
+      })
       return {
         records: [],
-        response: { metadataOffset: image.metadataOffset, total: all.length, partitions },
+        response: {
+          metadataOffset: image.metadataOffset,
+          total: all.length,
+          partitions,
+          throttlesMoves: true,
+        },
       }
     }, request.timeoutMs)
     return { body }

@@ -6,6 +6,7 @@
 //
 // A command does not wait for earlier commands to commit. It reads the speculative image, which is the committed image plus all records
 // that this controller has proposed. If the controller loses its leadership, it discards that image and fails the waiting commands.
+
 import { assert } from '../base/assert.ts'
 import type { TaskRun } from '../base/async/task-monitor.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
@@ -37,6 +38,7 @@ import { EMPTY_LINEAGE, extendLineage, type Lineage } from '../model/metadata-li
 import { BrokerSessions } from './broker-sessions.ts'
 import { CommittedLog } from './committed-log.ts'
 import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
+import { DiskSurvey } from './disk-survey.ts'
 import { LeaderBalancer } from './leader-balancer.ts'
 import { decodeSnapshot, lineageOfSnapshot, voterKeysOf } from './metadata-snapshot.ts'
 import { PendingCommands } from './pending-commands.ts'
@@ -78,6 +80,7 @@ export type DecideCommand<Response> = (context: DecisionContext) => Decision<Res
 export class Controller implements StateMachine {
   /** The recent committed entries, which the brokers fetch. */
   readonly committedLog: CommittedLog
+  readonly disks: DiskSurvey
   readonly #options: ControllerOptions
   readonly #driver: () => RaftDriver
   readonly #snapshotGenerator: SnapshotGenerator
@@ -91,6 +94,7 @@ export class Controller implements StateMachine {
   constructor(options: ControllerOptions, driver: () => RaftDriver) {
     this.#options = options
     this.#driver = driver
+    this.disks = new DiskSurvey({ clock: options.environment.clock, controller: this })
     this.committedLog = new CommittedLog(options.environment.clock)
     if (options.loadedSnapshot !== null) {
       this.#image = options.loadedSnapshot.image
@@ -351,6 +355,7 @@ export class Controller implements StateMachine {
       wallMs: this.#options.environment.clock.wallMs(),
       nodesBelowVersion: (version) => this.nodesBelowMetadataVersion(version),
       replicasMax: this.sessions?.health.replicasMax,
+      disks: this.disks,
     }
   }
 

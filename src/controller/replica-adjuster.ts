@@ -13,12 +13,13 @@ import {
   decideAdjustReplicas,
   needsAdjustment,
   obstacleTo,
+  partitionsToGrow,
 } from '../core/metadata/decisions/decide-adjust-replicas.ts'
 import {
   decideReplicationFactor,
   partitionsLeft,
 } from '../core/metadata/decisions/decide-replication-factor.ts'
-import { highestInternalFactors } from '../core/metadata/replication-factor.ts'
+import { highestInternalFactors, settledReplicationFactor } from '../core/metadata/replication-factor.ts'
 import type { RequestOf } from '../formats/protocol/api.ts'
 import type { brokerHeartbeat } from '../formats/protocol/broker-lifecycle.ts'
 import type {
@@ -43,16 +44,18 @@ const STEP: Task<never> = { name: 'adjust-replicas', onError: 'fatal' }
 const STEP_DELAY_MS = 50
 /** Routine heartbeats trigger a step at most this often, however many brokers there are, because a step reads all partitions. */
 const RETRY_INTERVAL_MS = 1_000
+/** A large change takes thousands of steps, which must not each measure all partitions that are still to come. */
+const SIZES_MAX_AGE_MS = 5_000
 /** After a cancellation, the operator has this long to reassign the topic before it grows by itself again. */
 const PAUSE_AFTER_CANCEL_MS = 10 * 60_000
 
 type Heartbeat = Pick<
   RequestOf<typeof brokerHeartbeat>,
-  'brokerEpoch' | 'internalTopicFactors' | 'damagedLogs'
+  'brokerEpoch' | 'internalTopicFactors' | 'damagedLogs' | 'disk'
 >
 
 /** What a broker's latest heartbeat said: its configured replication factors of the internal topics, and its logs with corrupt records. */
-interface Report extends Omit<Heartbeat, 'damagedLogs'> {
+interface Report extends Omit<Heartbeat, 'damagedLogs' | 'disk'> {
   /** The controller's term. A report from an earlier one may be outdated. */
   readonly term: number
   readonly damagedLogs: ReadonlySet<PartitionKey>
@@ -75,6 +78,8 @@ export class ReplicaAdjuster {
    */
   #hasWork = false
   #lastStepMs = 0
+  /** The measurement that a step is waiting for. */
+  #measuring: Promise<void> | null = null
 
   constructor(options: ReplicaAdjusterOptions) {
     this.#options = options
@@ -90,9 +95,10 @@ export class ReplicaAdjuster {
     })
   }
 
-  onHeartbeat(brokerId: NodeId, { brokerEpoch, internalTopicFactors, damagedLogs }: Heartbeat): void {
+  onHeartbeat(brokerId: NodeId, { brokerEpoch, internalTopicFactors, damagedLogs, disk }: Heartbeat): void {
     const { activeTerm: term, image } = this.#options.controller
     if (term === null || image.brokers.get(brokerId)?.brokerEpoch !== brokerEpoch) return
+    this.#options.controller.disks.report(brokerId, disk)
     const isFirst = this.#reportOf(image, brokerId) === null
     const damaged = new Set(damagedLogs.map(({ topicId, partition }) => partitionKey(topicId, partition)))
     this.#reports.set(brokerId, { term, brokerEpoch, internalTopicFactors, damagedLogs: damaged })
@@ -116,17 +122,24 @@ export class ReplicaAdjuster {
   }
 
   /**
-   * Runs a scheduled step now. A balance or a drain lists the reassignments before it plans its own, and must not find the list empty only
-   * because it asked between two steps.
+   * Runs a scheduled step now, and resolves once it has made its decision. A balance or a drain lists the reassignments before it plans its
+   * own, and must not find the list empty only because it asked between two steps.
    */
-  stepIfDue(): void {
+  async stepIfDue(): Promise<void> {
     if (this.#timer !== null) this.#options.tasks.spawn(STEP, (run) => this.#step(run))
+    await this.#measuring
   }
 
   async alterReplicationFactor({
     body,
   }: Call<typeof alterReplicationFactor>): Reply<typeof alterReplicationFactor> {
     const { controller, log } = this.#options
+    const topic = controller.image.topics.get(controller.image.topicIds.get(body.topic) ?? '')
+    const growing = topic?.partitions.filter(
+      (partition) =>
+        settledReplicationFactor(partition) < (body.replicationFactor ?? Number.POSITIVE_INFINITY),
+    )
+    await controller.disks.measure(growing?.map((partition) => ({ topic: topic!, partition })) ?? [])
     const accepted = await controller.run((context) => {
       const { internalFactors } = this.facts(context.image)
       if (
@@ -173,14 +186,21 @@ export class ReplicaAdjuster {
     const { controller, clock } = this.#options
     this.#timer?.cancel()
     this.#timer = null
+    // The step that is measuring decides on the metadata as it is afterwards.
+    if (this.#measuring !== null) return
     this.#lastStepMs = clock.monotonicMs()
     for (const [topicId, untilMs] of this.#pausedUntilMs)
       if (untilMs <= this.#lastStepMs) this.#pausedUntilMs.delete(topicId)
     const { image, activeTerm } = controller
     if (activeTerm === null) return
     const facts = this.facts(image)
-    this.#hasWork = [...image.topics.values()].some((topic) => needsAdjustment(image, topic, facts))
+    const topics = [...image.topics.values()].filter((topic) => needsAdjustment(image, topic, facts))
+    this.#hasWork = topics.length > 0
     if (!this.#hasWork) return
+    this.#measuring = controller.disks.measure(partitionsToGrow(image, topics, facts), SIZES_MAX_AGE_MS)
+    await this.#measuring
+    this.#measuring = null
+    if (controller.activeTerm !== activeTerm || this.#options.tasks.isStopped) return
     await controller.runForTask(run, (context) => decideAdjustReplicas(context, this.facts(context.image)))
   }
 

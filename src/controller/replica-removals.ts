@@ -55,6 +55,8 @@ interface Removal {
   readonly ended: Deferred<void>
   failureCount: number
   retryAtMs: number
+  /** Why the check keeps failing. */
+  reason?: string
 }
 
 /** One attempt at the check, with the metadata from its start. */
@@ -93,6 +95,12 @@ export class ReplicaRemovals {
     )
     if (pending.length > 0)
       await settledWithin(this.#options.environment.clock, [Promise.all(pending)], timeoutMs)
+  }
+
+  /** Why the check keeps a reassignment from ending, in words that follow the partition's name; null if it does not. */
+  obstacleOf({ topicId, partition }: TopicPartition): string | null {
+    const reason = this.#removals.get(partitionKey(topicId, partition))?.reason
+    return reason === undefined ? null : `keeps its old replicas for now: ${reason.replace(/\.$/, '')}`
   }
 
   stop(): void {
@@ -150,8 +158,10 @@ export class ReplicaRemovals {
       const nowMs = clock.monotonicMs()
       removal.retryAtMs =
         nowMs + Math.max(nowMs - startedAtMs, backoffDelayMs(BACKOFF, ++removal.failureCount))
-      if (removal.failureCount > 1)
+      if (removal.failureCount > 1) {
+        removal.reason = reason
         this.#warnings.warn('replica-removal-waits', { topic: removal.topic, ...removal.target, reason })
+      }
     }
     this.#running.delete(key)
     this.#startChecks()

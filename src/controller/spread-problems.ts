@@ -11,7 +11,7 @@ import {
   type PartitionImage,
 } from '../core/metadata/cluster-image.ts'
 import { partitionsOf } from '../core/metadata/partition-change.ts'
-import { replicaCountsByBroker, replicaLimit } from '../core/metadata/placement/replica-limit.ts'
+import { replicaLimit, sharesOf } from '../core/metadata/placement/replica-limit.ts'
 import { REPLICAS_MAX } from '../model/limits.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import {
@@ -55,14 +55,14 @@ function crowdedPartitions(image: ClusterImage, health: Health): Record<'rack' |
   const topology = topologyOf(brokers)
   const found = { rack: [] as string[], host: [] as string[] }
   if (!offersChoice(topology)) return found
-  const counts = replicaCountsByBroker(image)
+  const counts = sharesOf(image).replicas
   const open = new Set(
     brokers
       .filter((broker) => isBrokerActive(broker) && mayTakeReplicas(broker))
       .map(({ brokerId }) => brokerId),
   )
   const usable = [...open].filter(
-    (id) => !health.isDiskFull(id) && (counts.get(id) ?? 0) < replicaLimit(health.replicasMax, id),
+    (id) => !health.isDiskFull(id) && counts.total(id) < replicaLimit(health.replicasMax, id),
   )
   for (const { topic, partition } of partitionsOf(image)) {
     if (!mayMove(partition)) continue

@@ -3,7 +3,7 @@
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'
-import { decideMoveStep } from '../core/metadata/decisions/decide-move.ts'
+import { decideMoveStep, partitionsToCopy } from '../core/metadata/decisions/decide-move.ts'
 import { decideStandbyChange } from '../core/metadata/decisions/decide-standby.ts'
 import type { MoveFacts } from '../core/metadata/decisions/move-checks.ts'
 import { changeStandby, describeStandbys, moveCluster } from '../formats/protocol/standby.ts'
@@ -38,8 +38,10 @@ export function addStandbyHandlers(router: Pick<Router, 'handle'>, options: Stan
   })
   // Each request takes one step, such as promoting standbys or moving votes. The client repeats it until the move is done.
   router.handle(moveCluster, async ({ body: { nodeIds, timeoutMs } }) => {
+    const { controller } = options.voter()
+    await controller.disks.measure(partitionsToCopy(controller.image, nodeIds))
     let records = 0
-    const body = await options.voter().controller.run((context) => {
+    const body = await controller.run((context) => {
       const decision = decideMoveStep(context, nodeIds, moveFacts(options, context.image))
       records = decision.records.length
       return decision

@@ -4,7 +4,7 @@
 // that it exchanges messages with. In lanes that number stays the same as the cluster grows.
 import { groupBy } from '../base/group-by.ts'
 import type { NodeId } from './ids.ts'
-import { crowding, leastCrowded, type Topology } from './replica-spread.ts'
+import { leastCrowded, type Topology, totalCrowding } from './replica-spread.ts'
 
 /** Topics with fewer replicas use lanes of this size too, so that they need no further connections. */
 const LANE_SIZE_MIN = 3
@@ -12,9 +12,7 @@ const LANE_SIZE_MIN = 3
 export interface BrokerRing {
   readonly brokers: readonly NodeId[]
   readonly topology: Topology
-  /** The number of racks or hosts between which the ring alternates. */
-  readonly groupsCount: number
-  /** Whether striping alone gives every broker the same load. */
+  /** Whether the best spread lets every broker have the same load. */
   readonly isEven: boolean
 }
 
@@ -32,7 +30,6 @@ export function buildRing(brokers: readonly { readonly brokerId: NodeId }[], top
   return {
     brokers: interleaved.map(({ brokerId }) => brokerId),
     topology,
-    groupsCount: groups.length,
     isEven:
       groups.every(({ length }) => length === groups[0]!.length) &&
       (!sharesHosts || hosts.length === groups.length),
@@ -65,12 +62,14 @@ export function lanesOf(
 /** How much the replicas of a partition share with each other, if they are spread as well as these brokers allow. */
 function leastCrowding(topology: Topology, brokers: readonly NodeId[], replicasCount: number): number {
   const others: NodeId[] = []
-  let sum = 0
   while (others.length < replicasCount) {
     const candidates = brokers.filter((brokerId) => !others.includes(brokerId))
-    const next = leastCrowded(topology, { candidates, others }, () => 0)!
-    sum += crowding(topology, next, others)
-    others.push(next)
+    others.push(leastCrowded(topology, { candidates, others }, () => 0)!)
   }
-  return sum
+  return totalCrowding(topology, others)
+}
+
+export function rotated<Item>(items: readonly Item[], steps: number): readonly Item[] {
+  const start = steps % Math.max(1, items.length)
+  return items.slice(start).concat(items.slice(0, start))
 }

@@ -99,6 +99,11 @@ export function crowding(topology: Topology, brokerId: NodeId, others: readonly 
   return RACK_WEIGHT * (own.rack === null ? mostInOneRack(topology, others) : inRack) + onHost
 }
 
+/** How much the replicas of one partition share with each other; lower is better. */
+export function totalCrowding(topology: Topology, replicas: readonly NodeId[]): number {
+  return replicas.reduce((sum, id, i) => sum + crowding(topology, id, replicas.slice(0, i)), 0)
+}
+
 /** A broker whose rack is unknown is assumed to be in the worst one. */
 function mostInOneRack(topology: Topology, brokerIds: readonly NodeId[]): number {
   const racks = brokerIds.map((brokerId) => topology.get(brokerId)?.rack)

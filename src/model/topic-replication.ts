@@ -4,12 +4,14 @@ import { REPLICAS_MAX } from './limits.ts'
 
 export const replicationFactorSchema = integer(1, REPLICAS_MAX)
 
-export const topicReplicationSchema = struct({
+export const topicReplicationFields = {
   /** The replication factor that the owner asked for; null if the topic took the default, or if that is unknown. */
   requested: nullable(replicationFactorSchema),
   /** The replication factor to which the controller is changing the partitions; null if no change is in progress. */
   target: nullable(replicationFactorSchema),
-})
+} as const
+
+export const topicReplicationSchema = struct(topicReplicationFields)
 
 /** Marked as pure, so that the browser reader leaves it out. */
 export const internalTopicFactorsSchema = /* @__PURE__ */ struct({

@@ -85,7 +85,7 @@ describe('commands for a remote cluster', () => {
     const run = await vltava('cluster balance -b BROKERS --throttle 1MiB')
     expect(run).toEqual({
       code: 0,
-      text: expect.stringMatching(/0 -> 3.*throttle was taken away.*is balanced/s),
+      text: expect.stringMatching(/0 -> 3.*is balanced/s),
     })
     const [json] = (await vltava('cluster balance -b BROKERS --json')).text.split('\n')
     expect(JSON.parse(json!)).toMatchObject({ moves: [], failed: [], throttle: 'none' })

@@ -65,7 +65,7 @@ it('byte rates', () => {
       ...configTexts(THROTTLE, bytes),
     ],
     (text) => [
-      parseThrottle(text),
+      parseThrottle(text)!,
       (readQuotaValue('producer_byte_rate', text) as { value: number }).value,
       readConfig(THROTTLE, text),
       readConfig('log.scrub.bytes.per.second', text),

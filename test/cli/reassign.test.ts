@@ -1,13 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { parseThrottle } from '../../src/cli/moves/move-options.ts'
+import { obstaclePrinter, parseThrottle } from '../../src/cli/moves/move-options.ts'
 import { parseReassignments, parseThrottleOption, reassignmentRow } from '../../src/cli/reassign.ts'
-import type { ConfigDescription } from '../../src/client/admin/config-calls.ts'
-import {
-  removeThrottleIfUnused,
-  setThrottle,
-  type ThrottleAdmin,
-} from '../../src/client/admin/move-throttle.ts'
-import type { OngoingReassignment } from '../../src/client/admin/reassign-calls.ts'
 
 describe('the moves that partition reassign asks for', () => {
   it('one partition -> its replicas in the order given', () => {
@@ -93,37 +86,11 @@ describe('the throttle of moves', () => {
   ])('%j -> a usage error', (options, message) => {
     expect(() => parseThrottleOption(options)).toThrow(message)
   })
+})
 
-  /** The admin calls over settings in memory. */
-  function adminWith(moves: number) {
-    const all = new Map<string, string>([['log.cleaner.backoff.ms', '5']])
-    const ongoing = Array.from({ length: moves }, () => ({}) as OngoingReassignment)
-    const admin: ThrottleAdmin = {
-      listReassignments: async () => ongoing,
-      brokers: {
-        describeConfigs: async () =>
-          ['leader.replication.throttled.rate', 'follower.replication.throttled.rate', ...all.keys()].map(
-            (name) => ({ name, isDefault: !all.has(name) }) as ConfigDescription,
-          ),
-        async alterConfigs({ set = {}, delete: names = [] }) {
-          for (const [name, value] of Object.entries(set)) all.set(name, value)
-          for (const name of names) all.delete(name)
-        },
-      },
-    }
-    return { admin, all, ongoing }
-  }
-
-  it('it is set for all brokers, stays while something moves, and goes alone when nothing does', async () => {
-    const { admin, all, ongoing } = adminWith(1)
-    expect(await removeThrottleIfUnused(admin)).toMatchObject({ throttle: 'none' })
-    await setThrottle(admin, 50_000)
-    expect(all.get('leader.replication.throttled.rate')).toBe('50000')
-    expect(all.get('follower.replication.throttled.rate')).toBe('50000')
-    expect(await removeThrottleIfUnused(admin)).toEqual({ throttle: 'kept', ongoing })
-    expect(all.size).toBe(3)
-    ongoing.length = 0
-    expect(await removeThrottleIfUnused(admin)).toEqual({ throttle: 'removed', ongoing: [] })
-    expect([...all.keys()]).toEqual(['log.cleaner.backoff.ms'])
-  })
+it('obstacles of moves -> each is printed once, if it lasts for two rounds, and again after it has ended', () => {
+  const lines: string[] = []
+  const print = obstaclePrinter((text) => lines.push(text))
+  for (const round of [['a', 'b'], ['a'], ['a', 'c'], ['c'], ['a'], ['a']]) print(round)
+  expect(lines).toEqual(['a', 'c', 'a'])
 })

@@ -1,12 +1,14 @@
 // Whether the console offers a drain, and what it shows about a broker's replicas.
+
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type DrainState, drainBlocker, plannedMoves } from '../../console/brokers/drain-review.ts'
 import { replicaRows, type TopicPlacement, totalBytes } from '../../console/brokers/replica-rows.ts'
 import { drainPlan } from '../../src/client/admin/drain-plan.ts'
 import type { OngoingReassignment } from '../../src/client/admin/reassign-calls.ts'
+import { DiskRoom } from '../../src/model/disk-space.ts'
 
-type Broker = DrainState['brokers'][number]
+type Broker = DrainState['brokers'][number] & { readonly isFull?: boolean }
 type Partition = TopicPlacement['partitions'][number]
 
 /** The state of draining broker 1. Brokers are numbered from 1, and the partitions are those of `orders`. */
@@ -16,7 +18,7 @@ function stateOf(
   ongoingReassignments: readonly OngoingReassignment[] = [],
 ): DrainState {
   const brokers = brokerChanges.map((change, i) => ({
-    ...{ brokerId: i + 1, fenced: false, cordoned: false, rack: null, answer: null },
+    ...{ brokerId: i + 1, fenced: false, cordoned: false, rack: null },
     ...change,
   }))
   const partitions = partitionChanges.map((change, partition) => ({
@@ -24,16 +26,13 @@ function stateOf(
     ...change,
   }))
   const topics = [{ name: 'orders', partitions }]
-  const plan = drainPlan({ drainedBrokerId: 1, brokers, topics, ongoingReassignments })
+  const full = brokers.filter(({ isFull }) => isFull).map(({ brokerId }) => brokerId)
+  const room = new DiskRoom(new Map(full.map((id) => [id, { roomBytes: 0, isLow: true, isFull: true }])))
+  const plan = drainPlan({ drainedBrokerId: 1, room, brokers, topics, ongoingReassignments })
   return { broker: 1, brokers, plan, replicas: replicaRows(1, topics) }
 }
 
-const [UP, DOWN, CORDONED, FULL] = [
-  {},
-  { fenced: true },
-  { cordoned: true },
-  { answer: { isDiskFull: true } },
-]
+const [UP, DOWN, CORDONED, FULL] = [{}, { fenced: true }, { cordoned: true }, { isFull: true }]
 
 describe('the review of a drain', () => {
   const move = {
@@ -70,7 +69,7 @@ describe('the review of a drain', () => {
     [
       'the target has a full disk',
       stateOf([UP, UP, UP, FULL]),
-      /Broker 4 would receive replicas, but its disk is full/,
+      /orders\/0: it needs 0 bytes of disk space, but the disk of broker 4 is full/,
     ],
     [
       'another move keeps the broker',

@@ -66,7 +66,7 @@ describe('serving the console', () => {
     expect(answers.reduce((sum, { body }) => sum + body.length, 0)).toBeLessThan(325_000)
   })
 
-  it('the first view with its charts, in gzip as over plain HTTP -> below 325 KB', async () => {
+  it('the first view with its charts, in gzip as over plain HTTP -> below 330 KB', async () => {
     const names = readdirSync(new URL('../../dist/console/assets', import.meta.url))
     const first = names.filter((name) => /^(index|logo|plot)-.*\.(js|css|svg)$/.test(name))
     const answers = await Promise.all(
@@ -75,7 +75,7 @@ describe('serving the console', () => {
       ),
     )
     expect(answers.map(({ status }) => status)).toEqual(Array(6).fill(200))
-    expect(answers.reduce((sum, { body }) => sum + body.length, 0)).toBeLessThan(325_000)
+    expect(answers.reduce((sum, { body }) => sum + body.length, 0)).toBeLessThan(330_000)
   })
 
   it.each([

@@ -309,7 +309,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   onResponse(position: FollowerPosition, { batchesBytes }: PartitionData): void {
     const { throttle, counters } = this.#options
     const { topicId, hosted } = position
-    if (batchesBytes > 0 && throttle.isOn) throttle.charge(position, batchesBytes)
+    if (batchesBytes > 0) throttle.charge(position, batchesBytes)
     // Requests for partitions that are not hosted here must not create counters.
     if (hosted === null || hosted.isClosed) return
     counters.topic(topicId).replicationBytesOut += batchesBytes
@@ -319,14 +319,15 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   #maxBytesUnderThrottle(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
     const { throttle } = this.#options
     if (!this.#mayThrottle(position, role)) return maxBytes
-    if (throttle.waitMs(position) === 0) return throttle.limitBytes(position, maxBytes)
-    throttle.wakeLater(position.hosted!.logEndWaiters)
+    const waitMs = throttle.waitMs(position)
+    if (waitMs === 0) return throttle.limitBytes(position, maxBytes)
+    throttle.wakeLater(position.hosted!.logEndWaiters, waitMs)
     return 0
   }
 
   /** A replica that is joining the ISR is not throttled: produce requests already wait for it. */
-  #mayThrottle({ replicaId }: FollowerPosition, { stateMachine }: LeaderRole): boolean {
-    return this.#options.throttle.isOn && !stateMachine.awaitsFollower(replicaId)
+  #mayThrottle(position: FollowerPosition, { stateMachine }: LeaderRole): boolean {
+    return !stateMachine.awaitsFollower(position.replicaId) && this.#options.throttle.appliesTo(position)
   }
 }
 

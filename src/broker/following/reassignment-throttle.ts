@@ -1,5 +1,7 @@
 // Limits the replication rate of replicas that a reassignment adds, at the leader or at the follower. It never throttles ISR
 // members, or a replica that catches up after a restart, because producers may be waiting for those.
+//
+// Two limits apply together: the broker's setting, and the throttle that the reassignment carries (ADR 21).
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import { ThrottleBudget } from '../../base/throttle-budget.ts'
@@ -23,47 +25,59 @@ export interface PartitionReplica extends TopicPartition {
   readonly replicaId: NodeId
 }
 
+const NO_BUDGETS: readonly ThrottleBudget[] = []
+
 type WakeableFetches = Pick<ParkedFetches, 'wakeAll'>
 
 export class ReassignmentThrottle {
   readonly #options: ReassignmentThrottleOptions
-  readonly #budget = new ThrottleBudget()
+  readonly #brokerBudget = new ThrottleBudget()
+  /** By rate. The moves of one command have the same rate, and so share a budget, whenever each of them began. */
+  readonly #moveBudgets = new Map<number, ThrottleBudget>()
   readonly #throttledFetches = new Set<WakeableFetches>()
   #timer: Timer | null = null
+  #wakesAtMs = 0
   #isStopped = false
 
   constructor(options: ReassignmentThrottleOptions) {
     this.#options = options
   }
 
-  /**
-   * While false, no replica is throttled, and callers can skip the throttle. After the limit is removed, this stays true until the next
-   * check of a replica has passed that change on to the budget.
-   */
-  get isOn(): boolean {
-    return this.#options.bytesPerSecond() !== null || this.#budget.hasRateLimit
+  /** Drops the budgets that nothing has used lately. Returns whether a replica may still be waiting for one. */
+  sweep(): boolean {
+    for (const [rate, budget] of this.#moveBudgets)
+      if (budget.isFull(this.#nowMs)) this.#moveBudgets.delete(rate)
+    return this.#moveBudgets.size > 0 || this.#options.bytesPerSecond() !== null
+  }
+
+  appliesTo(replica: PartitionReplica): boolean {
+    return this.#budgetsOf(replica).length > 0
   }
 
   /** The time until the throttle lets the replica fetch again; 0 if it may now. */
   waitMs(replica: PartitionReplica): number {
-    return this.#isThrottled(replica) ? this.#budget.waitMs(this.#nowMs) : 0
+    let waitMs = 0
+    for (const budget of this.#budgetsOf(replica)) waitMs = Math.max(waitMs, budget.waitMs(this.#nowMs))
+    return waitMs
   }
 
   /** Caps the size of one response to the replica. Its first batch may exceed the cap. */
   limitBytes(replica: PartitionReplica, bytes: number): number {
-    return this.#isThrottled(replica) ? Math.min(bytes, Math.floor(this.#budget.burstBytes)) : bytes
+    return Math.min(bytes, ...this.#budgetsOf(replica).map(({ burstBytes }) => Math.floor(burstBytes)))
   }
 
   charge(replica: PartitionReplica, bytes: number): void {
-    if (bytes > 0 && this.#isThrottled(replica)) this.#budget.charge(bytes, this.#nowMs)
+    for (const budget of this.#budgetsOf(replica)) budget.charge(bytes, this.#nowMs)
   }
 
-  /** Wakes the fetches once the throttle has budget again. */
-  wakeLater(waiting: WakeableFetches): void {
+  /** Wakes the fetches after `waitMs` at the latest. */
+  wakeLater(waiting: WakeableFetches, waitMs: number): void {
     if (this.#isStopped) return
     this.#throttledFetches.add(waiting)
-    if (this.#timer !== null) return
-    const waitMs = Math.max(1, this.#budget.waitMs(this.#nowMs))
+    const wakesAtMs = this.#nowMs + waitMs
+    if (this.#timer !== null && this.#wakesAtMs <= wakesAtMs) return
+    this.#timer?.cancel()
+    this.#wakesAtMs = wakesAtMs
     this.#timer = this.#options.clock.setTimer(waitMs, () => this.wake())
   }
 
@@ -82,14 +96,19 @@ export class ReassignmentThrottle {
     this.#timer?.cancel()
   }
 
-  #isThrottled(replica: PartitionReplica): boolean {
-    const bytesPerSecond = this.#options.bytesPerSecond()
-    if (bytesPerSecond === null && !this.#budget.hasRateLimit) return false
-    this.#budget.setRate(bytesPerSecond, this.#nowMs)
-    if (bytesPerSecond === null) return false
-    if (this.#options.isFirstCopy?.() === true) return true
-    const partition = partitionOf(this.#options.image(), replica)
-    return partition !== null && isBeingAdded(partition, replica.replicaId)
+  #budgetsOf(replica: PartitionReplica): readonly ThrottleBudget[] {
+    const { image, bytesPerSecond, isFirstCopy } = this.#options
+    const partition = partitionOf(image(), replica)
+    const isAdded = partition !== null && isBeingAdded(partition, replica.replicaId)
+    if (!isAdded && isFirstCopy?.() !== true) return NO_BUDGETS
+    this.#brokerBudget.setRate(bytesPerSecond(), this.#nowMs)
+    const budgets = this.#brokerBudget.hasRateLimit ? [this.#brokerBudget] : []
+    const rate = isAdded ? partition.reassignment!.throttleBytesPerSecond : undefined
+    if (rate === undefined) return budgets
+    const budget = this.#moveBudgets.get(rate) ?? new ThrottleBudget()
+    this.#moveBudgets.set(rate, budget)
+    budget.setRate(rate, this.#nowMs)
+    return [...budgets, budget]
   }
 
   get #nowMs(): number {

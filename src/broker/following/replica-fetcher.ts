@@ -303,7 +303,6 @@ export class ReplicaFetcher {
   #fetchStateLookup(): (key: PartitionKey) => FetchState | null {
     const { settings, throttle } = this.#options
     const maxBytes = Math.min(settings.replicaFetchMaxBytes, settings.replicaFetchResponseMaxBytes)
-    const isThrottleOn = throttle.isOn
     return (key) => {
       if (this.#continued.has(key)) {
         if (this.#continued.isApplying(key)) return null
@@ -312,8 +311,8 @@ export class ReplicaFetcher {
         if (this.#sessionReader.isFetchOffsetSent(key)) return this.#continued.listed(key)
       }
       const role = this.#followerRoles.get(key)!
-      if (!isThrottleOn || this.#awaited.has(key)) return buildFetchState(role, maxBytes)
       const replica = this.#toPartitionReplica(role)
+      if (!throttle.appliesTo(replica) || this.#awaited.has(key)) return buildFetchState(role, maxBytes)
       // Leave out a throttled partition, so that it does not delay the others.
       return throttle.waitMs(replica) > 0
         ? null
@@ -490,7 +489,6 @@ export class ReplicaFetcher {
       needsNewOffset: partitions.map(needsNewFetchOffset),
     })
     const operations = new LogOperations()
-    const isThrottleOn = throttle.isOn
     let end = 0
     for (let i = 0; i < partitions.length; i++) {
       const response = partitions[i]!
@@ -506,7 +504,7 @@ export class ReplicaFetcher {
       const batches = start === end ? NO_BYTES : payload.subarray(start, end)
       if (batches.length > 0) {
         counters.topic(role.topicId).replicationBytesIn += batches.length
-        if (isThrottleOn) throttle.charge(this.#toPartitionReplica(role), batches.length)
+        throttle.charge(this.#toPartitionReplica(role), batches.length)
       }
       if (response.continuesAt !== undefined || this.#continued.has(key))
         this.#continued.receive(key, fetchState, { response, batches }, operations)

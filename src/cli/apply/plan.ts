@@ -82,7 +82,7 @@ export function planChanges(desired: DesiredState, actual: ActualState, options:
 }
 
 /**
- * Plans the changes of the dynamic broker settings. The replication throttle belongs to the reassignment in progress, so it is left alone
+ * Plans the changes of the dynamic broker settings. One of Kafka's tools may have set the replication throttle for a move, so it is left alone
  * unless the file sets it.
  */
 function planBrokerSettings(plan: Plan, desired: DesiredConfigs, actual: Configs, prunes: boolean): void {

@@ -3,14 +3,16 @@ import type { Command } from 'commander'
 import { copiedReplicas } from '../../client/admin/balance/balance-plan.ts'
 import type { BalancePlan, BalanceProgress, BalanceResult } from '../../client/admin/balance/balance-types.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
-import { throttleNames } from '../../client/admin/move-throttle.ts'
 import type { Client } from '../../client/client.ts'
 import {
   AT_ONCE_OPTION,
+  noteBrokerThrottle,
+  obstaclePrinter,
   parseAtOnce,
   parseThrottle,
-  printThrottleState,
   reportUnmovablePartitions,
+  THROTTLE_OPTION,
+  waitingText,
 } from '../moves/move-options.ts'
 import { progressBar } from '../moves/progress-bar.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
@@ -35,10 +37,7 @@ export function addBalanceCommand(cluster: Command, terminal: Terminal, run: Run
       'spread replicas evenly over the brokers by size, count, rack and host, such as after adding a broker',
     )
     .option('--dry-run', 'only show the moves, and each broker before and after')
-    .option(
-      '--throttle <bytes>',
-      'the most bytes per second that each broker sends and receives for new replicas, such as 50MiB; removed at the end',
-    )
+    .option(...THROTTLE_OPTION)
     .option(...AT_ONCE_OPTION)
     .option('--json', 'print one JSON object')
     .addHelpText(
@@ -50,7 +49,7 @@ export function addBalanceCommand(cluster: Command, terminal: Terminal, run: Run
 
 async function balance(options: BalanceOptions, terminal: Terminal): Promise<number> {
   const movesMax = parseAtOnce(options.atOnce)
-  const throttleBytesPerSecond = options.throttle === undefined ? null : parseThrottle(options.throttle)
+  const throttleBytesPerSecond = parseThrottle(options.throttle)
   const isJson = options.json === true
   if (options.dryRun === true)
     return showPlan(
@@ -62,7 +61,7 @@ async function balance(options: BalanceOptions, terminal: Terminal): Promise<num
     options,
     terminal,
     (client) => runBalance(client, { movesMax, throttleBytesPerSecond, isJson }, terminal),
-    // After Ctrl-C, the client still has to cancel the moves and remove the throttle.
+    // After Ctrl-C, the client still has to cancel the moves.
     { closesOnInterrupt: false },
   )
   if (isJson) printJson(terminal, result)
@@ -102,8 +101,10 @@ async function runBalance(
   terminal: Terminal,
 ): Promise<BalanceResult> {
   const { isJson, ...limits } = wanted
+  await noteBrokerThrottle(admin, terminal)
   let latest: BalanceProgress | null = null
   const line = new ProgressLine(terminal, () => (latest === null ? '' : progressText(latest)))
+  const printObstacles = obstaclePrinter((text) => line.printLine(text))
   const onProgress = (progress: BalanceProgress): void => {
     const { plan, underWay } = progress
     if (plan === null && latest === null)
@@ -113,6 +114,7 @@ async function runBalance(
       if (!isJson) terminal.stdout.write(brokerTable(plan))
       if (plan.moves.length > 0) line.printLine(`Starting to ${describeMoves(plan)}.`)
     }
+    printObstacles(progress.waiting.map(waitingText))
     latest = progress
   }
   try {
@@ -125,22 +127,23 @@ async function runBalance(
   }
 }
 
-/** Says what an interrupted or failed run has left behind, after checking the cluster for reassignments and a throttle. */
+/** Says what an interrupted or failed run has left behind, after checking the cluster for reassignments. */
 async function describeStop(admin: Client['admin']): Promise<string> {
-  const quick = { timeoutMs: 3_000 }
-  const isClean = await Promise.all([
-    admin.listReassignments(quick),
-    admin.brokers.describeConfigs(null, quick),
-  ]).then(
-    ([ongoing, configs]) => ongoing.length === 0 && throttleNames(configs).length === 0,
+  const isClean = await admin.listReassignments({ timeoutMs: 3_000 }).then(
+    (ongoing) => ongoing.length === 0,
     () => false,
   )
   return isClean
-    ? 'Stopped. Finished moves stay, the others were cancelled, and no throttle is left. Run it again to continue.'
-    : 'Stopped. Some moves may go on, and a throttle may stay. Run it again to continue and to remove the throttle.'
+    ? 'Stopped. Finished moves stay, and the others were cancelled. Run it again to continue.'
+    : 'Stopped. Some moves may go on. Run it again to continue.'
 }
 
-export function progressText({ plan, movesEnded, bytesEnded, underWay }: BalanceProgress): string {
+export function progressText({
+  plan,
+  movesEnded,
+  bytesEnded,
+  underWay,
+}: Omit<BalanceProgress, 'waiting'>): string {
   if (plan === null) return `${plural(underWay, 'reassignment')} left`
   const bytes = totalBytes(plan)
   // Both count, because a plan may have a few large moves, or many empty ones.
@@ -150,9 +153,8 @@ export function progressText({ plan, movesEnded, bytesEnded, underWay }: Balance
 }
 
 function reportResult(result: BalanceResult, terminal: Terminal): number {
-  const { moves, failed, skipped, throttle } = result
+  const { moves, failed, skipped } = result
   reportStaying([...failed, ...skipped], terminal)
-  printThrottleState(throttle, terminal)
   const isComplete = failed.length + skipped.length === 0
   const done = `${formatCount(moves.length - failed.length)} of ${plural(moves.length, 'move')} done.`
   if (moves.length === 0) printToStderr(terminal, nothingToMove(result))

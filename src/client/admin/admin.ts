@@ -81,7 +81,9 @@ import {
   checkReassignments,
   listMoves,
   type OngoingReassignment,
+  REASSIGN_OPTIONS,
   type ReassignmentStarted,
+  type ReassignOptions,
   startMoves,
   type WantedReplicas,
 } from './reassign-calls.ts'
@@ -444,16 +446,22 @@ export class Admin {
 
   /**
    * Starts partition reassignments; `replicas: null` cancels one. A partition keeps its old replicas until all new ones are in
-   * sync; `listReassignments` shows the progress. Per-partition errors are returned in the results.
+   * sync; `listReassignments` shows the progress. Per-partition errors, such as a disk that is too small, are returned in the results.
+   * Repeat a reassignment that is in progress to give it another throttle.
    * @throws VltavaError INVALID_ARGUMENT
    */
   async reassignPartitions(
     partitions: readonly WantedReplicas[],
-    options: TimeoutOptions = {},
+    options: ReassignOptions = {},
   ): Promise<readonly ReassignmentStarted[]> {
     checkReassignments(partitions)
-    return await startCall(this.#context, options, 'reassignPartitions').run((call) =>
-      startMoves(call, partitions),
+    const { throttleBytesPerSecond, ...rest } = resolveOptions(
+      REASSIGN_OPTIONS,
+      options,
+      'reassignPartitions',
+    )
+    return await startCall(this.#context, rest, 'reassignPartitions').run((call) =>
+      startMoves(call, partitions, throttleBytesPerSecond),
     )
   }
 

@@ -1,10 +1,11 @@
 import { cordonBroker, unregisterBroker } from '../../formats/protocol/broker-removal.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { RetryPolicy } from '../cluster/call.ts'
+import type { Call, RetryPolicy } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import type { BrokerView } from '../cluster/cluster-view.ts'
 import { CONTROLLER, fetchMetadata, toBroker } from '../cluster/routes.ts'
-import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
+import { requireNonNegativeInteger, requireObject, resolveOptions, showValue } from '../common/options.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import {
@@ -15,13 +16,22 @@ import {
   fetchConfigs,
   resolveAlterBrokerConfigs,
 } from './config-calls.ts'
-import { type DrainPlan, drainPlan } from './drain-plan.ts'
+import {
+  type DrainInput,
+  type DrainPlan,
+  drainPlan,
+  type StuckPartition,
+  waitingMoves,
+} from './drain-plan.ts'
 import { CONCURRENT_MOVES_MAX } from './follow-moves.ts'
 import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
-import { listMoves, type ReassignmentStarted, startMoves } from './reassign-calls.ts'
-import { fetchReplicaLimits } from './replica-limits.ts'
+import { THROTTLE_OPTION } from './move-throttle.ts'
+import { readCapacity } from './read-capacity.ts'
+import { listMoves, partitionName, type ReassignmentStarted, startMoves } from './reassign-calls.ts'
 
 const DRAIN_REASSIGNMENTS_DEFAULT = 100
+/** A frozen broker must not hold up a drain. The plan does without its limits, and the controller checks every move anyway. */
+const SURVEY_TIMEOUT_MS = 2_000
 
 /** The options of `brokers.drain`. */
 export interface DrainOptions extends TimeoutOptions {
@@ -37,6 +47,8 @@ export interface DrainOptions extends TimeoutOptions {
    * partition's last replica is never dropped. Default false.
    */
   readonly allowFewerReplicas?: boolean
+  /** The most bytes per second that each broker sends and receives for the moves; at least 1,024. It ends with them. Default: none. */
+  readonly throttleBytesPerSecond?: number | null
 }
 
 /** The options of `brokers.cordon`, `brokers.uncordon` and `brokers.unregister`. */
@@ -49,6 +61,8 @@ export interface BrokerOptions extends TimeoutOptions {
 export interface Drained extends DrainPlan {
   /** One result per reassignment that this call started, in the order of the planned `moves`. */
   readonly results: readonly ReassignmentStarted[]
+  /** The reassignments off the broker that are in progress but cannot go on for now, each with what it waits for. */
+  readonly waiting: readonly StuckPartition[]
 }
 
 /** A broker, as `brokers.list` returns it. */
@@ -133,7 +147,8 @@ export class BrokerAdmin {
 
   /**
    * Starts moving all replicas off a broker, to decommission it. The broker is cordoned first, and stays so until `uncordon`.
-   * Each replica goes to a live broker that spreads its partition best over racks and hosts, and then has the fewest replicas. New
+   * Each replica goes to a live broker that has room for it, spreads its partition best over racks and hosts, and then has the
+   * fewest replicas of its topic and in total. New
    * replicas are synchronous replicas, even if they replace an observer.
    *
    * Returns once the reassignments have started; call it again to start more. The broker is empty when `moves` and `stuck` are
@@ -147,6 +162,7 @@ export class BrokerAdmin {
       broker: drainedBrokerId,
       movesMax = DRAIN_REASSIGNMENTS_DEFAULT,
       allowFewerReplicas = false,
+      throttleBytesPerSecond,
       ...rest
     } = requireObject(options, 'brokers.drain')
     requireNonNegativeInteger(drainedBrokerId, 'brokers.drain: the broker')
@@ -158,6 +174,11 @@ export class BrokerAdmin {
       const detail = `brokers.drain: allowFewerReplicas must be true or false, got ${showValue(allowFewerReplicas)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
+    const { throttleBytesPerSecond: throttle } = resolveOptions(
+      { throttleBytesPerSecond: THROTTLE_OPTION },
+      { throttleBytesPerSecond },
+      'brokers.drain',
+    )
     return await startCall(this.#context, rest, 'brokers.drain').run(async (call) => {
       if (movesMax > 0)
         await call.send(cordonBroker, { brokerId: drainedBrokerId, cordoned: true }, CONTROLLER)
@@ -176,13 +197,15 @@ export class BrokerAdmin {
           `A drain needs the right "describe" on all topics, and rules hide some (vltava acl add --topic '*').${movesMax > 0 ? ` Broker ${drainedBrokerId} stays cordoned.` : ''}`,
         )
       }
-      const input = { drainedBrokerId, brokers, topics, ongoingReassignments, allowFewerReplicas }
-      let plan = drainPlan(input)
-      if (plan.moves.length > 0)
-        plan = drainPlan({ ...input, replicasMax: await fetchReplicaLimits(call, brokers) })
+      const plan = await planDrain(call, {
+        drainedBrokerId,
+        brokers,
+        topics,
+        ongoingReassignments,
+        allowFewerReplicas,
+      })
       const partitions = plan.moves.slice(0, Math.max(0, movesMax - plan.underWay))
-      if (partitions.length === 0) return { ...plan, results: [] }
-      return { ...plan, results: await startMoves(call, partitions) }
+      return { ...plan, results: partitions.length === 0 ? [] : await startMoves(call, partitions, throttle) }
     })
   }
 
@@ -256,6 +279,31 @@ export class BrokerAdmin {
       call.send(cordonBroker, { brokerId: broker, cordoned }, CONTROLLER),
     )
   }
+}
+
+/** Asks the brokers for their sizes and limits only if something is left to place. */
+async function planDrain(
+  call: Call,
+  input: DrainInput & { readonly brokers: readonly BrokerView[] },
+): Promise<Omit<Drained, 'results'>> {
+  const { drainedBrokerId, brokers, ongoingReassignments } = input
+  let plan = drainPlan(input)
+  if (plan.moves.length > 0) {
+    const surveys = call.within(Math.min(SURVEY_TIMEOUT_MS, call.remainingMs / 2))
+    const { stats, room, bytesOf } = await readCapacity(surveys, brokers, ongoingReassignments)
+    const replicasMax = new Map(
+      [...stats].map(([id, one]) => [id, one.replicasMax ?? Number.POSITIVE_INFINITY]),
+    )
+    plan = drainPlan({ ...input, replicasMax, room, bytesOf })
+  }
+  const stuck = new Set(plan.stuck.map(partitionName))
+  const own = ongoingReassignments.filter(
+    (move) =>
+      move.original.includes(drainedBrokerId) &&
+      !move.target.includes(drainedBrokerId) &&
+      !stuck.has(partitionName(move)),
+  )
+  return { ...plan, waiting: waitingMoves(own) }
 }
 
 function unknownBrokerError(broker: NodeId, brokers: readonly { readonly brokerId: NodeId }[]): VltavaError {

@@ -1,10 +1,16 @@
 // Plans a drain: the reassignments that move all replicas off one broker, so that it can be decommissioned. No I/O.
+import { DiskRoom } from '../../model/disk-space.ts'
+import { type Choice, choose, evenOut, type Shares, Tally } from '../../model/even-shares.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { leastCrowded, replicaLimit, topologyOf } from '../../model/replica-spread.ts'
+import { electionCommand, isAliveAmong, offlineCause, offlineRemedy } from '../../model/offline-cause.ts'
+import { crowding, replicaLimit, topologyOf } from '../../model/replica-spread.ts'
 import { hasWorkerTopicPrefix, isCoordinatorTopic } from '../../model/topic-name.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { type OngoingReassignment, partitionName, type WantedReplicas } from './reassign-calls.ts'
+
+type DrainPartition = Pick<PartitionView, 'partition' | 'replicas'> &
+  Partial<Pick<PartitionView, 'observers' | 'leader' | 'isr' | 'elr' | 'cutOff'>>
 
 export interface DrainInput {
   readonly drainedBrokerId: NodeId
@@ -14,11 +20,10 @@ export interface DrainInput {
   >[]
   /** The memory-based replica limits of the brokers that have reported one. */
   readonly replicasMax?: ReadonlyMap<NodeId, number>
-  readonly topics: readonly {
-    readonly name: string
-    readonly partitions: readonly (Pick<PartitionView, 'partition' | 'replicas'> &
-      Partial<Pick<PartitionView, 'observers'>>)[]
-  }[]
+  /** The room on the disks, which the plan uses up. Default: no limits. */
+  readonly room?: DiskRoom
+  readonly bytesOf?: (topic: string, partition: number) => number
+  readonly topics: readonly { readonly name: string; readonly partitions: readonly DrainPartition[] }[]
   readonly ongoingReassignments: readonly OngoingReassignment[]
   readonly allowFewerReplicas?: boolean
 }
@@ -31,7 +36,7 @@ export interface StuckPartition extends TopicPartition {
 
 /** What remains to be done to empty a broker. */
 export interface DrainPlan {
-  /** The reassignments to start. Each new replica inherits the drained broker's place in the preferred leader order. */
+  /** The reassignments to start. The partitions whose preferred leader was the drained broker are spread over the others. */
   readonly moves: readonly WantedReplicas[]
   /** The number of reassignments off the broker that are already in progress. */
   readonly underWay: number
@@ -39,43 +44,196 @@ export interface DrainPlan {
   readonly stuck: readonly StuckPartition[]
 }
 
+/** A partition that needs a broker in place of the drained one. */
+interface Leaving extends TopicPartition {
+  /** Its replicas, or the target of the reassignment that the drain replaces. */
+  readonly replicas: readonly NodeId[]
+  readonly observers: readonly NodeId[]
+  readonly move: OngoingReassignment | undefined
+  readonly bytes: number
+  /** Whether the drained broker is its preferred leader. */
+  readonly losesLeader: boolean
+}
+
 /**
- * Each replica goes to a live, uncordoned broker that is below its replica limit and has no replica of the partition. The order of
- * preference: the best spread over racks and hosts, fewest replicas including planned ones, lowest id.
+ * Each replica goes to a live, uncordoned broker that has room for it. The order of preference: the best spread over racks and hosts, no
+ * shortage of disk space, and then even shares (model/even-shares.ts).
  */
 export function drainPlan(input: DrainInput): DrainPlan {
-  const { drainedBrokerId, topics } = input
-  const replicaCounts = countReplicas(input)
-  const pickReplacement = replacementPicker(input, replicaCounts)
+  const { drainedBrokerId } = input
+  const { leaving, shares, underWay, stuck } = surveyPartitions(input)
+  const outcomes = replacements(input, leaving, shares.replicas)
+  const moves: { topic: string; partition: number; replicas: NodeId[] }[] = []
+  const leaders: (Choice & { readonly replicas: NodeId[] })[] = []
+  for (const one of leaving) {
+    const { topic, partition, observers } = one
+    const outcome = outcomes.get(one)!
+    if (typeof outcome === 'string') {
+      stuck.push({ topic, partition, reason: outcome })
+      continue
+    }
+    const replicas = one.replicas.flatMap((id) => (id === drainedBrokerId ? (outcome?.chosen ?? []) : id))
+    moves.push({ topic, partition, replicas })
+    // The leadership changes anyway, so any live replica may get it.
+    if (!one.losesLeader) continue
+    const candidates = replicas.filter((id) => !observers.includes(id) && isOpen(input, id))
+    if (candidates.length > 0) leaders.push({ ...choose(shares.leaders, topic, candidates), replicas })
+  }
+  evenOut(shares.leaders, leaders)
+  for (const { replicas, chosen } of leaders)
+    replicas.unshift(...replicas.splice(replicas.indexOf(chosen), 1))
+  return { moves, underWay, stuck }
+}
+
+/** The reassignments that cannot go on for now. */
+export function waitingMoves(ongoing: readonly OngoingReassignment[]): readonly StuckPartition[] {
+  return ongoing.flatMap(({ topic, partition, obstacle }) =>
+    obstacle === undefined ? [] : { topic, partition, reason: obstacle },
+  )
+}
+
+/** Sorts the drained broker's partitions by what they need, and counts the shares as they are once the moves in progress have ended. */
+function surveyPartitions(input: DrainInput): {
+  readonly leaving: readonly Leaving[]
+  readonly shares: Shares
+  readonly underWay: number
+  readonly stuck: StuckPartition[]
+} {
+  const { drainedBrokerId, bytesOf } = input
+  const isAlive = isAliveAmong(input.brokers)
   const ongoing = new Map(input.ongoingReassignments.map((move) => [partitionName(move), move]))
-  const moves: WantedReplicas[] = []
+  const shares = { replicas: new Tally(), leaders: new Tally() }
+  const leaving: Leaving[] = []
   const stuck: StuckPartition[] = []
   let underWay = 0
-  for (const { name: topic, partitions } of topics) {
-    for (const { partition, replicas, observers = [] } of partitions) {
-      if (!replicas.includes(drainedBrokerId)) continue
+  for (const { name: topic, partitions } of input.topics)
+    for (const view of partitions) {
+      const { partition, observers = [] } = view
       const move = ongoing.get(partitionName({ topic, partition }))
-      if (move !== undefined && (!move.target.includes(drainedBrokerId) || isGrowthAboutToEnd(move, input))) {
-        underWay++
-        continue
-      }
-      const target = move === undefined ? pickReplacement({ replicas, observers }) : null
-      if (target === null) {
-        const outcome =
-          move === undefined ? withoutReplacement(input, { replicas, observers }) : whyMoveBlocks(move)
-        if (typeof outcome === 'string') stuck.push({ topic, partition, reason: outcome })
-        else moves.push({ topic, partition, replicas: outcome })
-        continue
-      }
-      replicaCounts.set(target, replicaCounts.get(target)! + 1)
-      moves.push({
-        topic,
-        partition,
-        replicas: replicas.map((brokerId) => (brokerId === drainedBrokerId ? target : brokerId)),
-      })
+      const replicas = move?.target ?? view.replicas
+      for (const id of replicas) shares.replicas.add(topic, id)
+      const preferred = replicas.find((id) => !observers.includes(id)) ?? drainedBrokerId
+      shares.leaders.add(topic, preferred)
+      if (!view.replicas.includes(drainedBrokerId)) continue
+      const reason = whyOffline(topic, view, isAlive)
+      if (reason !== null) stuck.push({ topic, partition, reason })
+      else if (move && (!replicas.includes(drainedBrokerId) || isGrowthAboutToEnd(move, input))) underWay++
+      // A move that waits for the drained broker to return would never end, so the drain replaces it.
+      else if (move && isAlive(drainedBrokerId)) stuck.push({ topic, partition, reason: whyMoveBlocks(move) })
+      else
+        leaving.push({
+          topic,
+          partition,
+          replicas,
+          observers,
+          move,
+          bytes: bytesOf?.(topic, partition) ?? 0,
+          losesLeader: preferred === drainedBrokerId,
+        })
     }
+  return { leaving, shares, underWay, stuck }
+}
+
+/** Why nothing can copy the partition; null if it has a leader, or is about to get one. */
+function whyOffline(
+  topic: string,
+  view: DrainPartition,
+  isAlive: (brokerId: NodeId) => boolean,
+): string | null {
+  const { leader, partition, replicas, isr = [], elr = [], cutOff = [] } = view
+  if (leader !== null) return null
+  const cause = offlineCause({ partition, replicas, isr, elr, cutOff }, isAlive)
+  if (cause.kind === 'electing') return null
+  return `it has no leader to copy it from. ${offlineRemedy(cause, electionCommand(topic, partition))}`
+}
+
+/** For each partition its new broker, null if it goes on without one, or else why it stays. */
+function replacements(
+  input: DrainInput,
+  leaving: readonly Leaving[],
+  counts: Tally,
+): ReadonlyMap<Leaving, Choice | null | string> {
+  const { drainedBrokerId, brokers, replicasMax, room = new DiskRoom() } = input
+  // A preview has not cordoned the broker yet.
+  const topology = topologyOf(
+    brokers.map((one) => (one.brokerId === drainedBrokerId ? { ...one, cordoned: true } : one)),
+  )
+  const open = brokers
+    .map(({ brokerId }) => brokerId)
+    .filter((id) => isOpen(input, id))
+    .sort((a, b) => a - b)
+  const freeOf = (id: NodeId): number => replicaLimit(replicasMax, id) - counts.total(id)
+  const outcomes = new Map<Leaving, Choice | null | string>()
+  const placed: (Choice & { readonly bytes: number })[] = []
+  // The largest go first, while there is most room. If room is plenty, those that need a new leader go even before them, so that each
+  // broker gets some of those.
+  const totalBytes = leaving.reduce((sum, { bytes }) => sum + bytes, 0)
+  const isPlenty = open.every((id) => room.fits(id, totalBytes))
+  const isEarly = ({ losesLeader }: Leaving): number => Number(isPlenty && losesLeader)
+  for (const one of leaving.toSorted((a, b) => isEarly(b) - isEarly(a) || b.bytes - a.bytes)) {
+    const { topic, replicas, observers, move } = one
+    const bytes = isCoordinatorTopic(topic) ? 0 : one.bytes
+    const able = open.filter((id) => !replicas.includes(id) && !move?.original.includes(id) && freeOf(id) > 0)
+    const fitting = able.filter((id) => room.fits(id, bytes) && !room.isFull(id))
+    if (fitting.length === 0) {
+      outcomes.set(
+        one,
+        able.length > 0 ? `it ${room.lackText(able, one.bytes)}` : whyReplicaStays(input, one),
+      )
+      continue
+    }
+    // The replacement is a synchronous replica, and only those keep a partition writable, so the observers do not count for the spread.
+    const others = replicas.filter((id) => id !== drainedBrokerId && !observers.includes(id))
+    const spreading = lowest(fitting, (id) => crowding(topology, id, others))
+    const choice = {
+      ...choose(
+        counts,
+        topic,
+        lowest(spreading, (id) => room.shortage(id)),
+      ),
+      bytes,
+    }
+    room.take(choice.chosen, bytes)
+    placed.push(choice)
+    outcomes.set(one, choice)
   }
-  return { moves, underWay, stuck }
+  evenOutWithin({ counts, freeOf, room }, placed)
+  return outcomes
+}
+
+/** Evens out the replacements, unless the result would exceed a broker's limit of replicas or its room. */
+function evenOutWithin(
+  {
+    counts,
+    freeOf,
+    room,
+  }: { readonly counts: Tally; readonly freeOf: (id: NodeId) => number; readonly room: DiskRoom },
+  placed: readonly (Choice & { readonly bytes: number })[],
+): void {
+  const before = placed.map(({ chosen }) => chosen)
+  evenOut(counts, placed)
+  const gainedBytes = new Map<NodeId, number>()
+  for (const [i, { chosen, bytes }] of placed.entries()) {
+    if (chosen === before[i]) continue
+    gainedBytes.set(chosen, (gainedBytes.get(chosen) ?? 0) + bytes)
+    gainedBytes.set(before[i]!, (gainedBytes.get(before[i]!) ?? 0) - bytes)
+  }
+  if ([...gainedBytes].every(([id, bytes]) => room.fits(id, bytes) && freeOf(id) >= 0)) return
+  for (const [i, choice] of placed.entries()) choice.chosen = before[i]!
+}
+
+function lowest(ids: readonly NodeId[], scoreOf: (id: NodeId) => number): readonly NodeId[] {
+  const values = ids.map(scoreOf)
+  const least = Math.min(...values)
+  return ids.filter((_, i) => values[i] === least)
+}
+
+/** Whether the broker is live, not drained, and not *cordoned* (closed to new replicas). */
+function isOpen({ drainedBrokerId, brokers }: DrainInput, id: NodeId): boolean {
+  return (
+    id !== drainedBrokerId &&
+    brokers.some(({ brokerId, fenced, cordoned }) => brokerId === id && !fenced && !cordoned)
+  )
 }
 
 /**
@@ -94,11 +252,19 @@ function isGrowthAboutToEnd(move: OngoingReassignment, { drainedBrokerId, broker
   )
 }
 
-/** The replicas that remain if the drained one may be dropped, or else why the partition stays. */
-function withoutReplacement(
+/** Why a replica stays that no broker can take; null if it may be dropped. */
+function whyReplicaStays(
   { drainedBrokerId, brokers, allowFewerReplicas = false }: DrainInput,
-  { replicas, observers }: Pick<PartitionView, 'replicas' | 'observers'>,
-): readonly NodeId[] | string {
+  { replicas, observers, move }: Leaving,
+): string | null {
+  // A move that adds replicas, such as that of a promoted standby, can do without one and still leave no fewer than it began with.
+  if (move !== undefined && replicas.length > move.original.length) return null
+  if (
+    move?.original.some(
+      (id) => !replicas.includes(id) && !brokers.find(({ brokerId }) => brokerId === id)?.cordoned,
+    )
+  )
+    return whyMoveBlocks(move)
   const cause = `no other broker is alive and not cordoned that has none of its ${replicas.length} replicas`
   const rest = replicas.filter((brokerId) => brokerId !== drainedBrokerId)
   const synchronous = rest.filter((brokerId) => !observers.includes(brokerId))
@@ -114,44 +280,8 @@ function withoutReplacement(
   if (!allowFewerReplicas) return `${cause}; add one, or drain with --allow-fewer-replicas`
   const down = brokers.find(({ brokerId, fenced }) => fenced && synchronous.includes(brokerId))
   return down === undefined
-    ? rest
+    ? null
     : `its replica on broker ${down.brokerId} is down; start that broker, or keep only live replicas with vltava topic alter --replication-factor`
-}
-
-/**
- * The number of replicas on each broker that could take more: one that is live, not drained, and not *cordoned* (closed to new replicas).
- */
-function countReplicas({ drainedBrokerId, brokers, topics }: DrainInput): Map<NodeId, number> {
-  const eligible = brokers.filter(
-    ({ brokerId, fenced, cordoned }) => !fenced && !cordoned && brokerId !== drainedBrokerId,
-  )
-  const replicaCounts = new Map(eligible.map(({ brokerId }) => [brokerId, 0]))
-  for (const replica of topics.flatMap(({ partitions }) => partitions.flatMap(({ replicas }) => replicas))) {
-    const count = replicaCounts.get(replica)
-    if (count !== undefined) replicaCounts.set(replica, count + 1)
-  }
-  return replicaCounts
-}
-
-/**
- * Returns a function that picks the broker to take over a partition's drained replica, or null if no broker can. The replacement is a
- * synchronous replica, and only synchronous replicas keep a partition writable, so the observers do not count for the spread.
- */
-function replacementPicker(
-  { drainedBrokerId, brokers, replicasMax }: DrainInput,
-  replicaCounts: ReadonlyMap<NodeId, number>,
-): (partition: Pick<PartitionView, 'replicas' | 'observers'>) => NodeId | null {
-  // A preview has not cordoned the broker yet.
-  const topology = topologyOf(
-    brokers.map((broker) => (broker.brokerId === drainedBrokerId ? { ...broker, cordoned: true } : broker)),
-  )
-  const load = (id: NodeId): number => replicaCounts.get(id)!
-  const isBelowLimit = (id: NodeId): boolean => load(id) < replicaLimit(replicasMax, id)
-  return ({ replicas, observers }) => {
-    const candidates = [...replicaCounts.keys()].filter((id) => !replicas.includes(id) && isBelowLimit(id))
-    const others = replicas.filter((id) => id !== drainedBrokerId && !observers.includes(id))
-    return leastCrowded(topology, { candidates, others }, (a, b) => load(a) - load(b) || a - b)
-  }
 }
 
 function whyMoveBlocks({ target }: OngoingReassignment): string {

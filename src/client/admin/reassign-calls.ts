@@ -4,14 +4,25 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Call } from '../cluster/call.ts'
 import { CONTROLLER } from '../cluster/routes.ts'
-import { isNonNegativeInteger } from '../common/options.ts'
+import { isNonNegativeInteger, type OptionsInput } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
+import { TIMEOUT_OPTIONS } from './admin-options.ts'
+import { checkedThrottle, THROTTLE_OPTION } from './move-throttle.ts'
 
 /** The new replicas of one partition, for `admin.reassignPartitions`. */
 export interface WantedReplicas extends TopicPartition {
   /** The target replicas, the preferred leader first; null cancels the reassignment in progress. */
   readonly replicas: readonly NodeId[] | null
 }
+
+export const REASSIGN_OPTIONS = {
+  /** The most bytes per second that each broker sends and receives for these moves; at least 1,024. It ends with them. Default: none. */
+  throttleBytesPerSecond: THROTTLE_OPTION,
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `admin.reassignPartitions`. */
+export type ReassignOptions = OptionsInput<typeof REASSIGN_OPTIONS>
 
 /** The result of starting or cancelling one partition's reassignment. */
 export interface ReassignmentStarted extends TopicPartition {
@@ -31,6 +42,10 @@ export interface OngoingReassignment extends TopicPartition {
   readonly target: readonly NodeId[]
   /** The replicas that are observers. */
   readonly observers: readonly NodeId[]
+  /** The throttle with which it was started, in bytes per second; absent if it has none. The brokers' own limits apply as well. */
+  readonly throttleBytesPerSecond?: number | undefined
+  /** Why it cannot go on for now, such as a broker that is down or a full disk; absent if it can. */
+  readonly obstacle?: string | undefined
 }
 
 export function partitionName({ topic, partition }: TopicPartition): string {
@@ -45,8 +60,14 @@ export async function listMoves(call: Call): Promise<readonly OngoingReassignmen
 export async function startMoves(
   call: Call,
   partitions: readonly WantedReplicas[],
+  throttle: number | null = null,
 ): Promise<readonly ReassignmentStarted[]> {
-  const response = await call.send(alterPartitionReassignments, { partitions }, CONTROLLER)
+  const throttleBytesPerSecond = await checkedThrottle(call, throttle)
+  const response = await call.send(
+    alterPartitionReassignments,
+    { partitions, throttleBytesPerSecond },
+    CONTROLLER,
+  )
   return response.partitions.map(({ error, ...partition }) => {
     return { ...partition, error: error === null ? null : call.withUnknownOutcome(fromWireError(error)) }
   })

@@ -22,6 +22,7 @@ import {
 import { startCall } from './admin-call.ts'
 import { TIMEOUT_OPTIONS } from './admin-options.ts'
 import { followMoves } from './follow-moves.ts'
+import { checkedThrottle, THROTTLE_OPTION } from './move-throttle.ts'
 import { awaitPropagation } from './propagation.ts'
 
 /** The pause between polls is at least 1 ms for this many partitions, because each poll makes the controller read all of them. */
@@ -52,6 +53,8 @@ export const ALTER_REPLICATION_FACTOR_OPTIONS = {
     allowed: 'a function or null',
     check: (value) => value === null || typeof value === 'function',
   }),
+  /** The most bytes per second that each broker sends and receives for this change; at least 1,024. It ends with the change. Default: none. */
+  throttleBytesPerSecond: THROTTLE_OPTION,
   /** Check the change without making it. Default false. */
   validateOnly: booleanOption(false),
   /** The timeout of each request, including retries; the wait has none. 100 to 300,000 ms, default 30,000. */
@@ -80,13 +83,18 @@ export async function changeReplicationFactor(
       'INVALID_ARGUMENT',
       `${method}: replicationFactor must be a whole number or 'default', got ${showValue(wanted)}.`,
     )
-  const { wait, onProgress, validateOnly, timeoutMs, signal } = resolveOptions(
+  const { wait, onProgress, validateOnly, throttleBytesPerSecond, timeoutMs, signal } = resolveOptions(
     ALTER_REPLICATION_FACTOR_OPTIONS,
     rest,
     method,
   )
   return await startCall(context, { timeoutMs, signal }, method).run(async (call) => {
-    const request = { topic, replicationFactor: wanted === 'default' ? null : wanted, validateOnly }
+    const request = {
+      topic,
+      replicationFactor: wanted === 'default' ? null : wanted,
+      validateOnly,
+      throttleBytesPerSecond: await checkedThrottle(call, throttleBytesPerSecond),
+    }
     const { replicationFactor, metadataOffset } = await call.send(alterReplicationFactor, request, CONTROLLER)
     if (validateOnly) return { replicationFactor }
     const endOffset = wait

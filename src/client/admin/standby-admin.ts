@@ -102,7 +102,7 @@ export class StandbyAdmin {
    * Makes a running standby an ordinary node, with a replica of every partition. It gets a vote like any new controller. Returns
    * once the reassignments have started. When the node has caught up, writes wait for it.
    * @throws VltavaError INVALID_REQUEST if it does not run, or is no standby (not `definite` if an attempt of this call may have
-   * promoted it); REASSIGNMENT_IN_PROGRESS, INVALID_ARGUMENT
+   * promoted it); INVALID_ARGUMENT
    */
   promote(options: StandbyOptions): Promise<void> {
     return this.#change('promote', options)

@@ -88,6 +88,8 @@ export interface Reassignment {
   readonly original: readonly NodeId[]
   /** The replicas after the reassignment, preferred leader first. */
   readonly target: readonly NodeId[]
+  /** The limit on its copying, which the reassignments with the same limit share on each broker (ADR 21). */
+  readonly throttleBytesPerSecond?: number | undefined
 }
 
 /** The last decision that may have given up committed records: an unclean election or a forced recovery. */
@@ -145,6 +147,8 @@ export interface TopicReplication {
   readonly requested: number | null
   /** The replication factor to which the controller is changing the partitions; null if no change is in progress. */
   readonly target: number | null
+  /** The throttle of the reassignments toward `target`. */
+  readonly throttleBytesPerSecond?: number | undefined
 }
 
 export interface TopicImage {

@@ -50,8 +50,9 @@ import { storeCheckSchema } from '../../model/object-storage/store-check.ts'
 import { storeOwnershipSchema } from '../../model/object-storage/store-ownership.ts'
 import { quotaEntitySchema, quotaValuesSchema } from '../../model/quotas.ts'
 import { rackSchema } from '../../model/rack.ts'
+import { moveThrottleSchema } from '../../model/reassignment-throttle.ts'
 import { recoverySchema } from '../../model/recovery.ts'
-import { replicationFactorSchema, topicReplicationSchema } from '../../model/topic-replication.ts'
+import { replicationFactorSchema, topicReplicationFields } from '../../model/topic-replication.ts'
 import { credentialsSchema, userNameSchema } from '../../model/users.ts'
 
 export const DETAIL_MAX_CHARACTERS = 300
@@ -104,11 +105,19 @@ export const truncatedLogEndsSchema = list(
   REPLICAS_MAX,
 )
 
-const reassignment = struct({
+export const reassignmentSchema = struct({
   /** The replicas before the reassignment, in order; cancelling restores them. */
   original: replicas,
   /** The replicas after the reassignment, the preferred leader first. */
   target: replicas,
+  /** The limit on its copying; absent if it has none. Nodes of 0.6.0 ignore it. */
+  throttleBytesPerSecond: optional(moveThrottleSchema),
+})
+
+export const storedReplicationSchema = struct({
+  ...topicReplicationFields,
+  /** The throttle of the reassignments toward `target`; absent if there is none. Nodes of 0.6.0 ignore it. */
+  throttleBytesPerSecond: optional(moveThrottleSchema),
 })
 
 const voters = list(
@@ -279,7 +288,7 @@ export const metadataRecordSchema = union({
     /** The new replica list, which also bumps the leader epoch; null if unchanged. */
     replicas: nullable(replicas),
     /** The reassignment in progress; null if there is none. */
-    reassignment: nullable(reassignment),
+    reassignment: nullable(reassignmentSchema),
   }),
   /** Replaces all config overrides of a topic. The resulting partition changes are in the same batch. */
   'topic-configs-changed': struct({
@@ -408,7 +417,7 @@ export const metadataRecordSchema = union({
   'replication-factor-changed': struct({
     topicId: topicIdSchema,
     /** The complete new state. */
-    replication: topicReplicationSchema,
+    replication: storedReplicationSchema,
     cause: causeSchema,
   }),
   /** Replaces what is known about the missing and corrupt objects of a partition. */

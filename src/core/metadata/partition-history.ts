@@ -177,7 +177,7 @@ function describeReassignmentChange(
   after: Reassignment | null,
 ): readonly string[] {
   if (after === null) return before === null ? [] : ['The move of the replicas ended.']
-  if (before !== null) return []
+  if (before !== null && before.target.join() === after.target.join()) return []
   return [`The replicas move from ${formatNodeIdList(after.original)} to ${formatNodeIdList(after.target)}.`]
 }
 

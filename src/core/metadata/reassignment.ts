@@ -1,13 +1,15 @@
 // Partition reassignment (KIP-455). The target replicas are added first, and the old ones are removed only once all targets are
 // in the ISR, so redundancy never drops during the move.
-import type { NodeId, TopicName } from '../../model/ids.ts'
-import type { ClusterImage, PartitionImage, Reassignment } from './cluster-image.ts'
+import type { NodeId } from '../../model/ids.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  nonObserverReplicas,
+  type PartitionImage,
+  type Reassignment,
+} from './cluster-image.ts'
 
-export interface ReassigningPartition
-  extends Reassignment,
-    Pick<PartitionImage, 'partition' | 'leader' | 'isr' | 'observers'> {
-  readonly topic: TopicName
-}
+export const NO_LEADER_OBSTACLE = 'has no leader; start its brokers, or see "vltava cluster health"'
 
 export function addingReplicas({ reassignment }: PartitionImage): readonly NodeId[] {
   if (reassignment === null) return []
@@ -43,11 +45,18 @@ export function combinedReplicas(original: readonly NodeId[], target: readonly N
   return [...original, ...target.filter((brokerId) => !original.includes(brokerId))]
 }
 
-export function* reassignmentsOf(image: ClusterImage): Iterable<ReassigningPartition> {
-  for (const topic of image.topics.values()) {
-    for (const { partition, leader, isr, observers, reassignment } of topic.partitions) {
-      if (reassignment !== null)
-        yield { topic: topic.name, partition, leader, isr, observers, ...reassignment }
-    }
-  }
+/** Why the partition's reassignment cannot go on for now, with the remedy; null if it can. The text follows the partition's name. */
+export function whyMoveWaits(
+  image: ClusterImage,
+  { leader, reassignment, observers, isr }: PartitionImage,
+  isDiskFull: (brokerId: NodeId) => boolean,
+): string | null {
+  if (leader === null) return NO_LEADER_OBSTACLE
+  const synchronous = nonObserverReplicas({ replicas: reassignment!.target, observers })
+  const down = synchronous.filter((brokerId) => !isBrokerActive(image.brokers.get(brokerId)))
+  if (down.length > 0) return `waits for brokers that are down: ${down.join(', ')}; start or drain them`
+  const full = synchronous.find((brokerId) => !isr.includes(brokerId) && isDiskFull(brokerId))
+  return full === undefined
+    ? null
+    : `waits for disk space on broker ${full}, whose disk is full; free some space, or cancel the move`
 }

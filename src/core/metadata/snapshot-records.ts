@@ -41,7 +41,6 @@ import { metadataVersionSchema } from '../../model/metadata-format-changes.ts'
 import { lineageSchema } from '../../model/metadata-lineage.ts'
 import { remoteLogSchema } from '../../model/object-storage/remote-log.ts'
 import { rackSchema } from '../../model/rack.ts'
-import { topicReplicationSchema } from '../../model/topic-replication.ts'
 import { credentialsSchema, userNameSchema } from '../../model/users.ts'
 import type { BrokerImage, PartitionImage, VoterImage } from './cluster-image.ts'
 import {
@@ -51,11 +50,13 @@ import {
   objectStoreRecordSchema,
   producerIdBaseRecordSchema,
   quotaRecordSchema,
+  reassignmentSchema,
   recoveryRecordSchema,
   removedBackupRecordSchema,
   restoreRecordSchema,
   standbysRecordSchema,
   storeCheckRecordSchema,
+  storedReplicationSchema,
   storeOwnershipRecordSchema,
   truncatedLogEndsSchema,
   voteChangeSchema,
@@ -107,7 +108,7 @@ const partitionFields = {
   synced: boolean(),
   droppedTails: truncatedLogEndsSchema,
   observers: replicas,
-  reassignment: nullable(struct({ original: replicas, target: replicas })),
+  reassignment: nullable(reassignmentSchema),
   /** The part of the partition that is in the object store, if there ever was one. */
   remoteLog: optional(remoteLogSchema),
   /** The last decision that may have given up committed records, if there was one. */
@@ -142,7 +143,7 @@ export const snapshotRecordSchema = union({
     name: text(TOPIC_NAME_MAX_CHARACTERS),
     configs: configsSchema,
     /** Absent unless the owner chose the replication factor, or it is being changed. */
-    replication: optional(topicReplicationSchema),
+    replication: optional(storedReplicationSchema),
     /** Present while the topic waits for the key index, or after that was refused. */
     keyCheck: optional(keyCheckSchema),
   }),

@@ -1,8 +1,10 @@
 // The requests with which an admin client changes a topic's replication factor, and then follows the progress. Any broker forwards them to
 // the active controller, which adds or removes the replicas by itself (ADR 66).
-import { boolean, integer, nullable, struct, text } from '../../base/schema.ts'
+
+import { boolean, integer, nullable, optional, struct, text } from '../../base/schema.ts'
 import { INT32_MAX, metadataOffsetSchema } from '../../model/id-schemas.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
+import { moveThrottleSchema } from '../../model/reassignment-throttle.ts'
 import { replicationFactorSchema } from '../../model/topic-replication.ts'
 import { defineApi } from './api.ts'
 
@@ -24,6 +26,8 @@ export const alterReplicationFactor = defineApi({
     /** Validates the change without applying it. */
     validateOnly: boolean(),
     timeoutMs: integer(0, 300_000),
+    /** The throttle of the reassignments that this change needs. It replaces that of the same change, if that is in progress. */
+    throttleBytesPerSecond: optional(moveThrottleSchema),
   }),
   response: struct({
     metadataOffset: metadataOffsetSchema,

@@ -319,10 +319,10 @@ export class LogDirectory {
 
   /** The free space, as the placement of replicas needs it; undefined if it is unknown. */
   get diskReport(): DiskReport | undefined {
-    const { spareBytes, isDiskSpaceLow: isLow } = this
-    return spareBytes === null
-      ? undefined
-      : { spareBytes: Math.min(spareBytes, Number.MAX_SAFE_INTEGER), isLow }
+    const { roomBytes } = this.#diskSpace
+    if (roomBytes === null) return undefined
+    const state = { isLow: this.isDiskSpaceLow, isFull: this.readOnlyReason !== null }
+    return { roomBytes: Math.min(roomBytes, Number.MAX_SAFE_INTEGER), ...state }
   }
 
   get isDiskSpaceLow(): boolean {

@@ -100,6 +100,7 @@ function brokerStats({
   return {
     software,
     diskBytes: safeOrNull(directory.space?.totalBytes),
+    roomBytes: directory.diskReport?.roomBytes,
     diskFreeBytes: safeOrNull(directory.space?.availableBytes),
     memoryBytes: environment.process.memoryBytes ?? null,
     journalBytes: directory.journalStats.isActive ? directory.journalStats.usedBytes : null,

@@ -38,7 +38,7 @@ async function following() {
       replicaFetchResponseMaxBytes: 10_000,
       replicaFetchWaitMaxMs: 500,
     },
-    throttle: { isOn: false, waitMs: () => 0 },
+    throttle: { appliesTo: () => false, waitMs: () => 0, charge() {} },
     connect: () => Promise.resolve(connection),
     brokerEpoch: () => 11,
     counters: new BrokerCounters(),

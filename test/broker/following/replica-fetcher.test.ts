@@ -23,7 +23,7 @@ describe('ReplicaFetcher', () => {
     const fetcher = new ReplicaFetcher({
       environment: { clock },
       settings: {},
-      throttle: { waitMs: () => 0, limitBytes: () => 1 },
+      throttle: { appliesTo: () => false, waitMs: () => 0, charge() {} },
       connect: () => new Promise(() => dials++),
     } as unknown as ReplicaFetcherOptions)
     fetcher.add({ key: 't/0' } as unknown as Partition, role as unknown as FollowerRole)

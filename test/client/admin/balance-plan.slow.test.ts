@@ -7,7 +7,8 @@ import type {
   BalanceInput,
   BalancePartition,
 } from '../../../src/client/admin/balance/layout.ts'
-import { sizeLookup, toBalanceBroker } from '../../../src/client/admin/balance/read-balance-input.ts'
+import { toBalanceBroker } from '../../../src/client/admin/balance/read-balance-input.ts'
+import { sizeLookup } from '../../../src/client/admin/read-capacity.ts'
 
 const GIB = 1024 ** 3
 

@@ -127,7 +127,10 @@ describe('a plan to drain a broker where brokers have racks', () => {
   const inRacks = (racks: readonly (string | null)[], fenced: readonly number[] = []) =>
     racks.map((rack, i) => ({ brokerId: i + 1, fenced: fenced.includes(i + 1), rack, cordoned: false }))
   const targets = (partitions: readonly (readonly number[])[], brokers: DrainInput['brokers']) =>
-    drainPlan(input(partitions, { brokers })).moves.map(({ replicas }) => replicas)
+    drainPlan(input(partitions, { brokers })).moves.map(({ partition, replicas }) => {
+      const added = replicas!.find((id) => !partitions[partition]!.includes(id))
+      return [added, ...replicas!.filter((id) => id !== added)]
+    })
 
   it('the least loaded broker would leave the partition in fewer racks -> the least loaded of those that do not', () => {
     // Broker 3 hosts nothing, but broker 2 has the rack already.

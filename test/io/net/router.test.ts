@@ -316,6 +316,7 @@ describe('router', () => {
         'verify-replica': peer,
         'find-last-copies': peer,
         'describe-log-ends': peer,
+        'measure-logs': peer,
         'check-store': client,
         'report-damage': peer,
         'alter-configs': client,

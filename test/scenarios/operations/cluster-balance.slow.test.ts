@@ -78,12 +78,13 @@ describe('cluster balance', () => {
     expect([await done(admin.listReassignments()), await throttles()]).toEqual([[], 0])
   })
 
-  it('its client is gone without cleaning up -> the next run finishes the job, and removes the throttle', async () => {
+  it('its client is gone without cleaning up -> its moves keep their throttle, and the next run finishes the job', async () => {
     const killed = virtual.cluster.client().client
     await begin(killed.admin)
     await done(killed.close())
-    expect([(await done(admin.listReassignments())).length, await throttles()]).toEqual([2, 2])
-    expect(await balance()).toMatchObject({ failed: [], throttle: 'removed' })
+    const left = await done(admin.listReassignments())
+    expect(left.map(({ throttleBytesPerSecond }) => throttleBytesPerSecond)).toEqual([10_000, 10_000])
+    expect(await balance()).toMatchObject({ failed: [], throttle: 'none' })
     expect([await loads(), await throttles()]).toEqual([Array(4).fill('3/1'), 0])
   })
 

@@ -45,7 +45,7 @@ describe('a broker that is drained', () => {
     expect(await replicasOn(client, 1)).toBeGreaterThan(2)
     const answers = await drainAll(client, 2)
     expect(Math.max(...answers.map(({ underWay, results }) => underWay + results.length))).toBe(2)
-    expect(answers.at(-1)).toEqual({ moves: [], underWay: 0, stuck: [], results: [] })
+    expect(answers.at(-1)).toEqual({ moves: [], underWay: 0, stuck: [], waiting: [], results: [] })
     expect(await replicasOn(client, 1)).toBe(0)
     await cluster.kill(1)
     const values = new Set<string>()

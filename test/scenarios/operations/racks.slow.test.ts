@@ -67,7 +67,7 @@ describe('brokers in racks', () => {
     expect(stuck).toEqual([])
     for (const { replicas } of moves) expect(replicas).toContain(4)
     await virtual.pass(3_000)
-    expect(await drain()).toEqual({ moves: [], underWay: 0, stuck: [], results: [] })
+    expect(await drain()).toEqual({ moves: [], underWay: 0, stuck: [], waiting: [], results: [] })
     expect(await racksOf(virtual, client)).toEqual(Array.from({ length: 10 }, () => ['rack-1', 'rack-2']))
   })
 })

@@ -22,7 +22,7 @@ interface Started {
   readonly send: (topic: string, count: number) => Promise<void>
   readonly partitionOf: (topic: string) => PartitionImage
   /** Moves the only replica of `moved` to another broker. */
-  readonly move: () => Promise<void>
+  readonly move: (throttleBytesPerSecond?: number) => Promise<void>
   readonly isMoved: () => boolean
   readonly end: () => Promise<void>
 }
@@ -55,9 +55,9 @@ async function start(seed: number): Promise<Started> {
     client,
     send,
     partitionOf,
-    async move() {
+    async move(throttleBytesPerSecond) {
       const wanted = [{ topic: 'moved', partition: 0, replicas: [target] }]
-      const [result] = await done(admin.reassignPartitions(wanted))
+      const [result] = await done(admin.reassignPartitions(wanted, { throttleBytesPerSecond }))
       expect(result!.error).toBe(null)
     },
     isMoved: () => partitionOf('moved').replicas.join() === String(target),
@@ -200,6 +200,61 @@ describe('a move of a replica', () => {
     const tookMs = await virtual.until(() => partitionOf('steady').isr.includes(follower))
     // 500,000 bytes at 1,024 bytes per second would take eight minutes.
     expect(tookMs).toBeLessThan(10_000)
+    await end()
+  })
+})
+
+describe('the throttle of a move', () => {
+  it.each([
+    [100_000, 10_000_000],
+    [10_000_000, 100_000],
+  ])('%i beside a permanent one of %i -> the lower rate holds', async (own, permanent) => {
+    const { virtual, client, move, isMoved, end } = await start(66)
+    const set = { [LEADER_RATE]: String(permanent), [FOLLOWER_RATE]: String(permanent) }
+    for (const broker of [1, 2, 3]) await virtual.done(client.admin.brokers.alterConfigs({ broker, set }))
+    await move(own)
+    const tookMs = await virtual.until(isMoved, 60_000)
+    expect(tookMs).toBeGreaterThan(leastMs(100_000))
+    expect(tookMs).toBeLessThan(2 * leastMs(100_000) + 5_000)
+    await end()
+  })
+
+  it('other commands, and a restart of every node -> it stays, slows no other move, and can be raised', async () => {
+    const { virtual, client, send, partitionOf, move, isMoved, end } = await start(67)
+    const { admin } = client
+    await virtual.done(admin.createTopic({ name: 'other', partitions: 1, replicationFactor: 1 }))
+    await send('other', BATCHES)
+    await move(1_024)
+    const unknown = [{ topic: 'other', partition: 0, replicas: [9] }]
+    await virtual.done(admin.reassignPartitions(unknown, { throttleBytesPerSecond: 10_000_000 }))
+    for (const node of virtual.cluster.nodes) node.kill()
+    await virtual.pass(1_000)
+    for (const node of virtual.cluster.nodes) node.start()
+    await virtual.untilAllReady()
+    await virtual.done(admin.alterReplicationFactor({ topic: 'other', replicationFactor: 3 }))
+    expect(await virtual.until(() => partitionOf('other').isr.length === 3)).toBeLessThan(3_000)
+    await virtual.pass(20_000)
+    expect(await virtual.done(admin.listReassignments())).toMatchObject([
+      { topic: 'moved', throttleBytesPerSecond: 1_024 },
+    ])
+    await move(10_000_000)
+    expect(await virtual.until(isMoved)).toBeLessThan(2_000)
+    await end()
+  })
+
+  it('a change of the replication factor -> its moves have the throttle, and those of the next change have none', async () => {
+    const { virtual, client, end } = await start(68)
+    const timeOf = async (
+      replicationFactor: number,
+      throttleBytesPerSecond: number | null,
+    ): Promise<number> => {
+      const startMs = virtual.kernel.nowMs
+      const change = { topic: 'moved', replicationFactor, throttleBytesPerSecond, wait: true }
+      await virtual.done(client.admin.alterReplicationFactor(change))
+      return virtual.kernel.nowMs - startMs
+    }
+    expect(await timeOf(2, 100_000)).toBeGreaterThan(leastMs(100_000))
+    expect(await timeOf(3, null)).toBeLessThan(2_000)
     await end()
   })
 })

@@ -65,7 +65,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
       file: 'src/core/metadata/placement/place-new-partitions.ts',
       text: 'const all = [...image.brokers.values()].filter(mayTakeReplicas)',
       replacement:
-        'const all = [...image.brokers.values()].filter((one) => existing !== null || mayTakeReplicas(one))',
+        'const all = [...image.brokers.values()].filter((one) => wanted.existing !== null || mayTakeReplicas(one))',
     },
     killer: { kind: 'simulation', expected: /REMOVAL\b/ },
   },
@@ -75,8 +75,8 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     item: 'HOSTS',
     edit: {
       file: 'src/core/metadata/placement/place-new-partitions.ts',
-      text: 'bestSpreadGain(topology, replicas, { movable: replicas, targets }) > 0',
-      replacement: 'bestSpreadGain(topology, replicas, { movable: replicas, targets }) > 64',
+      text: 'const mustBeActive = activeMissing > 0 && activeMissing >= replicationFactor - chosen.length',
+      replacement: 'const mustBeActive = brokers.some((id) => isActive(id) && !chosen.includes(id))',
     },
     killer: { kind: 'simulation', expected: /HOSTS\b/ },
   },

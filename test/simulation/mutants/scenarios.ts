@@ -70,7 +70,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   P2: scenario('core/metadata/decisions/decide-broker-removal', /gets no replica by a move/),
   P3: scenario('core/metadata/decisions/decide-broker-removal', /when it registers again/),
   P4: scenario('core/metadata/decisions/decide-broker-removal', /a move brings a replica to it/),
-  P5: scenario('core/metadata/placement/placement.slow', /the first n replicas of any partition/),
+  P5: scenario('core/metadata/placement/placement.slow', /the n replicas of any partition/),
   P6: scenario('core/metadata/decisions/decide-broker-removal', /is passed over by new partitions/),
   P7: scenario('io/net/stuck-connection-replacer', /another connection within two seconds/),
   P8: scenario('core/metadata/placement/spread', /the best spread of the synchronous replicas/),

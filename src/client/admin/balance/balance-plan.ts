@@ -4,6 +4,7 @@
 // A partition's `weight` is its size relative to the mean partition. Its first synchronous replica is its preferred leader. `mayGiveUp`
 // selects the brokers that replicas may leave: those that are neither fenced nor cordoned.
 
+import { evenOut, type Shares, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { topologyOf } from '../../../model/replica-spread.ts'
 import type { StuckPartition } from '../drain-plan.ts'
@@ -18,17 +19,22 @@ import {
   type PartitionState,
   partitionWeigher,
 } from './layout.ts'
-import { spreadLeaders } from './spread-leaders.ts'
 import { crowdedForLackOfSpace, spreadReplicas } from './spread-replicas.ts'
 
 type Brokers = ReadonlyMap<NodeId, BrokerState>
 
 export function balancePlan(input: BalanceInput): BalancePlan {
   const states = input.brokers
-    .map((broker): BrokerState => ({ ...broker, replicas: 0, bytes: 0, weight: 0, leaders: 0 }))
+    .map((broker): BrokerState => ({ ...broker, replicas: 0, bytes: 0, weight: 0 }))
     .sort((a, b) => a.id - b.id)
   const byId: Brokers = new Map(states.map((broker) => [broker.id, broker]))
-  const { partitions, skipped } = placePartitions(input, byId)
+  const shares = { replicas: new Tally(), leaders: new Tally() }
+  const { partitions, skipped } = placePartitions(input, byId, shares)
+  const loadOf = ({ id, replicas, bytes }: BrokerState): BrokerLoad => ({
+    replicas,
+    bytes,
+    leaders: shares.leaders.total(id),
+  })
   const before = states.map(loadOf)
   const topology = topologyOf(
     states.map(({ id, rack, host, cordoned, restriction }) => ({
@@ -39,13 +45,13 @@ export function balancePlan(input: BalanceInput): BalancePlan {
       cordoned: cordoned ?? restriction === 'cordoned',
     })),
   )
-  const layout = { brokers: states.filter(mayGiveUp), partitions, topology }
+  const layout = { brokers: states.filter(mayGiveUp), partitions, topology, shares }
   spreadReplicas(layout)
-  for (const partition of partitions) restoreOrder(partition, byId)
+  for (const partition of partitions) restoreOrder(partition, byId, shares.leaders)
   // Partitions that change anyway are the first to get another preferred leader.
   const isCopied = (partition: PartitionState): number => Number(addedReplicas(partition) > 0)
   const copiedFirst = partitions.toSorted((a, b) => isCopied(b) - isCopied(a))
-  spreadLeaders({ ...layout, partitions: copiedFirst })
+  spreadLeaders(copiedFirst, shares.leaders)
   return {
     brokers: states.map((broker, i) => {
       const { id, rack, host, restriction } = broker
@@ -64,14 +70,26 @@ export function balancePlan(input: BalanceInput): BalancePlan {
   }
 }
 
-function loadOf({ replicas, bytes, leaders }: BrokerState): BrokerLoad {
-  return { replicas, bytes, leaders }
+/** Spreads the preferred leaders by reordering replicas, which copies nothing. A broker with a `restriction` gains none. */
+function spreadLeaders(partitions: readonly PartitionState[], leaders: Tally): void {
+  const open = partitions.filter(({ synchronous }) => mayGiveUp(synchronous[0]!))
+  const choices = open.map(({ topic, synchronous }) => ({
+    topic,
+    candidates: synchronous.filter(({ restriction }) => restriction === null).map(({ id }) => id),
+    chosen: synchronous[0]!.id,
+  }))
+  evenOut(leaders, choices)
+  for (const [i, { synchronous }] of open.entries()) {
+    const at = synchronous.findIndex(({ id }) => id === choices[i]!.chosen)
+    ;[synchronous[0], synchronous[at]] = [synchronous[at]!, synchronous[0]!]
+  }
 }
 
 /** Adds every partition to the load of its brokers, and returns those that may change. */
 function placePartitions(
   input: BalanceInput,
   brokers: Brokers,
+  shares: Shares,
 ): { readonly partitions: readonly PartitionState[]; readonly skipped: readonly StuckPartition[] } {
   const { topics, ongoingReassignments } = input
   const weigh = partitionWeigher(input)
@@ -85,19 +103,20 @@ function placePartitions(
       const target = targets.get(partitionName({ topic, partition }))
       const replicas = target ?? original.replicas
       for (const broker of replicas.flatMap((id) => brokers.get(id) ?? [])) {
+        shares.replicas.add(topic, broker.id)
         broker.replicas++
         broker.bytes += bytes
         broker.weight += weight
       }
       const synchronous = originalSynchronous({ replicas, observers }).flatMap((id) => brokers.get(id) ?? [])
-      if (synchronous[0] !== undefined) synchronous[0].leaders++
+      if (synchronous[0] !== undefined) shares.leaders.add(topic, synchronous[0].id)
       if (target !== undefined) continue
       const reason = whyPartitionMustStay(original)
       if (reason !== null) skipped.push({ topic, partition, reason })
       else movable.push({ topic, original, weight, synchronous, rank: (partition + 0.5) / partitions.length })
     }
   }
-  // Interleave the topics in proportion to their partition counts, so that a new broker gets its share of each topic.
+  // Interleave the topics in proportion to their partition counts, so that no topic alone evens out the totals.
   return { partitions: movable.sort((a, b) => a.rank - b.rank), skipped }
 }
 
@@ -112,13 +131,13 @@ export function whyPartitionMustStay(partition: Omit<BalancePartition, 'bytes'>)
 }
 
 /** Puts the replicas that stay back in their places, which the search may have changed, and updates the preferred leader's count. */
-function restoreOrder(partition: PartitionState, brokers: Brokers): void {
+function restoreOrder(partition: PartitionState, brokers: Brokers, leaders: Tally): void {
   const { synchronous, original } = partition
   const added = synchronous.filter(({ id }) => !original.replicas.includes(id))
   const before = originalSynchronous(original).map((id) => brokers.get(id)!)
   partition.synchronous = before.map((broker) => (synchronous.includes(broker) ? broker : added.shift()!))
-  before[0]!.leaders--
-  partition.synchronous[0]!.leaders++
+  leaders.add(partition.topic, before[0]!.id, -1)
+  leaders.add(partition.topic, partition.synchronous[0]!.id)
 }
 
 function addedReplicas({ synchronous, original }: PartitionState): number {

@@ -7,7 +7,7 @@ import type { NodeId } from '../../../model/ids.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { PartitionView } from '../../cluster/cluster-view.ts'
 import { CONTROLLER, fetchMetadata } from '../../cluster/routes.ts'
-import type { StuckPartition } from '../drain-plan.ts'
+import { type StuckPartition, waitingMoves } from '../drain-plan.ts'
 import { followMoves, type MoveRound } from '../follow-moves.ts'
 import { listMoves, type OngoingReassignment, partitionName, startMoves } from '../reassign-calls.ts'
 import { balancePlan, copiedReplicas, whyPartitionMustStay } from './balance-plan.ts'
@@ -20,10 +20,13 @@ const MOVES_PER_REQUEST_MAX = 500
 const CONCURRENT_ELECTIONS = 20
 /** How long all moves may wait for a broker that is down before the run gives up. A restart takes less. */
 const BLOCKED_MAX_MS = 60_000
+/** A broker measures its free space once a second. */
+const FREED_SPACE_WAIT_MS = 2_000
 const CHANGED_MEANWHILE = 'something else changed or deleted it during the balance'
 
 export interface BalanceRunOptions {
   readonly movesMax: number
+  readonly throttleBytesPerSecond: number | null
   readonly onProgress: ((progress: BalanceProgress) => void) | null
 }
 
@@ -36,8 +39,11 @@ export class BalanceRun {
   readonly #refusals = new Map<string, string>()
   /** null while the run only waits for the moves that were in progress before it. */
   #plan: BalancePlan | null = null
+  /** The moves to start: those of the plan, and after them again the ones that the controller has refused. */
+  #queue: readonly BalanceMove[] = []
+  #refused: BalanceMove[] = []
   #nextMove = 0
-  /** The bytes that the plan's moves before `#nextMove` copy. */
+  /** The bytes of the plan's moves that are no longer queued. */
   #bytesTaken = 0
   #blockedSinceMs: number | null = null
 
@@ -63,7 +69,15 @@ export class BalanceRun {
       plan = balancePlan(await readBalanceInput(this.#call.renewed()))
     }
     this.#plan = plan
-    await this.#follow()
+    // A move may need the disk space that another one frees, so the refused ones are tried again for as long as some succeed.
+    for (let queue = plan.moves; ; queue = this.#refused.splice(0)) {
+      this.#queue = queue
+      this.#nextMove = 0
+      await this.#follow()
+      if (this.#refused.length === 0 || this.#refused.length === queue.length) break
+      for (const { bytes } of this.#refused) this.#bytesTaken -= bytes
+      await this.#call.pause(FREED_SPACE_WAIT_MS)
+    }
     const partitions = await this.#readPartitions(null)
     await this.#electPreferredLeaders(plan, partitions)
     const failed = plan.moves
@@ -90,13 +104,15 @@ export class BalanceRun {
     const ongoing = await listMoves(this.#call.renewed())
     const names = new Set(ongoing.map(partitionName))
     for (const name of this.#started.keys()) if (!names.has(name)) this.#started.delete(name)
+    const ownLeft = this.#queue.length - this.#nextMove + this.#started.size
     this.#options.onProgress?.({
       plan,
-      movesEnded: this.#nextMove - this.#started.size,
+      movesEnded: (plan?.moves.length ?? 0) - ownLeft,
       bytesEnded: [...this.#started.values()].reduce((sum, { bytes }) => sum - bytes, this.#bytesTaken),
       underWay: ongoing.length,
+      waiting: waitingMoves(ongoing),
     })
-    const left = plan === null ? ongoing.length : plan.moves.length - this.#nextMove + this.#started.size
+    const left = plan === null ? ongoing.length : ownLeft
     if (left === 0) return { outcome: null }
     const batch = this.#takeMoves(this.#options.movesMax - ongoing.length)
     if (batch.length > 0) await this.#start(batch)
@@ -112,7 +128,7 @@ export class BalanceRun {
     const batch: BalanceMove[] = []
     let slots = freeSlots
     while (batch.length < MOVES_PER_REQUEST_MAX) {
-      const move = this.#plan?.moves[this.#nextMove]
+      const move = this.#queue[this.#nextMove]
       if (move === undefined || (copiedReplicas(move) > 0 && slots-- <= 0)) break
       batch.push(move)
       this.#nextMove++
@@ -139,8 +155,13 @@ export class BalanceRun {
     // Record the moves before sending them, because an aborted request may still take effect.
     for (const move of valid) this.#started.set(partitionName(move), move)
     const wanted = valid.map(({ topic, partition, replicas }) => ({ topic, partition, replicas }))
-    for (const result of await startMoves(this.#call.renewed(), wanted)) {
+    for (const result of await startMoves(
+      this.#call.renewed(),
+      wanted,
+      this.#options.throttleBytesPerSecond,
+    )) {
       if (result.error === null) continue
+      this.#refused.push(this.#started.get(partitionName(result))!)
       this.#started.delete(partitionName(result))
       this.#refusals.set(partitionName(result), result.error.message)
     }

@@ -60,12 +60,14 @@ export interface BalanceProgress {
   readonly bytesEnded: number
   /** The number of reassignments in progress in the cluster. */
   readonly underWay: number
+  /** The reassignments in progress that cannot go on for now, each with what it waits for. */
+  readonly waiting: readonly StuckPartition[]
 }
 
 /** The result of `cluster.balance`: its plan, and how that went. */
 export interface BalanceResult extends BalancePlan {
   /** The planned moves that did not happen. Calling `balance` again plans around their causes. */
   readonly failed: readonly StuckPartition[]
-  /** The cluster-wide throttle: there was `none`, it was `removed`, or it is `kept` for reassignments that others started. */
+  /** `removed` if the moves had a throttle, which has ended with them, and otherwise `none`. It is never `kept`. */
   readonly throttle: 'none' | 'kept' | 'removed'
 }

@@ -1,6 +1,7 @@
 // The input of the balance planner, and the working copy of it (`Layout`) in which the planner moves replicas. The planner measures sizes
 // as weights: a partition of the mean size weighs 1.
 
+import type { Shares } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { Topology } from '../../../model/replica-spread.ts'
 import type { PartitionView } from '../../cluster/cluster-view.ts'
@@ -21,6 +22,8 @@ export interface BalanceBroker extends Pick<BrokerBalance, 'id' | 'rack' | 'host
   readonly replicasMax: number
   /** The bytes that it may gain; Infinity if unknown. */
   readonly spareBytes: number
+  /** Whether it has far less room than the others. It then gains replicas only where that spreads a partition better. */
+  readonly isShortOfSpace?: boolean
 }
 
 export interface BalancePartition
@@ -39,7 +42,6 @@ export interface BrokerState extends BalanceBroker {
   bytes: number
   /** The sum of its replicas' weights. */
   weight: number
-  leaders: number
   spareBytes: number
 }
 
@@ -60,6 +62,8 @@ export interface Layout {
   readonly brokers: readonly BrokerState[]
   readonly partitions: readonly PartitionState[]
   readonly topology: Topology
+  /** Counts the replicas of all partitions, also of those that must stay. */
+  readonly shares: Shares
 }
 
 /** Returns the function that converts a size in bytes to a weight, where the mean partition weighs 1. */

@@ -1,136 +1,291 @@
-// Spreads replicas by local search. A move is made if it spreads its partition better over racks and hosts, or as well and lowers
+// Spreads replicas by local search. A step is taken if it spreads its partition better over racks and hosts, or as well and evens out the
+// brokers (move-gain.ts). The search ends where no step is left, which depends on the layout alone: planning again finds nothing.
 //
-//   the sum over the brokers of  replicas² + weight²,   where the weight is the size in mean partitions.
-//
-// So large partitions even out the bytes, and empty ones the counts. Every move lowers that measure, so the search ends. It ends
-// where no move is left, which depends on the layout alone: planning again finds nothing.
-//
-// A move takes one synchronous replica of a partition to another broker. It changes only the `Layout`, the model from which `admin` plans a
-// balance of the cluster. Where it can, the search first takes whole partitions from one lane of brokers to another (ADR 119).
+// A step takes synchronous replicas of a partition to other brokers, or swaps them with those of a smaller partition of its topic. It
+// changes only the `Layout`, the model from which `admin` plans a balance. Where it can, it keeps the partition within a lane (ADR 119).
+
+import { groupBy } from '../../../base/group-by.ts'
 import { buildRing, lanesOf } from '../../../model/broker-ring.ts'
-import { bestSpreadGain, crowding, offersChoice, type Topology } from '../../../model/replica-spread.ts'
+import { DiskRoom } from '../../../model/disk-space.ts'
+import {
+  bestSpreadGain,
+  crowding,
+  offersChoice,
+  type Topology,
+  totalCrowding,
+} from '../../../model/replica-spread.ts'
 import type { StuckPartition } from '../drain-plan.ts'
 import { type BrokerState, type Layout, mayGiveUp, meanOf, type PartitionState } from './layout.ts'
-
-/** A move must narrow the gap between two brokers by this part of its size, or it is not worth copying. */
-const COPY_COST = 0.1
-
-interface Rule {
-  /** The least gain of a move. Evening out two empty replicas gains 1. */
-  readonly gainMin: number
-  /** The part of a broker's mean size by which two brokers may differ. */
-  readonly sizeTolerance: number
-  /** Whether the move must bring both of its brokers closer to the mean. */
-  readonly isDirect: boolean
-}
+import { type Gain, isSwapWorthwhile, type Loads, moveGain, type Rule, type Transfer } from './move-gain.ts'
 
 /** Stricter than the rules that end the search, so that logs which grew a little since the last balance cause no moves. */
-const WORTH_STARTING: Rule = { gainMin: 0.5, sizeTolerance: 0.05, isDirect: false }
-/** Direct moves come first, because no later move has to make up for them. */
+const WORTH_STARTING: Rule = { gainMin: 0.5, sizeTolerance: 0.05, directIn: 'nothing' }
+const LAST_RULE: Rule = { gainMin: 0.25, sizeTolerance: 0.02, directIn: 'nothing' }
 const SEARCH_RULES: readonly Rule[] = [
-  { gainMin: 0.25, sizeTolerance: 0, isDirect: true },
-  { gainMin: 0.25, sizeTolerance: 0.02, isDirect: false },
+  { gainMin: 0.25, sizeTolerance: 0, directIn: 'all' },
+  { gainMin: 0.25, sizeTolerance: 0, directIn: 'topic' },
+  LAST_RULE,
 ]
 
-interface Search {
+type Lane = readonly BrokerState[]
+
+interface Search extends Loads {
   readonly targets: readonly BrokerState[]
   readonly topology: Topology
   /** False if all placements spread equally well over racks and hosts. */
   readonly hasSpreadChoice: boolean
   /** Whether the topology puts all brokers into one rack, whatever racks they report. */
   readonly ignoresRacks: boolean
-  readonly meanWeight: number
-  readonly meanReplicas: number
+  /** The lanes for partitions with this number of replicas. */
+  readonly lanesFor: (size: number) => readonly Lane[]
+  /** The partitions of each topic, the smallest first. */
+  readonly bySize: ReadonlyMap<string, readonly PartitionState[]>
 }
 
-type Lane = readonly BrokerState[]
-
-interface Move {
-  readonly from: BrokerState
-  readonly to: BrokerState
-  /** How much the move improves the partition's spread over racks and hosts; see `crowding`. */
-  readonly spreadGain: number
-  readonly gain: number
+/** One pass over all partitions. */
+interface Pass extends Search {
+  readonly rule: Rule
+  readonly keepsLanes: boolean
+  /** How many of a topic's smallest partitions have proved unable to make a transfer. It keeps the search for swaps linear. */
+  readonly skipped: Map<string, number>
 }
 
-export function spreadReplicas({ brokers, partitions, topology }: Layout): void {
-  const search: Search = {
-    targets: brokers.filter(({ restriction }) => restriction === null),
+interface Move extends Transfer {
+  readonly partition: PartitionState
+}
+
+export function spreadReplicas(layout: Layout): void {
+  const { partitions } = layout
+  const search = searchOf(layout)
+  const trial = { ...search, rule: WORTH_STARTING, keepsLanes: false, skipped: new Map() }
+  if (partitions.every((one) => bestMoves(trial, one).length + swap(trial, one).length === 0)) return
+  // Single moves would leave every broker replicating with every other. So a partition leaves its lane only as a whole at first, and gives
+  // up single replicas only for what neither that nor the other partitions can even out.
+  const hasLanes = partitions.some(({ synchronous }) => search.lanesFor(synchronous.length).length > 0)
+  for (const keepsLanes of hasLanes ? [true, false] : [false]) {
+    const pass = (rule: Rule, stepOf: typeof swap): boolean =>
+      takeSteps({ ...search, rule, keepsLanes, skipped: new Map() }, partitions, stepOf)
+    for (const rule of SEARCH_RULES) while (pass(rule, bestMoves));
+    // A swap copies twice, so it comes last.
+    while (pass(LAST_RULE, swap)) while (pass(LAST_RULE, bestMoves));
+  }
+}
+
+function searchOf({ brokers, partitions, topology, shares: { replicas } }: Layout): Search {
+  const targets = brokers.filter(({ restriction }) => restriction === null)
+  const bySize = groupBy(
+    partitions.toSorted((a, b) => a.weight - b.weight),
+    ({ topic }) => topic,
+  )
+  const means = new Map(
+    [...bySize.keys()].map((topic) => [topic, meanOf(brokers, ({ id }) => replicas.inTopic(topic, id))]),
+  )
+  const sound = new Map(targets.filter((one) => !one.isShortOfSpace).map((one) => [one.id, one]))
+  const ring = buildRing(
+    [...sound.keys()].map((brokerId) => ({ brokerId })),
     topology,
+  )
+  const lanes: (readonly Lane[])[] = []
+  return {
+    targets,
+    topology,
+    replicas,
+    bySize,
     ignoresRacks: new Set([...topology.values()].map(({ rack }) => rack)).size === 1,
     hasSpreadChoice: offersChoice(topology),
     meanWeight: meanOf(brokers, ({ weight }) => weight),
-    meanReplicas: meanOf(brokers, ({ replicas }) => replicas),
-  }
-  if (partitions.every((partition) => bestMove(search, partition, WORTH_STARTING) === null)) return
-  // Single moves would leave every broker replicating with every other. So a partition that fills a lane first moves as a whole, and gives
-  // up single replicas only for what neither that nor the other partitions can even out.
-  const lanesFor = laneLookup(search)
-  const wholeOrSingle = (partition: PartitionState, rule: Rule): readonly Move[] => {
-    const lanes = lanesFor(partition.synchronous.length)
-    const source = lanes.find((lane) => lane.every((broker) => partition.synchronous.includes(broker)))
-    return source ? bestLaneMove(search, partition, rule, { source, lanes }) : single(partition, rule)
-  }
-  const single = (partition: PartitionState, rule: Rule): readonly Move[] => {
-    const move = bestMove(search, partition, rule)
-    return move === null ? [] : [move]
-  }
-  const hasLanes = partitions.some(({ synchronous }) => lanesFor(synchronous.length).length > 0)
-  for (const movesOf of hasLanes ? [wholeOrSingle, single] : [single])
-    for (const rule of SEARCH_RULES) moveWhilePossible(partitions, (partition) => movesOf(partition, rule))
-}
-
-function moveWhilePossible(
-  partitions: readonly PartitionState[],
-  movesOf: (partition: PartitionState) => readonly Move[],
-): void {
-  for (let hasMoved = true; hasMoved; ) {
-    hasMoved = false
-    for (const partition of partitions)
-      for (const move of movesOf(partition)) {
-        applyMove(partition, move)
-        hasMoved = true
-      }
+    meanReplicas: meanOf(brokers, (broker) => broker.replicas),
+    meanInTopic: (topic) => means.get(topic)!,
+    lanesFor(size) {
+      lanes[size] ??= lanesOf(ring, size).map((lane) => lane.map((id) => sound.get(id)!))
+      return lanes[size]
+    },
   }
 }
 
-/** Returns a function that gives the lanes of exactly this many brokers. */
-function laneLookup({ targets, topology }: Search): (size: number) => readonly Lane[] {
-  const byId = new Map(targets.map((broker) => [broker.id, broker]))
-  const ring = buildRing(
-    targets.map(({ id }) => ({ brokerId: id })),
-    topology,
+/** Returns whether any partition had a step to take. */
+function takeSteps(pass: Pass, partitions: readonly PartitionState[], stepOf: typeof swap): boolean {
+  let hasMoved = false
+  for (const partition of partitions)
+    for (const move of stepOf(pass, partition)) {
+      applyMove(pass, move)
+      hasMoved = true
+    }
+  return hasMoved
+}
+
+/** The lane that has all replicas of the partition. */
+function laneOf({ lanesFor }: Search, { synchronous }: PartitionState): Lane | undefined {
+  return lanesFor(synchronous.length).find((lane) => synchronous.every((broker) => lane.includes(broker)))
+}
+
+function bestMoves(pass: Pass, partition: PartitionState): readonly Move[] {
+  const lane = pass.keepsLanes ? laneOf(pass, partition) : undefined
+  if (lane === undefined) return bestSingleMove(pass, partition, pass.targets)
+  // The rule must allow each transfer, so this copies no more than single moves would.
+  let best: { readonly transfers: readonly Transfer[]; readonly gain: Omit<Gain, 'evensOut'> } | null = null
+  for (const transfers of laneTransfers(pass, partition, lane)) {
+    const gains = transfers.map((transfer) => moveGain(pass, partition, pass.rule, transfer))
+    const gain = {
+      inTopic: meanOf(gains, ({ inTopic }) => inTopic),
+      inTotal: meanOf(gains, ({ inTotal }) => inTotal),
+    }
+    if (gains.some(({ evensOut }) => !evensOut) || !mayTransfer(pass, partition, transfers)) continue
+    if (best === null || compareGains(gain, best.gain) > 0) best = { transfers, gain }
+  }
+  return (
+    best?.transfers.map((transfer) => ({ ...transfer, partition })) ?? bestSingleMove(pass, partition, lane)
   )
-  const bySize = new Map<number, readonly Lane[]>()
-  return (size) => {
-    const lanes =
-      bySize.get(size) ??
-      lanesOf(ring, size).flatMap((lane) => (lane.length === size ? [lane.map((id) => byId.get(id)!)] : []))
-    bySize.set(size, lanes)
-    return lanes
-  }
 }
 
-/** The moves that take a partition from its lane to the best other one. The rule must allow each, so this copies no more than single moves would. */
-function bestLaneMove(
-  search: Search,
-  partition: PartitionState,
-  rule: Rule,
-  { source, lanes }: { readonly source: Lane; readonly lanes: readonly Lane[] },
-): readonly Move[] {
-  const racksIn = (lane: Lane): number => new Set(lane.map(({ rack }) => rack)).size
-  const gainOf = (moves: readonly Move[]): number => moves.reduce((sum, { gain }) => sum + gain, 0)
-  let best: readonly Move[] = []
-  for (const lane of lanes) {
-    // The lanes spread equally well, unless the topology ignores the racks.
-    if (racksIn(lane) < racksIn(source) || !lane.every((to) => fits(partition, to))) continue
-    const moves = lane.map((to, i) => {
-      const from = source[i]!
-      return { from, to, spreadGain: 0, ...loadGain(search, partition, rule, { from, to }) }
+/** For each other lane, the transfers that take the whole partition to its least loaded brokers. */
+function laneTransfers(
+  { lanesFor, replicas }: Search,
+  { topic, synchronous }: PartitionState,
+  source: Lane,
+): readonly (readonly Transfer[])[] {
+  const leaving = source.filter((broker) => synchronous.includes(broker))
+  return lanesFor(synchronous.length)
+    .filter((lane) => lane !== source)
+    .map((lane) => {
+      const least = lane.toSorted((a, b) => replicas.compare(topic, a.id, b.id)).slice(0, leaving.length)
+      return lane.filter((to) => least.includes(to)).map((to, i) => ({ from: leaving[i]!, to }))
     })
-    if (moves.every(({ evensOut }) => evensOut) && gainOf(moves) > gainOf(best)) best = moves
+}
+
+/** The move that improves the partition's spread the most, and among those the one with the highest gain; none if the rule allows none. */
+function bestSingleMove(
+  pass: Pass,
+  partition: PartitionState,
+  targets: readonly BrokerState[],
+): readonly Move[] {
+  const { topology, hasSpreadChoice, rule } = pass
+  const { synchronous } = partition
+  let best: (Move & { readonly spreadGain: number; readonly gain: Gain }) | null = null
+  for (const from of synchronous) {
+    if (!mayGiveUp(from)) continue
+    const others = synchronous.filter((replica) => replica !== from).map(({ id }) => id)
+    // `crowding` measures how much a replica on a broker would share racks and hosts with the partition's others. Lower is better.
+    const sharedNow = crowding(topology, from.id, others)
+    for (const to of targets) {
+      if (synchronous.includes(to)) continue
+      const gain = moveGain(pass, partition, rule, { from, to })
+      if (!(gain.evensOut || (hasSpreadChoice && sharedNow > 0))) continue
+      const spreadGain = sharedNow - crowding(topology, to.id, others)
+      if (spreadGain < 0 || (spreadGain === 0 && !gain.evensOut)) continue
+      const order =
+        best &&
+        (spreadGain - best.spreadGain || shortage(best.to) - shortage(to) || compareGains(gain, best.gain))
+      if (order !== null && order <= 0) continue
+      if (spreadGain > 0 ? fits(partition, to) : mayTransfer(pass, partition, [{ from, to }]))
+        best = { partition, from, to, spreadGain, gain }
+    }
   }
-  return best
+  return best === null ? [] : [best]
+}
+
+/** The moves that swap the partition with the smallest one of its topic that can go the other way, if that evens out the bytes. */
+function swap(pass: Pass, larger: PartitionState): readonly Move[] {
+  const { topic, synchronous } = larger
+  const sorted = pass.bySize.get(topic)!
+  if (larger.weight <= sorted[0]!.weight) return []
+  const lane = laneOf(pass, larger)
+  // Swaps only refine the sizes, which is not worth leaving a lane for.
+  const singles = synchronous.flatMap((from) => (lane ?? pass.targets).map((to) => [{ from, to }]))
+  for (const transfers of [...(lane ? laneTransfers(pass, larger, lane) : []), ...singles]) {
+    const isUneven = ({ from, to }: Transfer): boolean =>
+      from.weight - to.weight > pass.rule.sizeTolerance * pass.meanWeight
+    if (!transfers.every(isUneven) || !mayTransfer(pass, larger, transfers)) continue
+    const back = transfers.map(({ from, to }) => ({ from: to, to: from }))
+    const smaller = smallestFor(pass, topic, back)
+    if (
+      smaller === undefined ||
+      !transfers.every((one) => isSwapWorthwhile(pass, { larger, smaller }, pass.rule, one))
+    )
+      continue
+    return [
+      ...transfers.map((one) => ({ ...one, partition: larger })),
+      ...back.map((one) => ({ ...one, partition: smaller })),
+    ]
+  }
+  return []
+}
+
+/** The topic's smallest partition that can make these transfers, and does not leave a lane by them. */
+function smallestFor(pass: Pass, topic: string, transfers: readonly Transfer[]): PartitionState | undefined {
+  const sorted = pass.bySize.get(topic)!
+  const key = `${topic} ${transfers.map(({ from, to }) => `${from.id}>${to.id}`).join()}`
+  const isAble = (partition: PartitionState): boolean =>
+    mayTransfer(pass, partition, transfers) &&
+    (laneOf(pass, partition) === undefined ||
+      laneOf(pass, { ...partition, synchronous: after(partition, transfers) }) !== undefined)
+  let index = pass.skipped.get(key) ?? 0
+  while (index < sorted.length && !isAble(sorted[index]!)) index++
+  pass.skipped.set(key, index)
+  return sorted[index]
+}
+
+function compareGains(a: Omit<Gain, 'evensOut'>, b: Omit<Gain, 'evensOut'>): number {
+  return a.inTopic - b.inTopic || a.inTotal - b.inTotal
+}
+
+function shortage({ isShortOfSpace }: BrokerState): number {
+  return Number(isShortOfSpace === true)
+}
+
+/** Whether the replicas fit, and leave the partition spread as well. Even while racks are ignored, their spread is not undone. */
+function mayTransfer(
+  { topology, ignoresRacks }: Search,
+  partition: PartitionState,
+  transfers: readonly Transfer[],
+): boolean {
+  const { synchronous } = partition
+  if (
+    !transfers.every(({ from, to }) => synchronous.includes(from) && mayGiveUp(from) && fits(partition, to))
+  )
+    return false
+  const moved = after(partition, transfers)
+  const crowdingOf = (brokers: Lane): number =>
+    totalCrowding(
+      topology,
+      brokers.map(({ id }) => id),
+    )
+  return (
+    crowdingOf(moved) <= crowdingOf(synchronous) &&
+    (!ignoresRacks || pairsInRacks(moved) <= pairsInRacks(synchronous))
+  )
+}
+
+function after({ synchronous }: PartitionState, transfers: readonly Transfer[]): BrokerState[] {
+  return synchronous.map((broker) => transfers.find(({ from }) => from === broker)?.to ?? broker)
+}
+
+/** Brokers without a rack count as one rack. */
+function pairsInRacks(brokers: readonly BrokerState[]): number {
+  return brokers.reduce(
+    (sum, { rack }, i) => sum + brokers.slice(0, i).filter((other) => other.rack === rack).length,
+    0,
+  )
+}
+
+function fits({ synchronous, original }: PartitionState, to: BrokerState): boolean {
+  if (to.restriction !== null || to.replicas >= to.replicasMax || original.bytes > to.spareBytes) return false
+  return !synchronous.includes(to) && !original.observers.includes(to.id)
+}
+
+function applyMove({ replicas }: Search, { partition, from, to }: Move): void {
+  const { bytes } = partition.original
+  partition.synchronous[partition.synchronous.indexOf(from)] = to
+  for (const [broker, sign] of [
+    [from, -1],
+    [to, 1],
+  ] as const) {
+    replicas.add(partition.topic, broker.id, sign)
+    broker.replicas += sign
+    broker.bytes += sign * bytes
+    broker.weight += sign * partition.weight
+    broker.spareBytes -= sign * bytes
+  }
 }
 
 /**
@@ -140,92 +295,22 @@ function bestLaneMove(
 export function crowdedForLackOfSpace({ brokers, partitions, topology }: Layout): readonly StuckPartition[] {
   if (!offersChoice(topology)) return []
   const belowLimit = brokers.filter(({ replicas, replicasMax }) => replicas < replicasMax).map(({ id }) => id)
-  return partitions.flatMap(({ topic, original: { partition, observers }, synchronous }) => {
+  const room = new DiskRoom(
+    new Map(
+      brokers.map(({ id, spareBytes, restriction }) => {
+        const roomBytes = restriction === null ? Math.floor(spareBytes) : 0
+        return [id, { roomBytes, isLow: false, isFull: false }]
+      }),
+    ),
+  )
+  return partitions.flatMap(({ topic, original: { partition, observers, bytes }, synchronous }) => {
     const replicas = synchronous.map(({ id }) => id)
     const movable = synchronous.filter(mayGiveUp).map(({ id }) => id)
-    const targets = belowLimit.filter((id) => !observers.includes(id))
-    if (bestSpreadGain(topology, replicas, { movable, targets }) === 0) return []
-    const reason =
-      'the brokers that would spread its replicas better lack disk space; free some, or enlarge their disks'
+    const better = belowLimit.filter(
+      (id) => !observers.includes(id) && bestSpreadGain(topology, replicas, { movable, targets: [id] }) > 0,
+    )
+    if (better.length === 0) return []
+    const reason = `the brokers that would spread its replicas better lack disk space: it ${room.lackText(better, bytes)}`
     return [{ topic, partition, reason }]
   })
-}
-
-/**
- * The move of the partition that improves its spread the most, and among those the one with the highest gain; null if the rule allows none.
- */
-function bestMove(search: Search, partition: PartitionState, rule: Rule): Move | null {
-  const { targets, topology, hasSpreadChoice, ignoresRacks } = search
-  const { synchronous } = partition
-  let best: Move | null = null
-  for (const from of synchronous) {
-    if (!mayGiveUp(from)) continue
-    const others = synchronous.filter((replica) => replica !== from).map(({ id }) => id)
-    // `crowding` measures how much a replica on a broker would share racks and hosts with the partition's others. Lower is better.
-    const sharedNow = crowding(topology, from.id, others)
-    for (const to of targets) {
-      const { gain, evensOut } = loadGain(search, partition, rule, { from, to })
-      if (!(evensOut || (hasSpreadChoice && sharedNow > 0)) || !fits(partition, to)) continue
-      const spreadGain = sharedNow - crowding(topology, to.id, others)
-      if (
-        spreadGain < 0 ||
-        (spreadGain === 0 && (!evensOut || (ignoresRacks && joinsRack(synchronous, from, to))))
-      )
-        continue
-      if (best === null || (spreadGain - best.spreadGain || gain - best.gain) > 0)
-        best = { from, to, spreadGain, gain }
-    }
-  }
-  return best
-}
-
-/** By how much a move lowers the measure, less the cost of its copying, and whether the rule allows it for that gain alone. */
-function loadGain(
-  { meanWeight, meanReplicas }: Search,
-  { weight }: PartitionState,
-  rule: Rule,
-  { from, to }: Pick<Move, 'from' | 'to'>,
-): { readonly gain: number; readonly evensOut: boolean } {
-  // `cost` is what the move must gain to be worth its copying. `halfStep` below is the excess that a broker needs for its part of the gain
-  // to be positive, or the deficit for a broker that receives the replica.
-  const cost = weight * (COPY_COST * weight + rule.sizeTolerance * meanWeight)
-  // Each of the two brokers adds its own part to the gain, which is half the decrease of the measure.
-  const excess = (broker: BrokerState): number =>
-    weight * (broker.weight - meanWeight) + broker.replicas - meanReplicas
-  const halfStep = (weight * weight + 1) / 2
-  const sourceGain = excess(from) - halfStep
-  const targetGain = -excess(to) - halfStep
-  const gain = sourceGain + targetGain - cost
-  return { gain, evensOut: gain > rule.gainMin && (!rule.isDirect || (sourceGain > 0 && targetGain > 0)) }
-}
-
-/** Even while racks are ignored, a move that only evens out the load must not undo their spread. */
-function joinsRack(synchronous: readonly BrokerState[], from: BrokerState, to: BrokerState): boolean {
-  return othersInRack(synchronous, from, to.rack) > othersInRack(synchronous, from, from.rack)
-}
-
-/** Brokers without a rack count as one rack. */
-function othersInRack(synchronous: readonly BrokerState[], moved: BrokerState, rack: string | null): number {
-  let count = 0
-  for (const replica of synchronous) if (replica !== moved && replica.rack === rack) count++
-  return count
-}
-
-function fits({ synchronous, original }: PartitionState, to: BrokerState): boolean {
-  if (to.replicas >= to.replicasMax || original.bytes > to.spareBytes) return false
-  return !synchronous.includes(to) && !original.observers.includes(to.id)
-}
-
-function applyMove(partition: PartitionState, { from, to }: Move): void {
-  const { bytes } = partition.original
-  partition.synchronous[partition.synchronous.indexOf(from)] = to
-  for (const [broker, sign] of [
-    [from, -1],
-    [to, 1],
-  ] as const) {
-    broker.replicas += sign
-    broker.bytes += sign * bytes
-    broker.weight += sign * partition.weight
-    broker.spareBytes -= sign * bytes
-  }
 }

@@ -4,6 +4,8 @@
 // A step only starts ordinary reassignments, called moves here, so it is as safe as they are (ADR 17). It depends only on the metadata and
 // on heartbeats, so any active controller can take the next step.
 
+import type { DiskRoom } from '../../../model/disk-space.ts'
+import type { Tally } from '../../../model/even-shares.ts'
 import type { NodeId, TopicId, TopicPartition } from '../../../model/ids.ts'
 import { REPLICAS_MAX } from '../../../model/limits.ts'
 import { type Topology, topologyOf } from '../../../model/replica-spread.ts'
@@ -24,9 +26,10 @@ import {
   maybeCompleteReassignment,
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
-import { replicaCountsByBroker, replicaLimit } from '../placement/replica-limit.ts'
+import { neededBytes, roomAfterMoves } from '../placement/disk-facts.ts'
+import { replicaLimit, sharesOf } from '../placement/replica-limit.ts'
 import { withFewerReplicas, withMoreReplicas } from '../placement/resize-replicas.ts'
-import { combinedReplicas } from '../reassignment.ts'
+import { combinedReplicas, NO_LEADER_OBSTACLE, whyMoveWaits } from '../reassignment.ts'
 import {
   expectedReplicationFactor,
   growsAutomatically,
@@ -66,6 +69,19 @@ export function needsAdjustment(image: ClusterImage, topic: TopicImage, facts: A
   )
 }
 
+/** The partitions to which a step may add replicas, and whose sizes it therefore needs. */
+export function partitionsToGrow(
+  image: ClusterImage,
+  topics: readonly TopicImage[],
+  facts: AdjustmentFacts,
+): readonly TopicAndPartitionImage[] {
+  return topics.flatMap((topic) =>
+    topic.partitions
+      .map((partition) => ({ topic, partition }))
+      .filter((target) => goalOf(image, target, facts) > settledReplicationFactor(target.partition)),
+  )
+}
+
 export function decideAdjustReplicas(context: DecisionContext, facts: AdjustmentFacts): Decision<null> {
   const { image } = context
   const topics = [...image.topics.values()].filter((topic) => needsAdjustment(image, topic, facts))
@@ -92,7 +108,7 @@ export function obstacleTo(
     if (isSettled && settledReplicationFactor(partition) === replicationFactor) continue
     const outcome = isSettled
       ? step.candidates({ topic, partition }, replicationFactor)
-      : whyMoveWaits(context.image, partition)
+      : whyMoveWaits(context.image, partition, facts.isDiskFull)
     if (typeof outcome === 'string') return `${topic.name}/${partition.partition} ${outcome}`
   }
   return null
@@ -125,29 +141,23 @@ function goalOf(
   return Math.max(current, Math.min(expected, reachable, REPLICAS_MAX - partition.observers.length))
 }
 
-function whyMoveWaits(
-  image: ClusterImage,
-  { leader, reassignment, observers }: PartitionImage,
-): string | null {
-  if (leader === null) return 'has no leader; start its brokers'
-  const down = nonObserverReplicas({ replicas: reassignment!.target, observers }).filter(
-    (brokerId) => !isBrokerActive(image.brokers.get(brokerId)),
-  )
-  return down.length === 0 ? null : `waits for brokers that are down: ${down.join(', ')}; start or drain them`
-}
-
 class Step {
   readonly records: MetadataRecord[] = []
   readonly #context: DecisionContext
   readonly #facts: AdjustmentFacts
-  readonly #loads: Map<NodeId, number>
+  readonly #loads: Tally
+  readonly #room: DiskRoom
   readonly #topology: Topology
   readonly #usableBrokers: readonly NodeId[]
 
   constructor(context: DecisionContext, facts: AdjustmentFacts) {
     this.#context = context
     this.#facts = facts
-    this.#loads = replicaCountsByBroker(context.image)
+    this.#loads = sharesOf(
+      context.image,
+      (topic) => isBeingChanged(topic) || growsAutomatically(topic),
+    ).replicas
+    this.#room = roomAfterMoves(context)
     this.#topology = topologyOf([...context.image.brokers.values()])
     this.#usableBrokers = [...context.image.brokers.values()]
       .filter(
@@ -160,7 +170,7 @@ class Step {
   adjust(topics: readonly TopicImage[]): void {
     const { image } = this.#context
     const isCopying = (partition: PartitionImage): boolean =>
-      isOnlyGrowing(partition) && whyMoveWaits(image, partition) === null
+      isOnlyGrowing(partition) && whyMoveWaits(image, partition, this.#facts.isDiskFull) === null
     let copies = topics.reduce((sum, { partitions }) => sum + partitions.filter(isCopying).length, 0)
     for (const topic of topics) {
       for (const partition of topic.partitions) {
@@ -180,7 +190,8 @@ class Step {
           partition,
           replicationFactor: goal,
           candidates,
-          loads: this.#loads,
+          compare: (a: NodeId, b: NodeId): number =>
+            this.#room.shortage(a) - this.#room.shortage(b) || this.#loads.compare(topic.name, a, b),
         }
         this.#start({ topic, partition }, missing > 0 ? withMoreReplicas(resize) : withFewerReplicas(resize))
         if (missing > 0) copies++
@@ -195,7 +206,7 @@ class Step {
     replicationFactor: number,
   ): readonly NodeId[] | string {
     const { image } = this.#context
-    if (partition.leader === null) return 'has no leader; start its brokers'
+    if (partition.leader === null) return NO_LEADER_OBSTACLE
     if (partition.remoteLog?.source?.download === true) return 'is being restored; wait for the restore'
     const synchronous = nonObserverReplicas(partition)
     if (replicationFactor < synchronous.length) {
@@ -216,12 +227,17 @@ class Step {
       return `waits for replicas that are out of sync: ${lagging.join(', ')}; start or drain their brokers`
     const limits = isCoordinatorTopic(topic.name) ? undefined : this.#context.replicasMax
     const free = this.#usableBrokers.filter(
-      (id) => !partition.replicas.includes(id) && (this.#loads.get(id) ?? 0) < replicaLimit(limits, id),
+      (id) => !partition.replicas.includes(id) && this.#loads.total(id) < replicaLimit(limits, id),
     )
     // All new replicas are added at once: two replicas need both for a write, so stopping at two would make the topic less available.
-    return synchronous.length + free.length >= replicationFactor
-      ? free
-      : 'needs more brokers that are up, not cordoned, and neither out of disk space nor at their limit of replicas'
+    const missing = replicationFactor - synchronous.length
+    if (free.length < missing)
+      return 'needs more brokers that are up, not cordoned, and neither out of disk space nor at their limit of replicas'
+    const bytes = neededBytes(this.#context, { topic, partition })
+    const small = free.filter((id) => !this.#room.fits(id, bytes))
+    return free.length - small.length < missing
+      ? this.#room.lackText(small, bytes)
+      : free.filter((id) => !small.includes(id))
   }
 
   #start(target: TopicAndPartitionImage, replicas: readonly NodeId[]): void {
@@ -230,9 +246,15 @@ class Step {
     const cause = isBeingChanged(topic)
       ? causeOf(this.#context, 'operator', `${move} for the new replication factor`)
       : causeOf(this.#context, 'broker-registered', `${move} because the cluster has grown`)
-    this.records.push(startReassignment(this.#context, { ...target, cause }, replicas)!)
-    for (const id of partition.replicas) this.#loads.set(id, this.#loads.get(id)! - 1)
-    for (const id of replicas) this.#loads.set(id, (this.#loads.get(id) ?? 0) + 1)
+    const { throttleBytesPerSecond } = topic.replication ?? {}
+    this.records.push(
+      startReassignment(this.#context, { ...target, cause }, { replicas, throttleBytesPerSecond })!,
+    )
+    for (const id of partition.replicas) this.#loads.add(topic.name, id, -1)
+    for (const id of replicas) {
+      this.#loads.add(topic.name, id)
+      if (!partition.replicas.includes(id)) this.#room.take(id, neededBytes(this.#context, target))
+    }
   }
 
   /**
@@ -255,7 +277,8 @@ class Step {
     const target = before.filter((id) => !unwanted.includes(id))
     const replicas = combinedReplicas(original, target)
     const lastKnownElr = partition.lastKnownElr.filter((id) => replicas.includes(id))
-    const state = { leader, isr, elr, lastKnownElr, replicas, reassignment: { original, target } }
+    const reassignment = { ...partition.reassignment, original, target }
+    const state = { leader, isr, elr, lastKnownElr, replicas, reassignment }
     const cause = causeOf(
       this.#context,
       'operator',
@@ -278,7 +301,7 @@ class Step {
     this.records.push({
       type: 'replication-factor-changed',
       topicId,
-      replication: { ...replication, target: null },
+      replication: { requested: replication.requested, target: null },
       cause,
     })
   }

@@ -25,7 +25,7 @@ export interface PartitionsCreated extends MetadataChangeResponse {
   readonly partitions: number
 }
 
-/** New partitions get as many replicas and observers as partition 0, and continue its placement pattern. */
+/** New partitions get as many replicas and observers as partition 0, and fill up the topic's shares. */
 export function decideCreatePartitions(
   context: PlacementContext,
   request: CreatePartitions,
@@ -53,6 +53,7 @@ export function decideCreatePartitions(
   const replicationFactor = checkedReplicationFactor(context, wanted)
   const config = topicConfigOf(topic.configs)
   const placed = chooseReplicas(context, assignments, {
+    topic: topic.name,
     totalPartitionsCount,
     replicasCount: firstPartitionReplicas.length,
     replicationFactor,

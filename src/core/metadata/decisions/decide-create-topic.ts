@@ -107,6 +107,7 @@ export function createWithoutNameCheck(
   const replicationFactor = assignments?.[0]?.length ?? checkedReplicationFactor(context, wanted)
   const config = topicConfigOf(configResolver(defaults)({ name, overrides: configs }))
   const placed = chooseReplicas(context, assignments, {
+    topic: name,
     totalPartitionsCount,
     replicasCount: replicationFactor + observersCount,
     replicationFactor,

@@ -12,13 +12,15 @@
 import type { NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
 import { MOVE_WAIT_MAX_CHARACTERS, type MoveProgress } from '../../../model/standby/move-progress.ts'
-import { isStandbyNode, nonObserverReplicas } from '../cluster-image.ts'
+import { type ClusterImage, isStandbyNode, nonObserverReplicas, ordinaryBrokers } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import {
   brokerEligibility,
   changeRecordIfDifferent,
   maybeCompleteReassignment,
+  partitionsOf,
   sameOrder,
+  type TopicAndPartitionImage,
 } from '../partition-change.ts'
 import { type MovedPartition, placeOnTargets, settledSynchronous } from '../placement/move-placement.ts'
 import { combinedReplicas } from '../reassignment.ts'
@@ -33,7 +35,7 @@ import {
   decisionOf,
   type MetadataChangeResponse,
 } from './decision.ts'
-import { checkedMove, type Move, type MoveFacts } from './move-checks.ts'
+import { checkedMove, checkRoom, type Move, type MoveFacts } from './move-checks.ts'
 
 export interface MoveStep extends MetadataChangeResponse {
   /** The progress of the move before this step. */
@@ -51,6 +53,19 @@ type Step = Pick<MoveProgress, 'stage'> &
 /** Short, because one batch may repeat it for 10,000 partitions. */
 const CAUSE_DETAIL = 'the cluster moves'
 
+/** The partitions whose sizes a step needs: before the first one has cordoned the former nodes, those that a target may have to copy. */
+export function partitionsToCopy(
+  image: ClusterImage,
+  targets: readonly NodeId[],
+): readonly TopicAndPartitionImage[] {
+  if (ordinaryBrokers(image).every(({ brokerId, cordoned }) => cordoned !== targets.includes(brokerId)))
+    return []
+  const ordinary = targets.filter((id) => !isStandbyNode(image, id))
+  return [...partitionsOf(image)].filter(({ partition }) =>
+    ordinary.some((id) => !partition.replicas.includes(id)),
+  )
+}
+
 export function decideMoveStep(
   context: DecisionContext,
   targets: readonly NodeId[],
@@ -58,6 +73,7 @@ export function decideMoveStep(
 ): Decision<MoveStep> {
   const move = checkedMove(context, targets, facts)
   const plan = placeOnTargets({ ...context, targets, internalFactors: facts.internalFactors })
+  checkRoom(context, plan)
   const left = plan.filter((moved) => !isMoved(moved))
   const step =
     addTargets(context, move, plan) ??
@@ -116,7 +132,12 @@ function addTargets(
     const target = combinedReplicas([...synchronous, ...observing], partition.replicas)
     const observers = [...partition.observers.filter((id) => formers.includes(id)), ...observing]
     const replicas = combinedReplicas(original, target)
-    const state = { ...partition, replicas, observers, reassignment: { original, target } }
+    const state = {
+      ...partition,
+      replicas,
+      observers,
+      reassignment: { ...partition.reassignment, original, target },
+    }
     const started = maybeCompleteReassignment({ partition, brokers: brokerEligibility(image) }, state)
     records.push(changeRecordIfDifferent({ topic, partition, cause }, started)!)
   }

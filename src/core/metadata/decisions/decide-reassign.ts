@@ -1,5 +1,7 @@
-// The controller's decision to start or cancel partition reassignments. It rejects any that could lose records or leave too few replicas. A
+// The controller's decision to start, replace or cancel partition reassignments. It rejects any that could lose records or leave too few replicas. A
 // cordoned broker takes no new replicas, and a drain is the set of reassignments that moves its replicas away.
+import type { DiskRoom } from '../../../model/disk-space.ts'
+import type { Tally } from '../../../model/even-shares.ts'
 import type { MetadataOffset, NodeId, PartitionIndex, TopicId, TopicPartition } from '../../../model/ids.ts'
 import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
 import {
@@ -18,10 +20,12 @@ import {
   changeRecordIfDifferent,
   maybeCompleteReassignment,
   type PartitionChanged,
+  type PartitionState,
   sameOrder,
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
-import { replicaCountsByBroker, replicaLimit } from '../placement/replica-limit.ts'
+import { neededBytes, roomAfterMoves } from '../placement/disk-facts.ts'
+import { replicaLimit, sharesOf } from '../placement/replica-limit.ts'
 import { combinedReplicas } from '../reassignment.ts'
 import { explicitMinIsr, settledReplicationFactor } from '../replication-factor.ts'
 import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
@@ -32,6 +36,8 @@ export interface PartitionReassignRequest {
   readonly partition: PartitionIndex
   /** The target replicas, preferred leader first; null cancels the reassignment in progress. */
   readonly replicas: readonly NodeId[] | null
+  /** Without one, a reassignment that is in progress keeps its throttle. */
+  readonly throttleBytesPerSecond?: number | undefined
 }
 
 interface PartitionReassignResult {
@@ -49,6 +55,20 @@ export interface ReassignResult {
 /** Whether the broker's last heartbeat reported damage in this log. */
 type IsKnownDamaged = (brokerId: NodeId, log: TopicPartition) => boolean
 
+/** The partitions to which the request adds replicas, and whose sizes the decision therefore needs. */
+export function partitionsThatGain(
+  image: ClusterImage,
+  request: readonly PartitionReassignRequest[],
+): readonly TopicAndPartitionImage[] {
+  return request.flatMap((wanted) => {
+    const topic = image.topics.get(image.topicIds.get(wanted.topic) ?? '')
+    const partition = topic?.partitions[wanted.partition]
+    return topic && partition && wanted.replicas?.some((id) => !partition.replicas.includes(id))
+      ? [{ topic, partition }]
+      : []
+  })
+}
+
 /** Processes the partitions in order; each sees the effects of the previous ones. */
 export function decideReassign(
   context: DecisionContext,
@@ -56,19 +76,22 @@ export function decideReassign(
   isKnownDamaged: IsKnownDamaged = () => false,
 ): Decision<ReassignResult> {
   const draft = new ImageDraft(context.image)
-  const replicaCounts = replicaCountsByBroker(context.image)
+  const replicaCounts = sharesOf(context.image).replicas
+  const room = roomAfterMoves(context)
   const records: MetadataRecord[] = []
   const changedTopics = new Set<TopicId>()
   const partitions = request.map((wanted): PartitionReassignResult => {
     const { topic: name, partition } = wanted
-    const outcome = reassign(context, { draft, replicaCounts, wanted, isKnownDamaged })
+    const outcome = reassign(context, { draft, replicaCounts, room, wanted, isKnownDamaged })
     if (outcome === null) return { topic: name, partition, error: null }
     if ('code' in outcome) return { topic: name, partition, error: outcome }
-    const before = draft.partition(outcome)!.replicas
-    applyRecord(draft, outcome, context.nextOffset)
+    const before = { topic: draft.topic(outcome.topicId)!, partition: draft.partition(outcome)! }
     for (const brokerId of outcome.replicas ?? []) {
-      if (!before.includes(brokerId)) replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
+      if (before.partition.replicas.includes(brokerId)) continue
+      replicaCounts.add(null, brokerId)
+      room.take(brokerId, neededBytes(context, before))
     }
+    applyRecord(draft, outcome, context.nextOffset)
     records.push(outcome)
     changedTopics.add(outcome.topicId)
     return { topic: name, partition, error: null }
@@ -82,15 +105,16 @@ export function decideReassign(
 
 interface PartitionReassignContext {
   readonly draft: ImageDraft
-  readonly replicaCounts: ReadonlyMap<NodeId, number>
+  readonly replicaCounts: Tally
+  readonly room: DiskRoom
   readonly wanted: PartitionReassignRequest
   readonly isKnownDamaged: IsKnownDamaged
 }
 
-/** Returns the record that starts or cancels the reassignment, the error that refuses it, or null if nothing has to change. */
+/** Returns the record that starts, changes or cancels the reassignment, the error that refuses it, or null if nothing has to change. */
 function reassign(
   context: DecisionContext,
-  { draft, replicaCounts, wanted, isKnownDamaged }: PartitionReassignContext,
+  { draft, replicaCounts, room, wanted, isKnownDamaged }: PartitionReassignContext,
 ): PartitionError | PartitionChanged | null {
   const topicId = draft.topicIdOf(wanted.topic)
   const topic = topicId === undefined ? undefined : draft.topic(topicId)
@@ -104,108 +128,165 @@ function reassign(
   }
   const target = { topic, partition }
   const label = `${topic.name}/${partition.partition}`
-  const { replicas } = wanted
-  if (replicas === null) return cancelReassignment(context, target, label, isKnownDamaged)
-  if (sameOrder(replicas, partition.reassignment?.target ?? partition.replicas)) return null
-  if (partition.reassignment !== null) {
-    const { original, target: inProgress } = partition.reassignment
+  const { replicas, throttleBytesPerSecond } = wanted
+  const { reassignment } = partition
+  if (replicas === null) return cancelReassignment(context, target, isKnownDamaged)
+  if (sameOrder(replicas, reassignment?.target ?? partition.replicas))
+    return changeThrottle(context, target, throttleBytesPerSecond)
+  if (reassignment !== null && !mayReplace(context.image, { ...target, replicas }, isKnownDamaged))
     return {
       code: 'REASSIGNMENT_IN_PROGRESS',
-      detail: `${label} moves from [${original.join(', ')}] to [${inProgress.join(', ')}]; wait for the end or cancel it first.`,
+      detail: `${label} moves from [${reassignment.original.join(', ')}] to [${reassignment.target.join(', ')}]; wait for the end or cancel it first.`,
     }
-  }
+  const refuse = (problem: string): PartitionError => ({
+    code: 'INVALID_REPLICA_ASSIGNMENT',
+    detail: `${label}: ${problem}`,
+  })
+  const bytes = neededBytes(context, target)
+  const small = replicas.find((id) => !partition.replicas.includes(id) && !room.fits(id, bytes))
   const problem =
     invalidAssignmentReason(context, { ...target, replicas, replicaCounts }) ??
-    lastIntactCopyReason(context.image, { ...target, replicas }, isKnownDamaged)
-  if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${label}: ${problem}` }
-  const detail = `an operator moves the replicas from [${partition.replicas.join(', ')}] to [${replicas.join(', ')}]`
-  return startReassignment(context, { ...target, cause: causeOf(context, 'operator', detail) }, replicas)
+    lastIntactCopyReason(context.image, { ...target, replicas }, isKnownDamaged) ??
+    (small === undefined ? null : `a new replica ${room.lackText([small], bytes)}.`)
+  if (problem !== null) return refuse(problem)
+  const original = reassignment?.original ?? partition.replicas
+  const kept = combinedReplicas(original, replicas)
+  const state = partition.replicas.every((id) => kept.includes(id))
+    ? partition
+    : withOnlyReplicas(context.image, { ...target, kept }, isKnownDamaged)
+  if (typeof state === 'string')
+    return refuse(
+      `[${replicas.join(', ')}] leaves out new replicas that it needs: ${state} Keep those that are in sync in the list.`,
+    )
+  const detail = `an operator moves the replicas from [${original.join(', ')}] to [${replicas.join(', ')}]`
+  const cause = causeOf(context, 'operator', detail)
+  return startReassignment(context, { ...target, cause }, { replicas, throttleBytesPerSecond, state })
 }
 
-/** The reassignment completes in the same record if all its replicas are in sync already, and it removes none. */
+/**
+ * Starts a reassignment, or gives the one in progress another target. It completes in the same record if all its replicas are in sync
+ * already, and it removes none. The caller passes a `state` without the added replicas that the new target leaves out.
+ */
 export function startReassignment(
   context: DecisionContext,
   target: TopicAndPartitionImage & { readonly cause: Cause },
-  wanted: readonly NodeId[],
+  wanted: {
+    readonly replicas: readonly NodeId[]
+    readonly throttleBytesPerSecond?: number | undefined
+    readonly state?: PartitionState
+  },
 ): PartitionChanged | null {
   const { partition } = target
-  const original = partition.replicas
-  const { leader, isr, elr, lastKnownElr } = partition
-  const state = {
-    leader,
-    isr,
-    elr,
-    lastKnownElr,
-    replicas: combinedReplicas(original, wanted),
-    reassignment: { original, target: wanted },
+  const { replicas, throttleBytesPerSecond, state = partition } = wanted
+  const { original = partition.replicas, ...before } = partition.reassignment ?? {}
+  const reassignment = {
+    ...before,
+    original,
+    target: replicas,
+    ...(throttleBytesPerSecond && { throttleBytesPerSecond }),
   }
+  const started = { ...state, replicas: combinedReplicas(original, replicas), reassignment }
   return changeRecordIfDifferent(
     target,
-    maybeCompleteReassignment({ partition, brokers: brokerEligibility(context.image) }, state),
+    maybeCompleteReassignment({ partition, brokers: brokerEligibility(context.image) }, started),
   )
 }
 
-/** Restores the original replicas. Added replicas are removed even from the ISR, if enough others have all committed records. */
+/** The record that gives the partition's reassignment this throttle; null if there is no reassignment, or nothing to change. */
+export function changeThrottle(
+  context: DecisionContext,
+  { topic, partition }: TopicAndPartitionImage,
+  throttleBytesPerSecond: number | undefined,
+): PartitionChanged | null {
+  const { reassignment } = partition
+  if (reassignment === null || throttleBytesPerSecond === undefined) return null
+  if (throttleBytesPerSecond === reassignment.throttleBytesPerSecond) return null
+  const cause = causeOf(context, 'operator', 'an operator changed the throttle of the move')
+  return changeRecordIfDifferent(
+    { topic, partition, cause },
+    { ...partition, reassignment: { ...reassignment, throttleBytesPerSecond } },
+  )
+}
+
+/**
+ * Whether a reassignment in progress may get another target. As a rule it must be cancelled first, so that two operators or tools do not
+ * undo each other's moves unawares. But a move must not become a dead end by waiting for a broker that never returns.
+ */
+function mayReplace(
+  image: ClusterImage,
+  { topic, partition, replicas }: TopicAndPartitionImage & { readonly replicas: readonly NodeId[] },
+  isKnownDamaged: IsKnownDamaged,
+): boolean {
+  const { original: kept, target } = partition.reassignment!
+  return (
+    target.some((id) => !replicas.includes(id) && image.brokers.get(id)?.fenced === true) ||
+    typeof withOnlyReplicas(image, { topic, partition, kept }, isKnownDamaged) === 'string'
+  )
+}
+
+/** Restores the original replicas. */
 function cancelReassignment(
   context: DecisionContext,
   target: TopicAndPartitionImage,
-  label: string,
   isKnownDamaged: IsKnownDamaged,
 ): PartitionError | PartitionChanged | null {
   const { topic, partition } = target
+  const label = `${topic.name}/${partition.partition}`
   if (partition.reassignment === null) {
     return { code: 'NO_REASSIGNMENT_IN_PROGRESS', detail: `The replicas of ${label} are not being moved.` }
   }
   const { original } = partition.reassignment
+  const state = withOnlyReplicas(context.image, { ...target, kept: original }, isKnownDamaged)
+  if (typeof state === 'string')
+    return {
+      code: 'INVALID_REPLICA_ASSIGNMENT',
+      detail:
+        `${label} cannot go back to [${original.join(', ')}]: ${state} Try again when these brokers run and are repaired, ` +
+        'let the change complete, or reassign the partition to brokers that run.',
+    }
+  const cause = causeOf(context, 'operator', `an operator cancelled the change of the replicas`)
+  return changeRecordIfDifferent({ ...target, cause }, { ...state, replicas: original, reassignment: null })
+}
+
+/**
+ * The state of a partition without the replicas that its reassignment has added and that are not `kept`; or why it needs them. They are
+ * removed even from the ISR, if enough others have all committed records.
+ */
+function withOnlyReplicas(
+  image: ClusterImage,
+  { topic, partition, kept }: TopicAndPartitionImage & { readonly kept: readonly NodeId[] },
+  isKnownDamaged: IsKnownDamaged,
+): PartitionState | string {
   const minIsr = minIsrOf(topic, partition)
-  const isr = partition.isr.filter((brokerId) => original.includes(brokerId))
-  const after: PartitionImage = { ...partition, replicas: original }
-  const eligible = computeElr(after, { isr, minIsr, distrusted: [] })
-  const reject = (problem: string): PartitionError => ({
-    code: 'INVALID_REPLICA_ASSIGNMENT',
-    detail: `${label} cannot go back to [${original.join(', ')}]: ${problem} Start these brokers and try again, or let the change complete.`,
-  })
-  if (isr.length < Math.min(minIsr, partition.isr.length)) {
-    return reject(
-      `of them only [${isr.join(', ')}] are in sync, where min.insync.replicas asks for ${minIsr}.`,
-    )
-  }
+  const isr = partition.isr.filter((brokerId) => kept.includes(brokerId))
+  const eligible = computeElr({ ...partition, replicas: kept }, { isr, minIsr, distrusted: [] })
+  if (isr.length < Math.min(minIsr, partition.isr.length))
+    return `of them only [${isr.join(', ')}] are in sync, where min.insync.replicas asks for ${minIsr}.`
   const isDamaged = (id: NodeId): boolean =>
     isKnownDamaged(id, { topicId: topic.topicId, partition: partition.partition })
   if (isr.every(isDamaged) && !partition.isr.every(isDamaged))
-    return {
-      code: 'INVALID_REPLICA_ASSIGNMENT',
-      detail: `${label} cannot go back to [${original.join(', ')}]: its log is damaged on [${isr.join(', ')}], so an added replica may have the last intact copy. Try again after the repair.`,
-    }
-  // Without an ISR, one of the original replicas must be an eligible leader replica (ELR) with an intact log. `droppedTails` lists those
+    return `its log is damaged on [${isr.join(', ')}], so an added replica may have the last intact copy.`
+  // Without an ISR, one of the kept replicas must be an eligible leader replica (ELR) with an intact log. `droppedTails` lists those
   // that lost the end of their log in a crash. An added replica may hold the batch that they lost.
   const isIntact = (id: NodeId): boolean => !partition.droppedTails.some(({ brokerId }) => brokerId === id)
-  if (isr.length === 0 && !eligible.elr.some(isIntact)) return reject('none of them surely has all records.')
-  // Cancelling must not remove replicas that are among the last few with all committed records.
-  const eligibleCount = partition.isr.length + partition.elr.length
-  if (isr.length + eligible.elr.length < Math.min(minIsr, eligibleCount)) {
-    const kept = [...isr, ...eligible.elr]
-    return reject(
-      `of them only [${kept.join(', ')}] surely have all records, where min.insync.replicas asks for ${minIsr}.`,
-    )
-  }
+  if (isr.length === 0 && !eligible.elr.some(isIntact)) return 'none of them surely has all records.'
+  // The replicas that go must not be among the last few with all committed records.
+  const complete = [...isr, ...eligible.elr]
+  if (complete.length < Math.min(minIsr, partition.isr.length + partition.elr.length))
+    return `of them only [${complete.join(', ')}] surely have all records, where min.insync.replicas asks for ${minIsr}.`
   const leader =
     partition.leader === null || isr.includes(partition.leader)
       ? partition.leader
-      : original.find((id) => isr.includes(id) && isBrokerActive(context.image.brokers.get(id)))
-  if (leader === undefined) return reject('none of them can lead.')
-  const cause = causeOf(context, 'operator', `an operator cancelled the change of the replicas`)
-  return changeRecordIfDifferent(
-    { ...target, cause },
-    { leader, isr, ...eligible, replicas: original, reassignment: null },
-  )
+      : kept.find((id) => isr.includes(id) && isBrokerActive(image.brokers.get(id)))
+  if (leader === undefined) return 'none of them can lead.'
+  return { leader, isr, ...eligible, observers: partition.observers.filter((id) => kept.includes(id)) }
 }
 
 function invalidAssignmentReason(
   context: DecisionContext,
   wanted: TopicAndPartitionImage & {
     readonly replicas: readonly NodeId[]
-    readonly replicaCounts: ReadonlyMap<NodeId, number>
+    readonly replicaCounts: Tally
   },
 ): string | null {
   const { topic, partition, replicas, replicaCounts } = wanted
@@ -265,7 +346,7 @@ function invalidTargetBrokerReason(
   replica: {
     readonly brokerId: NodeId
     readonly partition: PartitionImage
-    readonly replicaCounts: ReadonlyMap<NodeId, number>
+    readonly replicaCounts: Tally
   },
 ): string | null {
   const { brokerId, partition, replicaCounts } = replica
@@ -279,7 +360,7 @@ function invalidTargetBrokerReason(
   if (broker.cordoned)
     return `is cordoned: it gets no new replicas. Uncordon it first (vltava broker uncordon ${brokerId}).`
   const limit = replicaLimit(replicasMax, brokerId)
-  if ((replicaCounts.get(brokerId) ?? 0) < limit) return null
+  if (replicaCounts.total(brokerId) < limit) return null
   return limit < REPLICAS_PER_BROKER_MAX
     ? `hosts all the replicas that its memory limit allows (${limit}). Give it more memory.`
     : `hosts ${limit} replicas already, which is the limit.`

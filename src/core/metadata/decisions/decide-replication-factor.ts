@@ -1,17 +1,21 @@
 // Accepts a change of a topic's replication factor. decide-adjust-replicas.ts then carries it out, a few partitions at a time.
+
 import { operand } from '../../../base/printable.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { REPLICAS_MAX } from '../../../model/limits.ts'
 import { checkExistingTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
 import { type ClusterImage, mayTakeReplicas, type TopicImage, topicNamed } from '../cluster-image.ts'
-import { replicaCountsByBroker, replicaLimit } from '../placement/replica-limit.ts'
+import { neededBytes, roomAfterMoves } from '../placement/disk-facts.ts'
+import { replicaLimit, sharesOf } from '../placement/replica-limit.ts'
 import {
   configuredReplicationFactor,
   explicitMinIsr,
+  isOnlyGrowing,
   reachableReplicationFactor,
   settledReplicationFactor,
 } from '../replication-factor.ts'
+import { changeThrottle } from './decide-reassign.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 export interface AlterReplicationFactor {
@@ -19,6 +23,8 @@ export interface AlterReplicationFactor {
   /** Null forgets what the owner asked for, and takes the factor of the cluster's settings, as far as there are brokers for it. */
   readonly replicationFactor: number | null
   readonly validateOnly: boolean
+  /** Without one, the same change keeps its throttle if it is in progress. */
+  readonly throttleBytesPerSecond?: number | undefined
 }
 
 export interface ReplicationFactorAccepted extends MetadataChangeResponse {
@@ -41,10 +47,18 @@ export function decideReplicationFactor(
   if (replicationFactor < 1 || replicationFactor > REPLICAS_MAX)
     throw invalid(`The replication factor must be 1 to ${REPLICAS_MAX}, got ${replicationFactor}.`)
   checkBrokers(context, topic, replicationFactor)
+  checkRoom(context, topic, replicationFactor)
   checkMinIsr(topic, replicationFactor)
   const target = partitionsLeft(topic, replicationFactor) === 0 ? null : replicationFactor
   const before = topic.replication ?? { requested: null, target: null }
-  if (request.validateOnly || (before.requested === requested && before.target === target))
+  const keptThrottle = before.target === target ? before.throttleBytesPerSecond : undefined
+  const throttleBytesPerSecond =
+    target === null ? undefined : (request.throttleBytesPerSecond ?? keptThrottle)
+  const isSame =
+    before.requested === requested &&
+    before.target === target &&
+    before.throttleBytesPerSecond === throttleBytesPerSecond
+  if (request.validateOnly || isSame)
     return { records: [], response: { metadataOffset: image.metadataOffset, replicationFactor } }
   const detail = `an operator set the replication factor of ${topic.name} to ${requested ?? `the default, ${replicationFactor}`}`
   const cause = causeOf(context, 'operator', detail)
@@ -53,9 +67,14 @@ export function decideReplicationFactor(
       {
         type: 'replication-factor-changed',
         topicId: topic.topicId,
-        replication: { requested, target },
+        replication: { requested, target, ...(throttleBytesPerSecond && { throttleBytesPerSecond }) },
         cause,
       },
+      ...topic.partitions
+        .filter(isOnlyGrowing)
+        .flatMap(
+          (partition) => changeThrottle(context, { topic, partition }, request.throttleBytesPerSecond) ?? [],
+        ),
     ],
     response: { metadataOffset: context.nextOffset, replicationFactor },
   }
@@ -103,16 +122,40 @@ function checkBrokers(
   }
   // A coordinator cannot work without its topic, so as at its creation it is exempt from the memory-based limit.
   const limits = isCoordinatorTopic(topic.name) ? undefined : replicasMax
-  const counts = replicaCountsByBroker(image)
-  const free = usable.reduce(
-    (sum, id) => sum + Math.max(0, replicaLimit(limits, id) - (counts.get(id) ?? 0)),
-    0,
-  )
+  const counts = sharesOf(image).replicas
+  const free = usable.reduce((sum, id) => sum + Math.max(0, replicaLimit(limits, id) - counts.total(id)), 0)
   if (added > free)
     throw invalid(
       `Replication factor ${replicationFactor} adds ${added} replicas to ${topic.name}, but the brokers can host only ${free} more. ` +
         'Delete topics, add brokers or give them more memory.',
     )
+}
+
+/** Refuses new replicas that do not fit even if the largest go first, each to the broker with the most room. */
+function checkRoom(context: DecisionContext, topic: TopicImage, replicationFactor: number): void {
+  const usable = [...context.image.brokers.values()].filter(mayTakeReplicas).map(({ brokerId }) => brokerId)
+  const room = roomAfterMoves(context)
+  const added = topic.partitions.flatMap((partition) => {
+    const length = Math.max(0, replicationFactor - settledReplicationFactor(partition))
+    const candidates = new Set(usable.filter((id) => !partition.replicas.includes(id)))
+    return Array.from({ length }, () => ({
+      partition,
+      candidates,
+      bytes: neededBytes(context, { topic, partition }),
+    }))
+  })
+  for (const { partition, candidates, bytes } of added.toSorted((a, b) => b.bytes - a.bytes)) {
+    // A broker that a reassignment is about to free is no candidate yet.
+    if (candidates.size === 0) continue
+    const roomiest = [...candidates].reduce((a, b) => (room.leftBytes(b) > room.leftBytes(a) ? b : a))
+    if (!room.fits(roomiest, bytes))
+      throw invalid(
+        `Replication factor ${replicationFactor} does not fit: a new replica of ${topic.name}/${partition.partition} ` +
+          `${room.lackText([...candidates], bytes)}.`,
+      )
+    room.take(roomiest, bytes)
+    candidates.delete(roomiest)
+  }
 }
 
 /**

@@ -137,7 +137,7 @@ function removeRecords(
 
 /**
  * Turns a standby into an ordinary node. A reassignment adds it to each partition, so it keeps its logs, and no write waits for it until it
- * has caught up.
+ * has caught up. A reassignment in progress gets it as a further target, because such a move may wait for the very records of the standby.
  */
 function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecord[] {
   const { image } = context
@@ -147,7 +147,6 @@ function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecor
       `Standby ${nodeId} is not running, or the cluster has not admitted it. Start it first. If it runs, "vltava cluster health" says why.`,
     )
   const all = [...partitionsOf(image)]
-  requireNoReassignment(all)
   const full = all.find(({ partition }) => partition.replicas.length >= REPLICAS_MAX)
   if (full !== undefined)
     throw refusal(
@@ -164,10 +163,16 @@ function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecor
     { type: 'vote-changed', nodeId, change: 'added', formerDirectoryId: null },
     // The drain that let the node become a standby has left it cordoned.
     { type: 'broker-cordon-changed', brokerId: nodeId, cordoned: false, cause },
-    ...all.flatMap(
-      (target) =>
-        startReassignment(context, { ...target, cause }, [...target.partition.replicas, nodeId]) ?? [],
-    ),
+    ...all.flatMap((target) => {
+      const { reassignment, replicas } = target.partition
+      return (
+        startReassignment(
+          context,
+          { ...target, cause },
+          { replicas: [...(reassignment?.target ?? replicas), nodeId] },
+        ) ?? []
+      )
+    }),
   ]
 }
 

@@ -5,6 +5,7 @@ import type { ErrorName } from '../../../model/error-codes.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { type Cause, DETAIL_MAX_CHARACTERS, type MetadataRecord } from '../metadata-records.ts'
+import type { DiskFacts } from '../placement/disk-facts.ts'
 import type { NodesBelowVersion } from '../readable-records.ts'
 
 export interface DecisionContext {
@@ -20,6 +21,8 @@ export interface DecisionContext {
   readonly nodesBelowVersion: NodesBelowVersion
   /** Each broker's memory-based replica limit, if it has reported one in a heartbeat. */
   readonly replicasMax?: ReadonlyMap<NodeId, number> | undefined
+  /** The free space of the brokers, and the sizes of the partitions that were measured for this command. */
+  readonly disks?: DiskFacts | undefined
 }
 
 export interface Decision<Response> {

@@ -1,6 +1,7 @@
 // The conditions for a move of the whole cluster to other nodes, the targets (ADR 116). Every step of the move checks them before it
 // changes anything. INVALID_REQUEST needs an operator. The causes of the other errors may pass by themselves, so the client repeats
 // the step for a while.
+
 import { operand } from '../../../base/printable.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId, TopicPartition } from '../../../model/ids.ts'
@@ -17,6 +18,8 @@ import {
   ordinaryBrokers,
 } from '../cluster-image.ts'
 import { partitionsOf } from '../partition-change.ts'
+import { neededBytes, roomAfterMoves } from '../placement/disk-facts.ts'
+import type { MovedPartition } from '../placement/move-placement.ts'
 import { replicaLimit } from '../placement/replica-limit.ts'
 import { removingReplicas } from '../reassignment.ts'
 import type { QuorumObservation } from './decide-auto-join.ts'
@@ -170,6 +173,19 @@ function checkPartitions(image: ClusterImage, { targets }: Move): void {
         `The replicas of ${name} are being changed. Wait until "vltava partition reassign --list" lists nothing, or cancel the change.`,
       )
   }
+}
+
+/** Refuses a plan whose new replicas do not fit on a target. A standby has its copies already. */
+export function checkRoom(context: DecisionContext, plan: readonly MovedPartition[]): void {
+  const gainedBytes = new Map<NodeId, number>()
+  for (const moved of plan)
+    for (const id of [...moved.synchronous, ...moved.observers])
+      if (!moved.partition.replicas.includes(id) && !isStandbyNode(context.image, id))
+        gainedBytes.set(id, (gainedBytes.get(id) ?? 0) + neededBytes(context, moved))
+  if (gainedBytes.size === 0) return
+  const room = roomAfterMoves(context)
+  for (const [id, bytes] of gainedBytes)
+    if (!room.fits(id, bytes)) throw refusal(`The move ${room.lackText([id], bytes)}.`)
 }
 
 function refusal(detail: string): VltavaError {

@@ -65,7 +65,7 @@ export function recordsOfOperatorsChoice(context: DecisionContext, after: TopicI
   else if (requested !== null && target === null) requested = Math.max(requested, fewest)
   if (requested === previous.requested && target === previous.target) return []
   const cause = causeOf(context, 'operator', `an operator reassigned partitions of ${after.name}`)
-  return [
-    { type: 'replication-factor-changed', topicId: after.topicId, replication: { requested, target }, cause },
-  ]
+  // A change that goes on keeps its throttle.
+  const replication = { ...(target !== null && previous), requested, target }
+  return [{ type: 'replication-factor-changed', topicId: after.topicId, replication, cause }]
 }

@@ -3,9 +3,11 @@
 //
 // A large topic takes several steps, each with one *part* of its partitions. A part has the topic's own configs (`overrides`), and the
 // defaults that applied to it in the original cluster (`inherited`).
+
 import { unreachable } from '../../../base/assert.ts'
 import { aclKey } from '../../../model/acls.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import type { Shares } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { RestoredTopicPart, RestoreStep } from '../../../model/object-storage/restore-change.ts'
 import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
@@ -21,7 +23,7 @@ import { recordsForNewDefaults } from '../decisions/decide-topic-defaults.ts'
 import { causeOf } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
-import { checkReplicasPerBrokerLimit, replicaCountsByBroker } from '../placement/replica-limit.ts'
+import { checkReplicaCounts, sharesOf } from '../placement/replica-limit.ts'
 import { inheritedConfigs, RETENTION_CONFIGS } from '../settings/indexed-defaults.ts'
 import {
   type ConfigMap,
@@ -40,8 +42,8 @@ import { checkTopicRules } from '../settings/topic-rules.ts'
 const CAUSE_DETAIL = 'restored from a backup'
 
 interface StepContext extends PlacementContext {
-  /** The replicas on each broker, including those that this step has placed so far. */
-  readonly replicaCounts: Map<NodeId, number>
+  /** The replicas and leaders of each broker, including those that this step has placed so far. */
+  readonly shares: Shares
 }
 
 export function restoreStepRecords(
@@ -81,12 +83,14 @@ export function restoreStepRecords(
       const replicasMax = step.topics.every(({ name }) => isCoordinatorTopic(name))
         ? undefined
         : context.replicasMax
-      const placing = { ...context, replicasMax, replicaCounts: replicaCountsByBroker(image) }
+      const names = new Set(step.topics.map(({ name }) => name))
+      const shares = sharesOf(image, ({ name }) => names.has(name))
+      const placing = { ...context, replicasMax, shares }
       const records = step.topics.flatMap((part) => topicRecords(placing, restore, part))
       const placed = records.flatMap((record) =>
         record.type === 'partition-created' ? [record.replicas] : [],
       )
-      checkReplicasPerBrokerLimit({ image, replicasMax }, placed)
+      checkReplicaCounts({ replicas: shares.replicas, replicasMax }, placed)
       return records
     }
     default:
@@ -218,7 +222,7 @@ function place(
   part: RestoredTopicPart,
   config: TopicConfig,
 ): { readonly placed: readonly (readonly NodeId[])[]; readonly replicationFactor: number } {
-  const { image, replicaCounts } = context
+  const { image, shares } = context
   const brokerCount = Math.max(1, [...image.brokers.values()].filter(mayTakeReplicas).length)
   const replicasCount = Math.min(brokerCount, part.replicationFactor + part.observerCount)
   const synchronousCount = Math.min(brokerCount, part.replicationFactor)
@@ -226,14 +230,17 @@ function place(
     replicationFactor: synchronousCount,
     observersCount: replicasCount - synchronousCount,
   })
-  const placed = placeNewPartitions(context, {
-    totalPartitionsCount: part.partitions.length,
-    replicasCount,
-    replicationFactor,
-    minIsr: effectiveMinInsyncReplicas(config, replicationFactor),
-    existing: null,
-    replicaCounts,
-  })
-  for (const brokerId of placed.flat()) replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
+  const placed = placeNewPartitions(
+    context,
+    {
+      topic: part.name,
+      totalPartitionsCount: part.partitions.length,
+      replicasCount,
+      replicationFactor,
+      minIsr: effectiveMinInsyncReplicas(config, replicationFactor),
+      existing: null,
+    },
+    shares,
+  )
   return { placed, replicationFactor }
 }

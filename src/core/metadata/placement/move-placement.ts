@@ -3,8 +3,11 @@
 //
 // A move takes the whole cluster from its former nodes to the targets, which are usually in another region. A synchronous replica is one
 // that is no observer, and a cordoned broker is one that gets no new replicas.
+
 import { operand } from '../../../base/printable.ts'
+import { rotated } from '../../../model/broker-ring.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import { choose, evenOut, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { type Topology, topologyOf } from '../../../model/replica-spread.ts'
 import { isCoordinatorTopic } from '../../../model/topic-name.ts'
@@ -12,7 +15,7 @@ import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
 import { nonObserverReplicas, ordinaryBrokers, type PartitionImage } from '../cluster-image.ts'
 import { partitionsOf, type TopicAndPartitionImage } from '../partition-change.ts'
 import { expectedReplicationFactor, explicitMinIsr } from '../replication-factor.ts'
-import { type LimitedCluster, replicaCountsByBroker, replicaLimit } from './replica-limit.ts'
+import { type LimitedCluster, replicaLimit, sharesOf } from './replica-limit.ts'
 import { withMoreReplicas } from './resize-replicas.ts'
 
 export interface MoveInput extends LimitedCluster {
@@ -37,7 +40,7 @@ interface Placement extends MoveInput {
    * operator or the creation of its topic chose.
    */
   readonly isFirstStep: boolean
-  readonly loads: Map<NodeId, number>
+  readonly loads: Tally
   readonly topology: Topology
 }
 
@@ -51,7 +54,7 @@ export function placeOnTargets(input: MoveInput): readonly MovedPartition[] {
       .filter(({ brokerId }) => input.targets.includes(brokerId))
       .map(({ brokerId, rack, host }) => ({ brokerId, rack, host })),
   )
-  const placement = { ...input, isFirstStep, topology, loads: replicaCountsByBroker(image) }
+  const placement = { ...input, isFirstStep, topology, loads: sharesOf(image, () => true).replicas }
   // Partitions with few replicas have few possible leaders, so they choose first.
   const sized = [...partitionsOf(image)]
     .map((target) => ({ ...target, factor: factorAfterMove(placement, target) }))
@@ -97,13 +100,14 @@ function place(placement: Placement, { topic, partition, factor }: SizedPartitio
   const limits = isCoordinatorTopic(topic.name) ? undefined : placement.replicasMax
   const observing = partition.observers.filter((id) => targets.includes(id))
   const others = targets.filter((id) => !partition.replicas.includes(id))
-  const free = others.filter((id) => (loads.get(id) ?? 0) < replicaLimit(limits, id))
+  const free = others.filter((id) => loads.total(id) < replicaLimit(limits, id))
   const grow = (replicas: readonly NodeId[], pool: readonly NodeId[], count: number): readonly NodeId[] => {
     const candidates = pool.filter((id) => !replicas.includes(id))
     const replicationFactor = Math.min(count, replicas.length + candidates.length)
     if (replicationFactor <= replicas.length) return replicas
     const chosen = { ...partition, replicas, observers: [], reassignment: null }
-    return withMoreReplicas({ image, topology, partition: chosen, replicationFactor, candidates, loads })
+    const compare = (a: NodeId, b: NodeId): number => loads.compare(topic.name, a, b)
+    return withMoreReplicas({ image, topology, partition: chosen, replicationFactor, candidates, compare })
   }
   const kept = settledSynchronous(partition).filter((id) => targets.includes(id))
   // The first step prefers targets without a replica, so that the observers that somebody chose stay observers. Later steps prefer the
@@ -120,7 +124,7 @@ function place(placement: Placement, { topic, partition, factor }: SizedPartitio
   }
   const existing = [...synchronous, ...observing.filter((id) => !synchronous.includes(id))]
   const all = isFirstStep ? grow(existing, free, factor + partition.observers.length) : existing
-  for (const id of all) if (free.includes(id)) loads.set(id, (loads.get(id) ?? 0) + 1)
+  for (const id of all) if (free.includes(id)) loads.add(topic.name, id)
   return { topic, partition, synchronous, observers: all.slice(synchronous.length) }
 }
 
@@ -129,25 +133,16 @@ function place(placement: Placement, { topic, partition, factor }: SizedPartitio
  * no replica.
  */
 function withEvenLeaders(placed: readonly MovedPartition[]): readonly MovedPartition[] {
-  const leaderCounts = new Map<NodeId | string, number>()
-  const countOf = (key: NodeId | string): number => leaderCounts.get(key) ?? 0
-  const count = ({ topic }: MovedPartition, id: NodeId): void => {
-    for (const key of [id, `${topic.topicId}/${id}`]) leaderCounts.set(key, countOf(key) + 1)
-  }
-  const keepsLeader = ({ partition, synchronous }: MovedPartition): boolean => {
+  const leaders = new Tally()
+  const choices = placed.map(({ topic, partition, synchronous }) => {
     const before = settledSynchronous(partition)
-    return before[0] === synchronous[0] && synchronous.every((id) => before.includes(id))
-  }
-  for (const moved of placed) if (keepsLeader(moved)) count(moved, moved.synchronous[0]!)
-  return placed.map((moved) => {
-    if (keepsLeader(moved)) return moved
-    const inTopic = (id: NodeId): number => countOf(`${moved.topic.topicId}/${id}`)
-    const leader = moved.synchronous.toSorted(
-      (a, b) => countOf(a) - countOf(b) || inTopic(a) - inTopic(b),
-    )[0]!
-    count(moved, leader)
-    // Rotating keeps the order of the followers different, and with it the successors of a leader that fails.
-    const at = moved.synchronous.indexOf(leader)
-    return { ...moved, synchronous: [...moved.synchronous.slice(at), ...moved.synchronous.slice(0, at)] }
+    const keepsLeader = before[0] === synchronous[0] && synchronous.every((id) => before.includes(id))
+    return choose(leaders, topic.name, keepsLeader ? synchronous.slice(0, 1) : synchronous)
   })
+  evenOut(leaders, choices)
+  // Rotating keeps the order of the followers different, and with it the successors of a leader that fails.
+  return placed.map((moved, i) => ({
+    ...moved,
+    synchronous: rotated(moved.synchronous, moved.synchronous.indexOf(choices[i]!.chosen)),
+  }))
 }

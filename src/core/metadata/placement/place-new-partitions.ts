@@ -1,26 +1,33 @@
-// Places the replicas of new partitions. A partition's *spread* is better the fewer of its replicas share a rack, and then a host. As in
-// Kafka, the spread takes priority over which brokers are up (*active*): a partition that is created during the outage of a rack or a host
-// gets a replica there, which catches up later. But the partition always starts with a leader, and with enough replicas in sync for a write
-// if that many brokers are up. A *cordoned* broker takes no new replicas.
-//
-// A placement in lanes is tried first, and then Kafka's round-robin placement, both over the active brokers. If each exceeds a broker's
-// limit, or a broker that is down would improve the spread, the replicas are placed one by one.
+// Places the replicas of new partitions. Each goes to the broker that comes first by these rules, in this order:
+// 1. It is below its limit of replicas.
+// 2. It spreads the partition best over racks and hosts (ADR 114). As in Kafka, that holds even for a broker that is down, which catches up
+//    later. But the partition starts with enough replicas in sync for a write, if that many brokers are up (*active*).
+// 3. It is active, and not short of disk space.
+// 4. It is in one lane with the partition's other replicas (ADR 119).
+// 5. It has the fewest replicas of the topic, and then the fewest of all topics.
+// 6. It shares the fewest of the new partitions with the other replicas. So the load of a broker that fails or leaves goes to many.
+// 7. It is next on the ring of brokers, from a random start. So on equal brokers the result is a round-robin, as in Kafka.
 import type { Random } from '../../../base/random.ts'
-import { buildRing } from '../../../model/broker-ring.ts'
+import { buildRing, lanesOf, rotated } from '../../../model/broker-ring.ts'
+import { choose, evenOut, type Shares, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import { bestSpreadGain, leastCrowded, type Topology, topologyOf } from '../../../model/replica-spread.ts'
+import { leastCrowded, type Topology, topologyOf, totalCrowding } from '../../../model/replica-spread.ts'
 import { isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
+import { type ClusterWithDisks, reportedRoom } from './disk-facts.ts'
 import { type Assignments, checkedAssignments } from './manual-placement.ts'
-import { placeInLanes } from './place-in-lanes.ts'
-import { inferRoundRobinStart, placeReplicas, rotated } from './placement.ts'
 import {
+  checkReplicaCounts,
   checkReplicasPerBrokerLimit,
   type LimitedCluster,
-  replicaCountsByBroker,
   replicaLimit,
+  sharesOf,
 } from './replica-limit.ts'
 
+/** The `drawback` of a broker that is down, which is worse than any shortage of disk space. */
+const INACTIVE = 3
+
 export interface NewPartitions {
+  readonly topic: string
   /** The topic's total number of partitions, including existing ones. */
   readonly totalPartitionsCount: number
   /** Replicas per partition, including observers. Requires this many uncordoned brokers, at least one of them active. */
@@ -28,149 +35,185 @@ export interface NewPartitions {
   readonly replicationFactor: number
   /** The topic's effective min.insync.replicas. */
   readonly minIsr: number
-  /** The partitions that the topic has already, and the replicas of partition 0, whose pattern is continued; null for a new topic. */
+  /** The partitions that the topic has already, and the replicas of partition 0, where the round-robin began; null for a new topic. */
   readonly existing: { readonly count: number; readonly firstPartitionReplicas: readonly NodeId[] } | null
-  /** The replicas on each broker, if the batch has placed others that the image lacks. */
-  readonly replicaCounts?: ReadonlyMap<NodeId, number>
 }
 
-interface Brokers {
+type Context = LimitedCluster & ClusterWithDisks & { readonly random: Random }
+
+interface Placement extends NewPartitions {
   readonly topology: Topology
-  /** Those that may take replicas, in round-robin order. */
-  readonly ids: readonly NodeId[]
-  readonly active: ReadonlySet<NodeId>
-  /** How many more replicas each may host. */
-  readonly free: ReadonlyMap<NodeId, number>
+  /** The brokers that may take replicas, in round-robin order. */
+  readonly ring: readonly NodeId[]
+  readonly lanes: readonly (readonly NodeId[])[]
+  /** 0 for a broker that is active and has disk space. */
+  readonly drawback: (brokerId: NodeId) => number
+  /** How many more replicas the broker may host. */
+  readonly free: (brokerId: NodeId) => number
+  readonly replicas: Tally
+  /** The position on the ring of partition 0's leader. */
+  readonly first: number
+  /** How many brokers are skipped between a leader and its first follower, in the first lap. */
+  readonly distance: number
 }
 
 /** Returns the replicas that a request assigns to its new partitions, or else places them. Throws if they are invalid or exceed a limit. */
 export function chooseReplicas(
-  context: LimitedCluster & { readonly random: Random },
+  context: Context,
   assignments: Assignments | null | undefined,
   wanted: NewPartitions,
 ): Assignments {
-  const { replicationFactor, replicasCount: replicasIncludingObservers } = wanted
-  const partitions = wanted.totalPartitionsCount - (wanted.existing?.count ?? 0)
-  const placed = assignments
-    ? checkedAssignments(context.image, assignments, {
-        partitions,
-        replicasIncludingObservers,
-        replicationFactor,
-      })
-    : placeNewPartitions(context, wanted)
-  checkReplicasPerBrokerLimit(context, placed)
-  return placed
+  const { image, replicasMax } = context
+  if (!assignments) {
+    const shares = sharesOf(image, ({ name }) => name === wanted.topic)
+    const placed = placeNewPartitions(context, wanted, shares)
+    checkReplicaCounts({ replicas: shares.replicas, replicasMax }, placed)
+    return placed
+  }
+  const checked = checkedAssignments(image, assignments, {
+    partitions: wanted.totalPartitionsCount - (wanted.existing?.count ?? 0),
+    replicasIncludingObservers: wanted.replicasCount,
+    replicationFactor: wanted.replicationFactor,
+  })
+  checkReplicasPerBrokerLimit(context, checked)
+  return checked
 }
 
 /**
  * The replicas of each new partition: the preferred leader, which may be a fenced broker, the other synchronous replicas, and the
- * observers. If the brokers cannot host them all, the result exceeds a limit, and `checkReplicasPerBrokerLimit` refuses it.
+ * observers. They are added to `shares`. If the brokers cannot host them all, the result exceeds a limit, which the caller must check.
  */
-export function placeNewPartitions(
-  { image, replicasMax, random }: LimitedCluster & { readonly random: Random },
-  wanted: NewPartitions,
-): Assignments {
-  const { totalPartitionsCount, replicasCount, existing } = wanted
-  const topology = topologyOf([...image.brokers.values()])
-  const all = [...image.brokers.values()].filter(mayTakeReplicas)
-  const active = all.filter(isBrokerActive)
-  const counts = wanted.replicaCounts ?? replicaCountsByBroker(image)
-  const ids = buildRing(all, topology).brokers
-  const brokers: Brokers = {
-    topology,
-    ids,
-    active: new Set(active.map(({ brokerId }) => brokerId)),
-    free: new Map(ids.map((id) => [id, replicaLimit(replicasMax, id) - (counts.get(id) ?? 0)])),
+export function placeNewPartitions(context: Context, wanted: NewPartitions, shares: Shares): Assignments {
+  const placement = placementOf(context, wanted, shares.replicas)
+  const { topic, ring, replicas, free } = placement
+  let placed = placeAll(placement, evenCost(placement))
+  if (placed.flat().some((id) => free(id) < 0)) {
+    // Equal shares can fill the small brokers early, and leave too few brokers for the last partitions.
+    for (const id of placed.flat()) replicas.add(topic, id, -1)
+    placed = placeAll({ ...placement, lanes: [] }, (id) => -free(id))
   }
-  if (active.length >= replicasCount) {
-    const request = {
-      brokers: active,
-      topology,
-      partitions: totalPartitionsCount,
-      replicationFactor: replicasCount,
-    }
-    const firstPartitionReplicas = existing?.firstPartitionReplicas ?? null
-    const start = firstPartitionReplicas && inferRoundRobinStart(firstPartitionReplicas, active, topology)
-    for (const place of [
-      () => placeInLanes({ ...request, firstPartitionReplicas }, random),
-      () => placeReplicas({ ...request, start }, random),
-    ]) {
-      const placed = place()?.slice(existing?.count ?? 0)
-      if (placed && fitsLimits(brokers, placed) && !gainsFromInactive(brokers, placed, wanted)) return placed
-    }
-  }
-  const first = ids.indexOf(existing?.firstPartitionReplicas[0] ?? -1)
-  const begin = first === -1 ? random.below(ids.length) : first
-  const even = placeOneByOne(brokers, wanted, { begin, loads: new Map(ids.map((id) => [id, 0])) })
-  if (fitsLimits(brokers, even)) return even
-  // Equal shares can fill the small brokers early, and leave too few brokers for the last partitions.
-  return placeOneByOne(brokers, wanted, {
-    begin,
-    loads: new Map(ids.map((id) => [id, -brokers.free.get(id)!])),
+  const { replicationFactor, first, distance, existing } = placement
+  const leaders = placed.map((all, i) => {
+    const inTurn = rotated(ring, first + (existing?.count ?? 0) + i)
+    const synchronous = all.slice(0, replicationFactor)
+    return choose(
+      shares.leaders,
+      topic,
+      inTurn.filter((id) => synchronous.includes(id)),
+    )
+  })
+  evenOut(shares.leaders, leaders)
+  for (const { chosen } of leaders) shares.leaders.add(topic, chosen, -1)
+  return leaders.map(({ chosen, candidates }, i) => {
+    // The followers take turns as the first, so that the partitions of a leader that fails go to all of them.
+    const followers = rotated(candidates, candidates.indexOf(chosen)).slice(1)
+    const turn = distance + shares.leaders.inTopic(topic, chosen)
+    shares.leaders.add(topic, chosen)
+    return [chosen, ...rotated(followers, turn), ...placed[i]!.slice(replicationFactor)]
   })
 }
 
-function fitsLimits({ free }: Brokers, placed: Assignments): boolean {
-  const left = new Map(free)
-  return placed.flat().every((id) => add(left, id, -1) >= 0)
-}
-
-/** Whether a broker that is down would spread the synchronous replicas, or all replicas, of some partition better. */
-function gainsFromInactive(
-  { topology, ids, active }: Brokers,
-  placed: Assignments,
-  { replicationFactor }: NewPartitions,
-): boolean {
-  const targets = ids.filter((id) => !active.has(id))
-  const gains = (replicas: readonly NodeId[]): boolean =>
-    bestSpreadGain(topology, replicas, { movable: replicas, targets }) > 0
-  return (
-    targets.length > 0 &&
-    placed.some((replicas) => gains(replicas.slice(0, replicationFactor)) || gains(replicas))
+function placementOf(context: Context, wanted: NewPartitions, replicas: Tally): Placement {
+  const { image, replicasMax, random } = context
+  const topology = topologyOf([...image.brokers.values()])
+  const all = [...image.brokers.values()].filter(mayTakeReplicas)
+  const room = reportedRoom(context)
+  const drawbacks = new Map(
+    all.map((one) => [one.brokerId, isBrokerActive(one) ? room.shortage(one.brokerId) : INACTIVE]),
   )
+  const drawback = (id: NodeId): number => drawbacks.get(id)!
+  const ring = buildRing(all, topology).brokers
+  const sound = all.filter(({ brokerId }) => drawback(brokerId) === 0)
+  const [leader = -1, follower = -1] = (wanted.existing?.firstPartitionReplicas ?? []).map((id) =>
+    ring.indexOf(id),
+  )
+  const start =
+    leader === -1
+      ? { first: random.below(ring.length), distance: random.below(ring.length) }
+      : { first: leader, distance: (follower - leader - 1 + 2 * ring.length) % ring.length }
+  return {
+    ...wanted,
+    ...start,
+    topology,
+    ring,
+    lanes: lanesOf(buildRing(sound, topology), wanted.replicasCount),
+    drawback,
+    free: (id) => replicaLimit(replicasMax, id) - replicas.total(id),
+    replicas,
+  }
 }
 
 /**
- * Gives each replica to the broker that spreads its partition best; among equals to an active one, and then to the least loaded.
- * Preferred leadership is spread over all brokers, including inactive ones.
+ * A broker's replicas of the topic, plus less than half a replica for how far its total is from the mean. Between brokers, the total thus
+ * only breaks ties. Summed over a lane it can outweigh a replica, which keeps lanes of different sizes from drifting apart.
  */
-function placeOneByOne(
-  { topology, ids, active, free }: Brokers,
-  { totalPartitionsCount, replicasCount, replicationFactor, minIsr, existing }: NewPartitions,
-  { begin, loads }: { readonly begin: number; readonly loads: Map<NodeId, number> },
-): Assignments {
-  const left = new Map(free)
-  const leaderCounts = new Map<NodeId, number>()
-  const activeSynchronousMin = Math.min(minIsr, replicationFactor, active.size)
-  const compare = (a: NodeId, b: NodeId): number =>
-    Number(active.has(b)) - Number(active.has(a)) || loads.get(a)! - loads.get(b)!
+function evenCost({ topic, ring, replicas }: Placement): (brokerId: NodeId) => number {
+  const before = new Map(ring.map((id) => [id, replicas.total(id)]))
+  const mean = [...before.values()].reduce((sum, count) => sum + count, 0) / ring.length
+  return (id) => {
+    const excess = before.get(id)! - mean
+    return replicas.inTopic(topic, id) + excess / (2 * Math.abs(excess) + 2)
+  }
+}
+
+function placeAll(placement: Placement, cost: (brokerId: NodeId) => number): Assignments {
+  const { topic, ring, lanes, topology, replicationFactor, first, distance, free } = placement
+  const crowdingOf = (ids: readonly NodeId[]): string =>
+    `${totalCrowding(topology, ids.slice(0, replicationFactor))} ${totalCrowding(topology, ids)}`
+  const costOf = (ids: readonly NodeId[]): number => ids.reduce((sum, id) => sum + cost(id), 0)
   const placed: (readonly NodeId[])[] = []
-  for (let partition = existing?.count ?? 0; partition < totalPartitionsCount; partition++) {
-    const rotation = rotated(ids, (begin + partition) % ids.length)
-    const replicas: NodeId[] = []
-    while (replicas.length < replicasCount) {
-      const activeMissing = activeSynchronousMin - replicas.filter((id) => active.has(id)).length
-      // The replica must be on an active broker if all remaining synchronous replicas are needed to reach `activeSynchronousMin`.
-      const mustBeActive = activeMissing > 0 && activeMissing >= replicationFactor - replicas.length
-      const allowed = rotation.filter((id) => !replicas.includes(id) && (!mustBeActive || active.has(id)))
-      const belowLimit = allowed.filter((id) => left.get(id)! > 0)
-      const candidates = belowLimit.length > 0 ? belowLimit : allowed
-      const next = leastCrowded(topology, { candidates, others: replicas }, compare)!
-      replicas.push(next)
-      add(loads, next, 1)
-      add(left, next, -1)
-    }
-    const preferred = replicas
-      .slice(0, replicationFactor)
-      .reduce((best, id) => ((leaderCounts.get(id) ?? 0) < (leaderCounts.get(best) ?? 0) ? id : best))
-    add(leaderCounts, preferred, 1)
-    placed.push([preferred, ...replicas.filter((id) => id !== preferred)])
+  const pairs = new Tally()
+  for (
+    let partition = placement.existing?.count ?? 0;
+    partition < placement.totalPartitionsCount;
+    partition++
+  ) {
+    const [next, ...rest] = rotated(ring, first + partition)
+    const inTurn = [next!, ...rotated(rest, distance + Math.floor(partition / ring.length))]
+    // The totals only decide who gets the topic's last replicas. Before that, they would put the same brokers together in every lap.
+    const isLastLap = (placement.totalPartitionsCount - partition - 1) * placement.replicasCount < ring.length
+    const rules = { cost: isLastLap ? cost : (id: NodeId) => Math.round(cost(id)), pairs }
+    const anywhere = pick(placement, inTurn, rules)
+    const bestCrowding = lanes.length === 0 ? '' : crowdingOf(anywhere)
+    const [inLane] = rotated(lanes, first + partition)
+      .map((lane) =>
+        pick(
+          placement,
+          inTurn.filter((id) => lane.includes(id)),
+          rules,
+        ),
+      )
+      .filter((ids) => ids.every((id) => free(id) > 0) && crowdingOf(ids) === bestCrowding)
+      .sort((a, b) => costOf(a) - costOf(b))
+    const chosen = inLane ?? anywhere
+    for (const id of chosen) placement.replicas.add(topic, id)
+    for (const id of chosen) for (const other of chosen) pairs.add(String(id), other)
+    placed.push(chosen)
   }
   return placed
 }
 
-function add(counts: Map<NodeId, number>, brokerId: NodeId, change: number): number {
-  const count = (counts.get(brokerId) ?? 0) + change
-  counts.set(brokerId, count)
-  return count
+/** The brokers for one partition, the synchronous replicas first. Among equals, the earlier of `brokers` wins. */
+function pick(
+  { topology, replicasCount, replicationFactor, minIsr, drawback, free }: Placement,
+  brokers: readonly NodeId[],
+  { cost, pairs }: { readonly cost: (brokerId: NodeId) => number; readonly pairs: Tally },
+): readonly NodeId[] {
+  const isActive = (id: NodeId): boolean => drawback(id) !== INACTIVE
+  const chosen: NodeId[] = []
+  const shared = (id: NodeId): number =>
+    chosen.reduce((sum, other) => sum + pairs.inTopic(String(other), id), 0)
+  const compare = (a: NodeId, b: NodeId): number =>
+    drawback(a) - drawback(b) || cost(a) - cost(b) || shared(a) - shared(b)
+  const activeMin = Math.min(minIsr, replicationFactor, brokers.filter(isActive).length)
+  while (chosen.length < replicasCount) {
+    const activeMissing = activeMin - chosen.filter(isActive).length
+    // The replica must be on an active broker if all remaining synchronous replicas are needed to reach `activeMin`.
+    const mustBeActive = activeMissing > 0 && activeMissing >= replicationFactor - chosen.length
+    const allowed = brokers.filter((id) => !chosen.includes(id) && (!mustBeActive || isActive(id)))
+    const belowLimit = allowed.filter((id) => free(id) > 0)
+    const candidates = belowLimit.length > 0 ? belowLimit : allowed
+    chosen.push(leastCrowded(topology, { candidates, others: chosen }, compare)!)
+  }
+  return chosen
 }

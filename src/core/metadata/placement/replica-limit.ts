@@ -2,11 +2,11 @@
 
 import type { ErrorName } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import { type Shares, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
 import { replicaLimit } from '../../../model/replica-spread.ts'
-import type { ClusterImage } from '../cluster-image.ts'
-import { partitionsOf } from '../partition-change.ts'
+import type { ClusterImage, TopicImage } from '../cluster-image.ts'
 
 /** Each broker's memory-based limit, if it has reported one. Undefined if only the fixed limit applies. */
 export type MemoryLimits = ReadonlyMap<NodeId, number> | undefined
@@ -32,14 +32,24 @@ const NEW_PARTITIONS_REFUSAL: LimitRefusal = {
 
 export { replicaLimit }
 
-/** A partition that is being reassigned counts on its old and its new brokers. */
-export function replicaCountsByBroker(image: ClusterImage): Map<NodeId, number> {
-  const replicaCounts = new Map<NodeId, number>()
-  for (const { partition } of partitionsOf(image)) {
-    for (const brokerId of partition.replicas)
-      replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
+/**
+ * Counts the replicas and the preferred leaders of each broker. A partition that is being reassigned counts on its old and its new brokers.
+ * @param isCounted selects the topics that need counts of their own
+ */
+export function sharesOf(
+  image: ClusterImage,
+  isCounted: (topic: TopicImage) => boolean = () => false,
+): Shares {
+  const shares = { replicas: new Tally(), leaders: new Tally() }
+  for (const topic of image.topics.values()) {
+    const name = isCounted(topic) ? topic.name : null
+    for (const { replicas, reassignment, observers } of topic.partitions) {
+      for (const brokerId of replicas) shares.replicas.add(name, brokerId)
+      const preferred = (reassignment?.target ?? replicas).find((id) => !observers.includes(id))
+      if (preferred !== undefined) shares.leaders.add(name, preferred)
+    }
   }
-  return replicaCounts
+  return shares
 }
 
 /**
@@ -49,13 +59,21 @@ export function replicaCountsByBroker(image: ClusterImage): Map<NodeId, number> 
 export function checkReplicasPerBrokerLimit(
   { image, replicasMax }: LimitedCluster,
   added: readonly (readonly NodeId[])[],
+  refusal?: LimitRefusal,
+): void {
+  const { replicas } = sharesOf(image)
+  for (const brokerId of added.flat()) replicas.add(null, brokerId)
+  checkReplicaCounts({ replicas, replicasMax }, added, refusal)
+}
+
+/** Like `checkReplicasPerBrokerLimit`, with counts that include the added replicas. */
+export function checkReplicaCounts(
+  { replicas: counts, replicasMax }: { readonly replicas: Tally; readonly replicasMax: MemoryLimits },
+  added: readonly (readonly NodeId[])[],
   { code, remedy, memoryRemedy }: LimitRefusal = NEW_PARTITIONS_REFUSAL,
 ): void {
-  const gains = new Map<NodeId, number>()
-  for (const brokerId of added.flat()) gains.set(brokerId, (gains.get(brokerId) ?? 0) + 1)
-  const hosted = replicaCountsByBroker(image)
-  for (const [brokerId, gain] of gains) {
-    const replicas = (hosted.get(brokerId) ?? 0) + gain
+  for (const brokerId of new Set(added.flat())) {
+    const replicas = counts.total(brokerId)
     const limit = replicaLimit(replicasMax, brokerId)
     if (replicas <= limit) continue
     throw new VltavaError(

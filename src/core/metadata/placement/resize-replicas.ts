@@ -11,8 +11,8 @@ export interface Resize {
   readonly replicationFactor: number
   /** The brokers from which to choose. There must be enough. */
   readonly candidates: readonly NodeId[]
-  /** The number of replicas on each broker. */
-  readonly loads: ReadonlyMap<NodeId, number>
+  /** Negative if broker `a` should have the replica rather than `b`, where both spread the partition equally well. */
+  readonly compare: (a: NodeId, b: NodeId) => number
 }
 
 /** Appends the new replicas, so that the preferred leader stays. */
@@ -30,18 +30,17 @@ export function withFewerReplicas(resize: Resize): readonly NodeId[] {
   return partition.replicas.filter((id) => kept.includes(id) || partition.observers.includes(id))
 }
 
-/** Prefers brokers that are not cordoned, then the best spread, then the broker with the fewest replicas. */
+/** Prefers brokers that are not cordoned, then the best spread, then goes by `compare`. */
 function extend(
   first: readonly NodeId[],
-  { image, topology, replicationFactor, candidates, loads }: Resize,
+  { image, topology, replicationFactor, candidates, compare }: Resize,
 ): readonly NodeId[] {
   const chosen = [...first]
-  const load = (id: NodeId): number => loads.get(id) ?? 0
   while (chosen.length < replicationFactor) {
     const rest = candidates.filter((id) => !chosen.includes(id))
     const open = rest.filter((id) => !image.brokers.get(id)!.cordoned)
     const choice = { candidates: open.length > 0 ? open : rest, others: chosen }
-    chosen.push(leastCrowded(topology, choice, (a, b) => load(a) - load(b) || a - b)!)
+    chosen.push(leastCrowded(topology, choice, (a, b) => compare(a, b) || a - b)!)
   }
   return chosen
 }

@@ -84,6 +84,8 @@ export const surveyBroker = defineApi({
     replicasMax: withOmittedFallback(nullable(nonNegativeInteger), null),
     /** Why the broker cannot use its object store; absent if it can, or has none. */
     storeProblem: optional(text(STORE_PROBLEM_MAX_CHARACTERS)),
+    /** How much of the free space new replicas may take; absent if it is unknown. */
+    roomBytes: optional(nonNegativeInteger),
   }),
   errors: [],
 })

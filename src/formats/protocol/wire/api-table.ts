@@ -72,7 +72,7 @@ import {
   removeVoter,
   transferController,
 } from '../quorum-admin.ts'
-import { alterPartitionReassignments, listPartitionReassignments } from '../reassign.ts'
+import { alterPartitionReassignments, listPartitionReassignments, measureLogs } from '../reassign.ts'
 import { acceptRecordLoss, describeCorruptRanges } from '../record-loss.ts'
 import { closeRelay, openRelay, relayMessage } from '../relay.ts'
 import {
@@ -253,6 +253,7 @@ export const APIS: readonly AnyApi[] = [
   verifyReplica,
   findLastCopies,
   describeLogEnds,
+  measureLogs,
   planUncleanElections,
   electUncleanLeaders,
   changeStandby,

@@ -124,6 +124,18 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     return Math.max(0, Math.floor(freeBytes - this.#minFreeBytesForWrites(totalBytes)))
   }
 
+  /**
+   * How much new replicas may take; null if the free space is unknown. They may pass the warning threshold, so that a drain still works on
+   * well-filled disks, but they leave half of the space beyond it to producers.
+   */
+  get roomBytes(): number | null {
+    const { spareBytes } = this
+    if (spareBytes === null || this.#space === null) return spareBytes
+    const { totalBytes } = this.#space
+    const warnedBytes = this.#minFreeBytesWithoutWarning(totalBytes) - this.#minFreeBytesForWrites(totalBytes)
+    return Math.max(0, Math.floor(spareBytes - Math.max(0, warnedBytes) / 2))
+  }
+
   get isAboveWarningLevel(): boolean {
     return this.#currentUsageLevel !== 'low'
   }

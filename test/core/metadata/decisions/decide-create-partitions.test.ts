@@ -73,7 +73,7 @@ describe('adding partitions', () => {
     for (const { replicas, isr, observers } of partitions) expect([...isr, ...observers]).toEqual(replicas)
   })
 
-  it('any topic -> as if it had been created with the new number of partitions, and the old ones stay', () => {
+  it('any topic -> about as even as if it had been created with the new number of partitions, and the old ones stay', () => {
     fc.assert(
       fc.property(
         fc.record({
@@ -92,8 +92,16 @@ describe('adding partitions', () => {
           expect(replicasOf(after).slice(0, before)).toEqual(replicasOf(image))
           expect(replicasOf(after)).toHaveLength(before + more)
           const atOnce = replicasOf(withOrders({ ...shape, partitions: before + more }))
-          // With one replica nothing tells where followers would have begun, and nothing depends on it.
-          expect(replicasOf(after)).toEqual(atOnce)
+          const gapOf = (ids: readonly number[]): number => {
+            const counts = brokers.map((id) => ids.filter((other) => other === id).length)
+            return Math.max(...counts) - Math.min(...counts)
+          }
+          for (const replicasCounted of [1, replicationFactor]) {
+            const [grown, whole] = [replicasOf(after), atOnce].map((lists) =>
+              gapOf(lists.flatMap((ids) => ids.slice(0, replicasCounted))),
+            )
+            expect(grown).toBeLessThanOrEqual(whole! + 1)
+          }
         },
       ),
       { seed: 47 },

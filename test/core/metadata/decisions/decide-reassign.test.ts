@@ -5,11 +5,7 @@ import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decid
 import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
 import { decideReplicaRemoval } from '../../../../src/core/metadata/decisions/decide-replica-removal.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
-import {
-  addingReplicas,
-  reassignmentsOf,
-  removingReplicas,
-} from '../../../../src/core/metadata/reassignment.ts'
+import { addingReplicas, removingReplicas } from '../../../../src/core/metadata/reassignment.ts'
 import type { NodeId } from '../../../../src/model/ids.ts'
 import {
   apply,
@@ -130,9 +126,7 @@ describe('starting a move', () => {
     expect(shown(image)).toBe('1,2,3,4,5 moving: leader 1 isr 1,2,3 epochs 1/1')
     expect(addingReplicas(partition(image))).toEqual([4, 5])
     expect(removingReplicas(partition(image))).toEqual([2, 3])
-    expect([...reassignmentsOf(image)]).toMatchObject([
-      { topic: NAME, partition: 0, leader: 1, original: [1, 2, 3], target: [1, 4, 5] },
-    ])
+    expect(partition(image).reassignment).toEqual({ original: [1, 2, 3], target: [1, 4, 5] })
   })
 
   it('only replicas go, and the others are in sync -> done after their check; the leader moves with it', () => {
@@ -344,4 +338,39 @@ it('reassignment: a broker hosts all that fits into its memory -> it gets no fur
   expect(JSON.stringify(errorOf([1, 2, 4]))).toContain(
     'broker 4 hosts all the replicas that its memory limit allows',
   )
+})
+
+describe('a move that is in progress', () => {
+  const throttled = (image: ClusterImage, replicas: readonly NodeId[], throttleBytesPerSecond: number) =>
+    decided(
+      image,
+      decideReassign(contextOf(image), [{ topic: NAME, partition: 0, replicas, throttleBytesPerSecond }]),
+    )
+  const rateOf = (image: ClusterImage) => partition(image).reassignment?.throttleBytesPerSecond
+
+  it('its throttle -> survives snapshots, elections and other requests; only the same move changes it', () => {
+    const image = throttled(base(), [1, 2, 4], 5_000)
+    const kept = [
+      imageOfRecords([...recordsOfImage(image)]),
+      fenced(image, 1),
+      move(image, [1, 2, 4]),
+      throttled(image, [1, 2, 5], 9_000),
+    ]
+    expect(kept.map(rateOf)).toEqual([5_000, 5_000, 5_000, 5_000])
+    expect(rateOf(throttled(image, [1, 2, 4], 9_000))).toBe(9_000)
+    expect(rateOf(move(move(image, null), [1, 2, 4]))).toBe(undefined)
+  })
+
+  it('it waits for a broker that is down -> a target without that broker replaces it, and keeps the throttle', () => {
+    const image = move(fenced(throttled(base(), [1, 2, 4], 5_000), 4), [1, 2, 5])
+    expect([shown(image), rateOf(image)]).toEqual(['1,2,3,5 moving: leader 1 isr 1,2,3 epochs 2/2', 5_000])
+  })
+
+  it('only an added replica has the records -> a new target must keep it', () => {
+    const image = fenced(inSync(move(base([1]), [1, 2, 3]), [1, 2]), 1)
+    expect(decide(image, [4]).response.partitions[0]!.error?.detail).toMatch(
+      /leaves out new replicas that it needs/,
+    )
+    expect(partition(move(image, [2]))).toMatchObject({ replicas: [2], leader: 2, reassignment: null })
+  })
 })

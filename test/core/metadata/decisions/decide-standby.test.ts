@@ -58,11 +58,6 @@ describe('changes of the standbys', () => {
       'Start it first',
     ],
     [
-      'one is promoted during a reassignment',
-      () => change(moving(change(cluster(), 4, 'add'), [1, 2, 5]), 4, 'promote'),
-      'reassign --list',
-    ],
-    [
       'one too many is added',
       () =>
         Array.from({ length: STANDBYS_MAX + 1 }, (_, i) => 10 + i).reduce(
@@ -73,6 +68,11 @@ describe('changes of the standbys', () => {
     ],
   ])('%s -> refused, with the remedy', (_, attempt, remedy) => {
     expect(attempt).toThrow(remedy)
+  })
+
+  it('one is promoted during a reassignment -> it becomes a further target of that', () => {
+    const image = change(moving(change(cluster(), 4, 'add'), [1, 2, 5]), 4, 'promote')
+    expect(partition(image).reassignment).toEqual({ original: [1, 2, 3], target: [1, 2, 5, 4] })
   })
 
   it('a node is added before it registers -> it registers as a standby, also by a snapshot, and adding it again does nothing', () => {

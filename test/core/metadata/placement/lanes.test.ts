@@ -44,11 +44,17 @@ describe('new partitions in lanes', () => {
   })
 
   it.each([1, 2, 3, 4, 7, 10])(
-    '%i partitions on nine brokers -> they use all lanes, and adding more continues the pattern',
+    '%i partitions on nine brokers -> they use all lanes, and so do the ones that are added',
     (partitions) => {
       const created = create(zones(9), { partitions })
       expect(gap(created, listsOf(created).flat())).toBeLessThanOrEqual(1)
-      expect(listsOf(grow(created, 20))).toEqual(listsOf(create(zones(9), { partitions: 20 })))
+      const grown = listsOf(grow(created, 18))
+      const leaders = grown.map(([leader]) => leader!)
+      expect([setsOf(grown), gap(created, grown.flat()), gap(created, leaders)]).toEqual([
+        ['1,2,3', '4,5,6', '7,8,9'],
+        0,
+        0,
+      ])
     },
   )
 
@@ -64,7 +70,7 @@ describe('new partitions in lanes', () => {
     expect(listsOf(create(image, {})).every((replicas) => replicas.includes(6))).toBe(true)
   })
 
-  it('a topic from before the lanes grows -> its round-robin of leaders goes on', () => {
+  it('a topic from before the lanes grows -> the new partitions lie in lanes', () => {
     const lists = [
       [1, 5, 6],
       [2, 6, 1],
@@ -82,7 +88,7 @@ describe('new partitions in lanes', () => {
         { topic: name, partitions: 6 },
       ),
     )
-    expect(listsOf(grown).map(([leader]) => leader)).toEqual([1, 2, 3, 4, 5, 6])
+    expect(setsOf(listsOf(grown).slice(3))).toEqual(['1,2,3', '4,5,6'])
   })
 })
 

@@ -1,12 +1,40 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../../src/base/random.ts'
-import {
-  inferRoundRobinStart,
-  type PlacementBroker,
-  type PlacementRequest,
-  placeReplicas,
-} from '../../../../src/core/metadata/placement/placement.ts'
+import { type Random, seededRandom } from '../../../../src/base/random.ts'
+import { placeNewPartitions } from '../../../../src/core/metadata/placement/place-new-partitions.ts'
+import { Tally } from '../../../../src/model/even-shares.ts'
+import { clusterOf } from '../cluster-fixture.ts'
+
+interface PlacementBroker {
+  readonly brokerId: number
+  readonly rack: string | null
+}
+
+interface PlacementRequest {
+  readonly brokers: readonly PlacementBroker[]
+  readonly partitions: number
+  readonly replicationFactor: number
+}
+
+/** The first topic of a cluster. */
+function placeReplicas({ brokers, partitions, replicationFactor }: PlacementRequest, random: Random) {
+  const empty = clusterOf(idsOf(brokers))
+  const image = {
+    ...empty,
+    brokers: new Map(brokers.map((one) => [one.brokerId, { ...empty.brokers.get(one.brokerId)!, ...one }])),
+  }
+  const wanted = {
+    topic: 't',
+    totalPartitionsCount: partitions,
+    replicasCount: replicationFactor,
+    replicationFactor,
+  }
+  return placeNewPartitions(
+    { image, random },
+    { ...wanted, minIsr: 1, existing: null },
+    { replicas: new Tally(), leaders: new Tally() },
+  )
+}
 
 const withoutRacks = (ids: readonly number[]): readonly PlacementBroker[] =>
   ids.map((brokerId) => ({ brokerId, rack: null }))
@@ -113,30 +141,31 @@ describe('placement', () => {
     expect(new Set(placed.flat(2))).toEqual(new Set([1, 2, 3]))
   })
 
-  it('the followers of one leader are spread over all other brokers', () => {
+  it('a broker shares its partitions evenly with all others', () => {
     const brokers = [1, 2, 3, 4, 5]
     const placement = { brokers: withoutRacks(brokers), partitions: 20, replicationFactor: 2 }
     const placed = placeReplicas(placement, seededRandom(4))
-    for (const leader of brokers) {
-      const followers = placed.filter(([first]) => first === leader).map(([, second]) => second)
-      expect(new Set(followers).size).toBe(4)
+    for (const id of brokers) {
+      const others = brokers.filter((other) => other !== id)
+      expect(
+        spread(counts(others, placed.filter((replicas) => replicas.includes(id)).flat())),
+      ).toBeLessThanOrEqual(2)
     }
   })
 
-  it('more replicas than brokers is a bug of the caller', () => {
-    const placement = { brokers: withoutRacks([1, 2]), partitions: 1, replicationFactor: 3 }
-    expect(() => placeReplicas(placement, seededRandom(1))).toThrow(/3 replicas do not fit on 2 brokers/)
+  it('three brokers and three replicas -> the round-robin of Kafka', () => {
+    for (let seed = 0; seed < 30; seed++) {
+      const placement = { brokers: withoutRacks([1, 2, 3]), partitions: 1 + seed, replicationFactor: 3 }
+      expect(placeReplicas(placement, seededRandom(seed))).toEqual(striped(placement, seed))
+    }
   })
 })
 
 describe('placement with racks', () => {
-  it('the first n replicas of any partition are in min(n, racks) racks, and as evenly as these allow', () => {
+  it('the n replicas of any partition are in min(n, racks) racks, and as evenly as these allow', () => {
     fc.assert(
       fc.property(rackCases, ({ seed, ...placement }) => {
-        const starts = placeReplicas(placement, seededRandom(seed)).flatMap((replicas) =>
-          replicas.map((_, i) => replicas.slice(0, i + 1)),
-        )
-        const crowded = starts.filter((replicas) => {
+        const crowded = placeReplicas(placement, seededRandom(seed)).filter((replicas) => {
           const racks = perRack(placement.brokers, replicas)
           const most = Math.max(...racks.map((rack) => rack.replicas))
           const isSpread =
@@ -204,42 +233,18 @@ describe('placement with racks', () => {
     fc.assert(
       fc.property(cases, fc.constantFrom(...namings), ({ seed, ...placement }, rackOf) => {
         const brokers = placement.brokers.map(({ brokerId }, i) => ({ brokerId, rack: rackOf(i) }))
-        const random = seededRandom(seed)
-        expect(placeReplicas({ ...placement, brokers }, random)).toEqual(striped(placement, seed))
-        // And nothing else is drawn, so that what is drawn behind it is the same, too.
-        const after = seededRandom(seed)
-        for (const bound of [brokers.length, brokers.length]) after.below(bound)
-        expect(random.below(1_000_000)).toBe(after.below(1_000_000))
+        expect(placeReplicas({ ...placement, brokers }, seededRandom(seed))).toEqual(
+          placeReplicas(placement, seededRandom(seed)),
+        )
       }),
       { seed: 11, numRuns: 300 },
     )
   })
 
-  it('the start after the first partition -> the same placement goes on, for whatever number of partitions', () => {
-    fc.assert(
-      fc.property(rackCases, fc.integer({ min: 0, max: 40 }), ({ seed, ...placement }, more) => {
-        const before = placeReplicas(placement, seededRandom(seed))
-        const partitions = placement.partitions + more
-        const start = inferRoundRobinStart(before[0]!, placement.brokers)
-        const after = placeReplicas({ ...placement, partitions, start }, seededRandom(seed + 1))
-        expect(after).toEqual(placeReplicas({ ...placement, partitions }, seededRandom(seed)))
-      }),
-      { seed: 12, numRuns: 300 },
-    )
-  })
-
-  it('the first partition is on brokers that are gone -> no start', () => {
-    const brokers = [1, 2, 3].map((brokerId) => ({ brokerId, rack: `rack ${brokerId}` }))
-    expect(inferRoundRobinStart([4, 1], brokers)).toBe(null)
-    expect(inferRoundRobinStart([1, 4], brokers)).toBe(null)
-    expect(inferRoundRobinStart([], brokers)).toBe(null)
-  })
-
-  it('two racks of three brokers -> the followers of one leader take turns in the other rack', () => {
+  it('two racks of three brokers -> a broker shares partitions with every broker of the other rack', () => {
     const brokers = [1, 2, 3, 4, 5, 6].map((brokerId) => ({ brokerId, rack: brokerId < 4 ? 'a' : 'b' }))
     const placement = { brokers, partitions: 18, replicationFactor: 2 }
     const placed = placeReplicas(placement, seededRandom(4))
-    const followers = placed.filter(([leader]) => leader === 1).map(([, follower]) => follower)
-    expect(new Set(followers)).toEqual(new Set([4, 5, 6]))
+    expect(counts([4, 5, 6], placed.filter((replicas) => replicas.includes(1)).flat())).toEqual([2, 2, 2])
   })
 })

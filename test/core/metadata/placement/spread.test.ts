@@ -103,7 +103,7 @@ describe('existing partitions', () => {
         image,
         topology: topologyOf(brokers),
         partition,
-        loads: new Map(ids.map((id) => [id, random.below(9)])),
+        compare: (a: number, b: number) => ids.indexOf(a) - ids.indexOf(b),
       }
       const added = Math.min(2, rest.length)
       const topics = [...image.topics.values()]

@@ -315,17 +315,19 @@ function readBrokerHeartbeatRequestApplied(reader: MsgpackReader): BrokerHeartbe
 
 type BrokerHeartbeatRequestDisk = NonNullable<BrokerHeartbeatRequest['disk']>
 function writeBrokerHeartbeatRequestDisk(writer: MsgpackWriter, value: BrokerHeartbeatRequestDisk): void {
-  writer.arrayLength(2)
-  writer.integer(value.spareBytes)
+  writer.arrayLength(3)
+  writer.integer(value.roomBytes)
   writer.boolean(value.isLow)
+  writer.boolean(value.isFull)
 }
 function readBrokerHeartbeatRequestDisk(reader: MsgpackReader): BrokerHeartbeatRequestDisk {
-  const length = reader.arrayLength(2, Infinity)
+  const length = reader.arrayLength(3, Infinity)
   const value: BrokerHeartbeatRequestDisk = {
-    spareBytes: reader.integer(0, 9007199254740991),
+    roomBytes: reader.integer(0, 9007199254740991),
     isLow: reader.boolean(),
+    isFull: reader.boolean(),
   }
-  if (length > 2) reader.skip(length - 2)
+  if (length > 3) reader.skip(length - 3)
   return value
 }
 

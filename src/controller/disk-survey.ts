@@ -1,0 +1,118 @@
+// What the active controller knows about the disks of the brokers. Heartbeats bring the free space. The sizes of logs are asked for only
+// before a command that adds replicas, so an idle cluster pays nothing for them.
+import type { Clock } from '../base/clock.ts'
+import {
+  type BrokerImage,
+  type ClusterImage,
+  isBrokerActive,
+  ordinaryBrokers,
+} from '../core/metadata/cluster-image.ts'
+import { partitionsOf, type TopicAndPartitionImage } from '../core/metadata/partition-change.ts'
+import type { DiskFacts } from '../core/metadata/placement/disk-facts.ts'
+import { addingReplicas } from '../core/metadata/reassignment.ts'
+import { measureLogs } from '../formats/protocol/reassign.ts'
+import type { DiskReport } from '../model/disk-space.ts'
+import { VltavaError } from '../model/errors.ts'
+import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../model/ids.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
+import { isCoordinatorTopic } from '../model/topic-name.ts'
+import type { BrokerSessions } from './broker-sessions.ts'
+
+/** A frozen broker must not hold up a command for long. The other replicas of its partitions have about the same sizes. */
+const TIMEOUT_MS = 1_000
+/** Sizes are dropped after this time, which bounds their memory to the partitions of recent commands. */
+const SIZES_KEPT_MS = 60_000
+
+interface Sizes {
+  readonly measuredAtMs: number
+  readonly byBroker: ReadonlyMap<NodeId, number>
+}
+
+export interface DiskSurveyOptions {
+  readonly clock: Clock
+  readonly controller: {
+    readonly image: ClusterImage
+    readonly sessions: Pick<BrokerSessions, 'connectionOf'> | null
+  }
+}
+
+export class DiskSurvey implements DiskFacts {
+  readonly #options: DiskSurveyOptions
+  readonly #reports = new Map<NodeId, DiskReport | undefined>()
+  readonly #sizes = new Map<PartitionKey, Sizes>()
+
+  constructor(options: DiskSurveyOptions) {
+    this.#options = options
+  }
+
+  report(brokerId: NodeId, disk: DiskReport | undefined): void {
+    this.#reports.set(brokerId, disk)
+  }
+
+  reportOf(brokerId: NodeId): DiskReport | undefined {
+    return this.#reports.get(brokerId)
+  }
+
+  sizesOf({ topicId, partition }: TopicPartition): ReadonlyMap<NodeId, number> | undefined {
+    return this.#sizes.get(partitionKey(topicId, partition))?.byBroker
+  }
+
+  /**
+   * Measures the partitions that are to gain replicas, those that reassignments are copying, and the room of all brokers.
+   * @param maxAgeMs spares the wanted partitions whose sizes are not older than this
+   */
+  async measure(wanted: readonly TopicAndPartitionImage[], maxAgeMs = 0): Promise<void> {
+    const { clock, controller } = this.#options
+    const { image } = controller
+    const measuredAtMs = clock.monotonicMs()
+    for (const [key, sizes] of this.#sizes)
+      if (measuredAtMs - sizes.measuredAtMs > SIZES_KEPT_MS) this.#sizes.delete(key)
+    if (wanted.every(({ topic }) => isCoordinatorTopic(topic.name))) return
+    const isDue = (target: TopicAndPartitionImage): boolean =>
+      measuredAtMs - (this.#sizes.get(keyOf(target))?.measuredAtMs ?? Number.NEGATIVE_INFINITY) >= maxAgeMs
+    const copied = [...partitionsOf(image)].filter(({ partition }) => addingReplicas(partition).length > 0)
+    const targets = [
+      ...new Map([...wanted.filter(isDue), ...copied].map((one) => [keyOf(one), one])).values(),
+    ]
+    const found = new Map(targets.map((target) => [keyOf(target), new Map<NodeId, number>()]))
+    await Promise.all(
+      ordinaryBrokers(image)
+        .filter(isBrokerActive)
+        .map(async (broker) => {
+          const hosted = targets.filter(({ partition }) => partition.replicas.includes(broker.brokerId))
+          for (const [i, bytes] of (await this.#ask(broker, hosted)).entries())
+            if (bytes !== null && i < hosted.length) found.get(keyOf(hosted[i]!))!.set(broker.brokerId, bytes)
+        }),
+    )
+    for (const [key, byBroker] of found)
+      if (byBroker.size > 0) this.#sizes.set(key, { measuredAtMs, byBroker })
+  }
+
+  /** Resolves to no sizes if the broker does not answer. */
+  async #ask(
+    { brokerId, incarnationId }: BrokerImage,
+    hosted: readonly TopicAndPartitionImage[],
+  ): Promise<readonly (number | null)[]> {
+    const connection = this.#options.controller.sessions?.connectionOf(incarnationId)
+    if (!connection) return []
+    const partitions = hosted
+      .slice(0, PARTITIONS_PER_REQUEST_MAX)
+      .map(({ topic, partition }) => ({ topicId: topic.topicId, partition: partition.partition }))
+    try {
+      const { body } = await connection.request(
+        measureLogs,
+        { partitions },
+        { timeoutMs: TIMEOUT_MS, limitMs: TIMEOUT_MS },
+      )
+      this.report(brokerId, body.disk)
+      return body.sizes
+    } catch (thrown) {
+      if (thrown instanceof VltavaError) return []
+      throw thrown
+    }
+  }
+}
+
+function keyOf({ topic, partition }: TopicAndPartitionImage): PartitionKey {
+  return partitionKey(topic.topicId, partition.partition)
+}
