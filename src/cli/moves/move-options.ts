@@ -39,11 +39,14 @@ export function parseThrottle(text: string | undefined): number | null {
 /** Names the lowest throttle in the brokers' settings, which one of Kafka's tools may have left behind. A user who may not read it learns nothing. */
 export async function noteBrokerThrottle(admin: Admin, terminal: Terminal): Promise<void> {
   const quick = { timeoutMs: NOTE_TIMEOUT_MS }
-  const brokers = await admin.brokers.list(quick).catch(() => [])
+  const brokers = await admin.describeCluster(quick).then(
+    (cluster) => cluster.brokers,
+    () => [],
+  )
   const limits = await Promise.all(
     brokers
-      .filter(({ isFenced, isStandby }) => !isFenced && !isStandby)
-      .map(async ({ id }) =>
+      .filter(({ fenced, isStandby }) => !fenced && !isStandby)
+      .map(async ({ brokerId: id }) =>
         (await admin.brokers.describeConfigs(id, quick).catch(() => []))
           .filter(({ name, value }) => THROTTLE_SETTINGS.includes(name) && !isNoLimit(name, value))
           .map(({ name, value }) => ({ id, name, rate: Number(value) })),

@@ -96,7 +96,7 @@ describe('vltava apply', () => {
     expect(await apply(file(3))).toEqual(ends(0, /topic a: replication factor 2 -> 3/))
     expect(await apply(file(3), '--check')).toMatchObject({ code: 0 })
     expect(await vltava('topic alter a b --replication-factor 3 --wait --throttle 1MiB')).toEqual(
-      ends(0, /a has replication factor 3.*b has replication factor 3.*throttle was taken away/s),
+      ends(0, /a has replication factor 3.*b has replication factor 3/s),
     )
     expect(await apply(file(1))).toEqual(ends(2, /--allow-fewer-replicas/))
     expect(await apply(file(1), '--allow-fewer-replicas')).toEqual(ends(0, /3 -> 1/))

@@ -173,7 +173,11 @@ class Step {
       isOnlyGrowing(partition) && whyMoveWaits(image, partition, this.#facts.isDiskFull) === null
     let copies = topics.reduce((sum, { partitions }) => sum + partitions.filter(isCopying).length, 0)
     for (const topic of topics) {
-      for (const partition of topic.partitions) {
+      // The largest go first, while there is most room.
+      const bySize = topic.partitions
+        .map((partition) => ({ partition, bytes: neededBytes(this.#context, { topic, partition }) }))
+        .sort((a, b) => b.bytes - a.bytes)
+      for (const { partition } of bySize) {
         if (this.records.length >= RECORDS_PER_STEP_MAX) return
         if (partition.reassignment !== null) {
           if (isOnlyGrowing(partition)) this.#leaveOutCordoned({ topic, partition })

@@ -110,6 +110,13 @@ describe('a higher replication factor', () => {
     ])
   })
 
+  it('only one broker has room for the larger partition -> the smaller one does not take that room', () => {
+    const context = withRooms(accepted([0, 30, 30]), [0, 20, 10])
+    const sizesOf = ({ partition }: { partition: number }) => new Map([[1, [10, 20, 0][partition]! * GIB]])
+    const step = decideAdjustReplicas({ ...context, disks: { ...context.disks, sizesOf } }, facts)
+    expect(targetsOf(decided(context.image, step)).slice(0, 2)).toEqual(['1,3', '1,2'])
+  })
+
   it('the disks fill up afterwards -> it waits, and says for what', () => {
     const context = withRooms(accepted([0, 30, 30]), [0, 9, 8])
     expect(decideAdjustReplicas(context, facts).records).toEqual([])
