@@ -3,6 +3,7 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { TaskScope } from '../dist/base/async/task-scope.js'
 import { LogCleaner } from '../dist/broker/upkeep/log-cleaner.js'
+import { EMPTY_IMAGE } from '../dist/core/metadata/cluster-image.js'
 import { BatchBuilder } from '../dist/formats/record/batch-builder.js'
 import { validateBatches } from '../dist/formats/record/batch-validation.js'
 import { createNodeClock } from '../dist/io/platform/node/node-clock.js'
@@ -172,6 +173,8 @@ async function compactUnderLoad(logs: {
           ioMaxBytesPerSecond: Number.MAX_SAFE_INTEGER,
         },
         registry: {
+          appliedImage: EMPTY_IMAGE,
+          find: () => null,
           get hostedPartitions() {
             const partition = { key: 'compacted', log: compacted, compactableBelow: compacted.logEndOffset }
             return outcome === null ? [partition] : []

@@ -1,3 +1,4 @@
+import { changedKeys } from '../../base/layered-map.ts'
 import type { TopicCatalog, TopicInfo } from '../../core/groups/context.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { queueDeadLettersRefusal } from '../../core/metadata/settings/key-index-rules.ts'
@@ -51,10 +52,9 @@ export class ImageCatalog implements TopicCatalog {
   differsFrom(other: ImageCatalog): boolean {
     if ([...other.restoring.keys()].some((topicId) => !this.restoring.has(topicId))) return true
     const { topics } = other.#image
-    if (topics === this.#image.topics) return false
-    if (topics.size !== this.#image.topics.size) return true
-    return [...this.#image.topics.values()].some(
-      ({ topicId, partitions }) => topics.get(topicId)?.partitions.length !== partitions.length,
+    return changedKeys(topics, this.#image.topics).some(
+      (topicId) =>
+        topics.get(topicId)?.partitions.length !== this.#image.topics.get(topicId)?.partitions.length,
     )
   }
 }

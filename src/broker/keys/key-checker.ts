@@ -3,7 +3,9 @@
 //
 // The check has two phases. While `scanning`, the leaders only read their logs. While `enforcing`, they also refuse misplaced keys, so the
 // scan need only reach the offset at which that began. One misplaced record ends the check as `refused`.
+
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
+import { valuesWhere } from '../../base/layered-map.ts'
 import { findMisplacedKey } from '../../core/keys/find-misplaced-key.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { reportKeyCheck } from '../../formats/protocol/keys/report-key-check.ts'
@@ -64,7 +66,7 @@ export class KeyChecker {
   }
 
   #topicsInCheck(): TopicImage[] {
-    return [...this.#context.image().topics.values()].filter(({ keyCheck }) => isKeyCheckRunning(keyCheck))
+    return valuesWhere(this.#context.image().topics, isInCheck)
   }
 
   async #checkAll(): Promise<number> {
@@ -149,4 +151,8 @@ export class KeyChecker {
     const check = image().topics.get(role.topicId)?.keyCheck
     return !tasks.isStopped && !role.hasEnded && check?.checkId === checkId && isKeyCheckRunning(check)
   }
+}
+
+function isInCheck({ keyCheck }: TopicImage): boolean {
+  return isKeyCheckRunning(keyCheck)
 }

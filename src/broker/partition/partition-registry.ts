@@ -82,6 +82,8 @@ export class PartitionRegistry {
   readonly #failedPartitions = new Set<PartitionKey>()
   /** Assigned logs that existed at startup and are not open yet. Until all are open, the broker cannot tell which are lost. */
   readonly #unopenedStartupLogs = new Set<PartitionKey>()
+  /** The logs that were opened with `wasTruncatedByRecovery`, until that flag is seen to be cleared. */
+  readonly #truncatedLogs = new Set<PartitionKey>()
   #logCountAtStartup = 0
   readonly #retryTimer: WakeTimer
   readonly #lateRoleChangeTimer: WakeTimer
@@ -249,8 +251,11 @@ export class PartitionRegistry {
       if (isAwaited) awaited.push(done)
     }
     if (this.#areTruncationsReported)
-      for (const { key, log } of [...this.#hostedPartitions.values()])
-        if (log.health.wasTruncatedByRecovery) this.#scheduleReconcile(key).catch(this.#failProcess)
+      for (const key of [...this.#truncatedLogs]) {
+        if (this.find(key)?.log.health.wasTruncatedByRecovery)
+          this.#scheduleReconcile(key).catch(this.#failProcess)
+        else this.#truncatedLogs.delete(key)
+      }
     this.#imagePublisher.add(image, awaited)
   }
 
@@ -392,6 +397,7 @@ export class PartitionRegistry {
     else {
       this.#hostedPartitions.set(partition.key, partition)
       this.#hostedKeys.set(partition, partition.key)
+      if (partition.log.health.wasTruncatedByRecovery) this.#truncatedLogs.add(key)
       if (partition.log.health.corruptRanges.length > 0) this.#options.onCorruption()
     }
     if (!this.#unopenedStartupLogs.delete(key)) return

@@ -1,7 +1,13 @@
 // Remembers which of this broker's replicas have held letters (dead letters or their replays), which may be copies of erased records. The
 // files of a deleted or moved replica stay for a while, and nothing on the disk tells them from those of other topics. The status of an
 // erasure uses this list to look for such files.
-import { type ClusterImage, hostsPartition, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { changedKeys } from '../../base/layered-map.ts'
+import {
+  type ClusterImage,
+  EMPTY_IMAGE,
+  hostsPartition,
+  partitionOf,
+} from '../../core/metadata/cluster-image.ts'
 import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
 
@@ -15,6 +21,7 @@ export interface LetterPartition extends TopicPartition {
 export class LetterReplicas {
   readonly #current = new Map<string, LetterPartition>()
   readonly #former = new Map<string, LetterPartition>()
+  #image = EMPTY_IMAGE
 
   /** The replicas with letters that this broker no longer hosts. */
   get former(): readonly LetterPartition[] {
@@ -39,10 +46,16 @@ export class LetterReplicas {
       const partition = partitionOf(image, replica)
       return !!partition && hostsPartition(image, partition, nodeId)
     }
-    for (const { topicId, name, partitions } of image.topics.values())
+    const before = this.#image
+    this.#image = image
+    const topicIds =
+      before.standbys === image.standbys ? changedKeys(before.topics, image.topics) : image.topics.keys()
+    for (const topicId of topicIds) {
+      const { name = '', partitions = [] } = image.topics.get(topicId) ?? {}
       for (const partition of hasWorkerTopicPrefix(name) ? partitions : [])
         if (hostsPartition(image, partition, nodeId))
           this.add({ topicId, partition: partition.partition, topic: name })
+    }
     for (const [key, replica] of this.#current) {
       if (isHosted(replica)) continue
       this.#current.delete(key)

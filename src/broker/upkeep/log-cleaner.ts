@@ -4,12 +4,14 @@
 //
 // Before it looks for a compaction, the loop removes the bytes of erased keys: first their dead letters (`letters`), and then their own
 // records (`eraser`).
+
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskLoop, TaskScope } from '../../base/async/task-scope.ts'
+import { valuesWhere } from '../../base/layered-map.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention-plan.ts'
-import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset, PartitionKey } from '../../model/ids.ts'
+import { type Offset, type PartitionKey, partitionKey } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -29,7 +31,8 @@ export interface LogCleanerOptions {
   readonly tasks: TaskScope
   readonly registry: {
     readonly hostedPartitions: Iterable<CompactablePartition>
-    readonly appliedImage?: Pick<ClusterImage, 'backups'>
+    readonly appliedImage: Pick<ClusterImage, 'backups' | 'topics'>
+    find(key: PartitionKey): CompactablePartition | null
   }
   readonly clockCheck: Pick<ClockCheck, 'now'>
   /** While it returns true, no compaction begins. */
@@ -86,7 +89,7 @@ export class LogCleaner {
 
   /** Starts the cleaner loop, and wakes it when the first compacted topic appears. */
   partitionsChanged(): void {
-    if (!this.#isStarted || (!this.#isActive && this.#compactedPartitions().length > 0)) this.#loop.wake()
+    if (!this.#isStarted || (!this.#isActive && this.#hostsCompactedTopic())) this.#loop.wake()
     this.#isStarted = true
   }
 
@@ -101,6 +104,16 @@ export class LogCleaner {
     if (this.#isStarted) this.#loop.wake()
   }
 
+  /** Runs at each change of the metadata, so it does not look at every partition. */
+  #hostsCompactedTopic(): boolean {
+    const { registry } = this.#options
+    return valuesWhere(registry.appliedImage.topics, isCompacted).some(({ topicId, partitions }) =>
+      partitions.some(
+        ({ partition }) => registry.find(partitionKey(topicId, partition))?.log.compaction.isEnabled,
+      ),
+    )
+  }
+
   #compactedPartitions(): CompactablePartition[] {
     return [...this.#options.registry.hostedPartitions].filter(({ log }) => log.compaction.isEnabled)
   }
@@ -110,7 +123,7 @@ export class LogCleaner {
    * is already in progress may go on, because it ends below the cut.
    */
   get #isPausedForBackup(): boolean {
-    const backups = this.#options.registry.appliedImage?.backups.values() ?? []
+    const backups = this.#options.registry.appliedImage.backups.values()
     return [...backups].some(({ progress }) => progress.pausesCompaction)
   }
 
@@ -260,4 +273,8 @@ export class LogCleaner {
     if (pauseMs >= 1) await this.#tasks.sleep(pauseMs)
     else await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
   }
+}
+
+function isCompacted({ configs }: TopicImage): boolean {
+  return configs.get('cleanup.policy')?.includes('compact') === true
 }

@@ -1,7 +1,7 @@
 // Collects changes to the users, ACLs and quotas of a metadata image, from log records or snapshot records. An image is immutable, so
 // `finish` applies them all at once to a copy. A null value stands for a removal.
 import { unreachable } from '../../base/assert.ts'
-import { copyMapWithChanges } from '../../base/sharded-immutable-map.ts'
+import { copyMapWithChanges } from '../../base/layered-map.ts'
 import { type Acl, aclKey } from '../../model/acls.ts'
 import { type Quota, quotaKey, toQuotaValueList, toQuotaValues } from '../../model/quotas.ts'
 import type { ScramCredential, User } from '../../model/users.ts'

@@ -208,7 +208,7 @@ export interface ClusterImage extends AccessImage, RemoteStorageImage {
   readonly deletedTopics: ReadonlyMap<TopicId, MetadataOffset>
   /** Dynamic broker configs by node id; the key null holds the cluster-wide defaults. Nodes without overrides are absent. */
   readonly brokerConfigs: ReadonlyMap<NodeId | null, ReadonlyMap<string, string>>
-  /** Group configs by group id. Groups without configs are absent. The order of the entries is arbitrary. */
+  /** Group configs by group id. Groups without configs are absent. */
   readonly groupConfigs: ReadonlyMap<string, ReadonlyMap<string, string>>
   /** The topic defaults on which the configurations of all brokers last agreed, by their broker names. */
   readonly staticTopicDefaults: ReadonlyMap<string, string>

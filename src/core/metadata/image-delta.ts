@@ -1,5 +1,6 @@
 // The difference between two images from one broker's perspective. Unchanged topics are shared between images and skipped by
 // identity. A delta across several batches yields the same state as applying each in turn (REP-42).
+import { changedKeys } from '../../base/layered-map.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
   type ClusterImage,
@@ -43,8 +44,14 @@ export function imageDeltaForBroker(brokerId: NodeId, before: ClusterImage, afte
   const follow: PartitionDelta[] = []
   const partitionsToStop: RemovedPartition[] = []
   const changesRole = isStandbyNode(before, brokerId) !== isStandbyNode(after, brokerId)
-  const newOrChangedPartitions = changedPartitions(before, after, changesRole)
-  const reconfiguredTopics = topicsWithChangedConfigs(before, after)
+  const changedIds = changedKeys(before.topics, after.topics)
+  const changed = changedIds.flatMap((topicId) => after.topics.get(topicId) ?? [])
+  const newOrChangedPartitions = changedPartitions(
+    before,
+    changesRole ? after.topics.values() : changed,
+    changesRole,
+  )
+  const reconfiguredTopics = changed.filter((topic) => hasChangedConfigs(before, topic))
   for (const delta of newOrChangedPartitions) {
     if (delta.after.leader === brokerId) lead.push(delta)
     else if (hostsPartition(after, delta.after, brokerId)) follow.push(delta)
@@ -56,7 +63,9 @@ export function imageDeltaForBroker(brokerId: NodeId, before: ClusterImage, afte
     lead,
     follow,
     partitionsToStop,
-    deletedTopics: deletedTopics(before, after),
+    deletedTopics: changedIds.flatMap((topicId) =>
+      after.topics.has(topicId) ? [] : before.topics.get(topicId)!,
+    ),
     newOrChangedPartitions,
     reconfiguredLocalPartitions: reconfiguredTopics.flatMap((topic) =>
       reconfiguredPartitions(brokerId, before, topic),
@@ -68,14 +77,12 @@ export function imageDeltaForBroker(brokerId: NodeId, before: ClusterImage, afte
 
 function changedPartitions(
   before: ClusterImage,
-  after: ClusterImage,
+  topics: Iterable<TopicImage>,
   includesAll: boolean,
 ): readonly PartitionDelta[] {
-  if (before.topics === after.topics && !includesAll) return []
   const changed: PartitionDelta[] = []
-  for (const [topicId, topic] of after.topics) {
-    const previous = before.topics.get(topicId)
-    if (previous === topic && !includesAll) continue
+  for (const topic of topics) {
+    const previous = before.topics.get(topic.topicId)
     for (const partition of topic.partitions) {
       const old = previous?.partitions[partition.partition] ?? null
       if (old !== partition || includesAll) changed.push({ topic, before: old, after: partition })
@@ -84,15 +91,12 @@ function changedPartitions(
   return changed
 }
 
-function topicsWithChangedConfigs(before: ClusterImage, after: ClusterImage): readonly TopicImage[] {
-  if (before.topics === after.topics) return []
-  return [...after.topics.values()].filter((topic) => {
-    const previous = before.topics.get(topic.topicId)
-    // A key check changes what leaders accept, as a config does.
-    return (
-      previous !== undefined && (previous.configs !== topic.configs || previous.keyCheck !== topic.keyCheck)
-    )
-  })
+function hasChangedConfigs(before: ClusterImage, topic: TopicImage): boolean {
+  const previous = before.topics.get(topic.topicId)
+  // A key check changes what leaders accept, as a config does.
+  return (
+    previous !== undefined && (previous.configs !== topic.configs || previous.keyCheck !== topic.keyCheck)
+  )
 }
 
 function reconfiguredPartitions(
@@ -108,11 +112,6 @@ function reconfiguredPartitions(
         hostsPartition(before, partition, brokerId),
     )
     .map((partition) => ({ topic, before: partition, after: partition }))
-}
-
-function deletedTopics(before: ClusterImage, after: ClusterImage): readonly TopicImage[] {
-  if (before.topics === after.topics) return []
-  return [...before.topics.values()].filter(({ topicId }) => !after.topics.has(topicId))
 }
 
 function changedBrokers(before: ClusterImage, after: ClusterImage): readonly NodeId[] {

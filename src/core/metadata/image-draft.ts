@@ -4,7 +4,7 @@
 // A topic's `overrides` are the configs that were set for it. Its `configs` also have the cluster-wide defaults that it inherits.
 
 import { assert } from '../../base/assert.ts'
-import { copyMapWithChanges } from '../../base/sharded-immutable-map.ts'
+import { MapDraft } from '../../base/layered-map.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName, TopicPartition } from '../../model/ids.ts'
 import type { KeyCheck } from '../../model/key-check.ts'
 import { DELETED_TOPICS_MAX } from '../../model/limits.ts'
@@ -40,17 +40,21 @@ export class ImageDraft {
   readonly #base: ClusterImage
   #standbys: ClusterImage['standbys']
   #brokers: Map<NodeId, BrokerImage> | null = null
-  #topics: Map<TopicId, TopicImage> | null = null
-  #topicIds: Map<TopicName, TopicId> | null = null
-  #deletedTopics: Map<TopicId, MetadataOffset> | null = null
+  readonly #topics: MapDraft<TopicImage>
+  readonly #topicIds: MapDraft<TopicId>
+  readonly #deletedTopics: MapDraft<MetadataOffset>
   #brokerConfigs: Map<NodeId | null, ReadonlyMap<string, string>> | null = null
-  readonly #groupConfigChanges: [string, ReadonlyMap<string, string> | null][] = []
+  readonly #groupConfigs: MapDraft<ReadonlyMap<string, string>>
   #staticTopicDefaults: ConfigMap
   readonly #copiedPartitions = new Map<TopicId, PartitionImage[]>()
   readonly #changedPartitions = new Map<TopicId, Set<number>>()
 
   constructor(base: ClusterImage) {
     this.#base = base
+    this.#topics = new MapDraft(base.topics)
+    this.#topicIds = new MapDraft(base.topicIds)
+    this.#deletedTopics = new MapDraft(base.deletedTopics)
+    this.#groupConfigs = new MapDraft(base.groupConfigs)
     this.clusterId = base.clusterId
     this.voters = base.voters
     this.recovery = base.recovery
@@ -85,11 +89,11 @@ export class ImageDraft {
   }
 
   topic(topicId: TopicId): TopicImage | undefined {
-    return (this.#topics ?? this.#base.topics).get(topicId)
+    return this.#topics.get(topicId)
   }
 
   topicIdOf(name: TopicName): TopicId | undefined {
-    return (this.#topicIds ?? this.#base.topicIds).get(name)
+    return this.#topicIds.get(name)
   }
 
   addTopic(topic: Omit<TopicImage, 'configs' | 'partitions'>): void {
@@ -97,8 +101,8 @@ export class ImageDraft {
     this.#copiedPartitions.set(topic.topicId, partitions)
     this.#changedPartitions.set(topic.topicId, new Set())
     const configs = this.#configResolver()(topic)
-    this.#writableTopics().set(topic.topicId, { ...topic, configs, partitions })
-    this.#writableTopicIds().set(topic.name, topic.topicId)
+    this.#topics.set(topic.topicId, { ...topic, configs, partitions })
+    this.#topicIds.set(topic.name, topic.topicId)
   }
 
   setOverrides(topicId: TopicId, overrides: ConfigMap): void {
@@ -113,7 +117,7 @@ export class ImageDraft {
     assert(topic !== undefined, `replication factor of unknown topic ${topicId}`)
     const { replication: _, ...rest } = topic
     const isEmpty = replication.requested === null && replication.target === null
-    this.#writableTopics().set(topicId, isEmpty ? rest : { ...rest, replication })
+    this.#topics.set(topicId, isEmpty ? rest : { ...rest, replication })
   }
 
   /** Sets the state of the check that an existing topic must pass before it gets a key index. */
@@ -121,7 +125,7 @@ export class ImageDraft {
     const topic = this.topic(topicId)
     assert(topic !== undefined, `key check of unknown topic ${topicId}`)
     const { keyCheck: _, ...rest } = topic
-    this.#writableTopics().set(topicId, keyCheck === null ? rest : { ...rest, keyCheck })
+    this.#topics.set(topicId, keyCheck === null ? rest : { ...rest, keyCheck })
   }
 
   /** Sets the topic defaults on which the brokers' own configurations agree. */
@@ -139,20 +143,19 @@ export class ImageDraft {
   }
 
   setGroupConfigs(groupId: string, configs: ReadonlyMap<string, string>): void {
-    this.#groupConfigChanges.push([groupId, configs.size === 0 ? null : configs])
+    this.#groupConfigs.set(groupId, configs.size === 0 ? null : configs)
   }
 
   removeTopic(topic: TopicImage, metadataOffset: MetadataOffset): void {
-    this.#deletedTopics ??= new Map(this.#base.deletedTopics)
     this.#deletedTopics.set(topic.topicId, metadataOffset)
     if (this.#deletedTopics.size > DELETED_TOPICS_MAX) {
-      const [oldest] = this.#deletedTopics.keys()
-      this.#deletedTopics.delete(oldest!)
+      const [oldest] = this.#deletedTopics.entries()
+      this.#deletedTopics.set(oldest![0], null)
     }
     this.#copiedPartitions.delete(topic.topicId)
     this.#changedPartitions.delete(topic.topicId)
-    this.#writableTopics().delete(topic.topicId)
-    this.#writableTopicIds().delete(topic.name)
+    this.#topics.set(topic.topicId, null)
+    this.#topicIds.set(topic.name, null)
   }
 
   partition({ topicId, partition }: TopicPartition): PartitionImage | undefined {
@@ -168,8 +171,8 @@ export class ImageDraft {
     this.#changedPartitions.get(topicId)!.add(partition.partition)
   }
 
-  topics(): Iterable<TopicImage> {
-    return (this.#topics ?? this.#base.topics).values()
+  *topics(): Iterable<TopicImage> {
+    for (const [, topic] of this.#topics.entries()) yield topic
   }
 
   *changedTopics(): Iterable<{ readonly topic: TopicImage; readonly partitions: readonly PartitionImage[] }> {
@@ -188,11 +191,11 @@ export class ImageDraft {
       voteChanges: this.voteChanges,
       metadataVersion: this.metadataVersion,
       brokers: this.#brokers ?? this.#base.brokers,
-      topics: this.#topics ?? this.#base.topics,
-      topicIds: this.#topicIds ?? this.#base.topicIds,
-      deletedTopics: this.#deletedTopics ?? this.#base.deletedTopics,
+      topics: this.#topics.finish(),
+      topicIds: this.#topicIds.finish(),
+      deletedTopics: this.#deletedTopics.finish(),
       brokerConfigs: this.#brokerConfigs ?? this.#base.brokerConfigs,
-      groupConfigs: copyMapWithChanges(this.#base.groupConfigs, this.#groupConfigChanges),
+      groupConfigs: this.#groupConfigs.finish(),
       staticTopicDefaults: this.#staticTopicDefaults,
       ...(this.recovery && { recovery: this.recovery }),
       ...(this.#standbys && { standbys: this.#standbys }),
@@ -218,7 +221,7 @@ export class ImageDraft {
   /** Marks all the topic's partitions as changed, because their invariants depend on its configs. */
   #setConfigs(topic: TopicImage, configs: ConfigMap): void {
     const partitions = this.#writablePartitions(topic)
-    this.#writableTopics().set(topic.topicId, { ...topic, configs, partitions })
+    this.#topics.set(topic.topicId, { ...topic, configs, partitions })
     for (const { partition } of partitions) this.#changedPartitions.get(topic.topicId)!.add(partition)
   }
 
@@ -229,18 +232,8 @@ export class ImageDraft {
       partitions = [...topic.partitions]
       this.#copiedPartitions.set(topicId, partitions)
       this.#changedPartitions.set(topicId, new Set())
-      this.#writableTopics().set(topicId, { ...topic, partitions })
+      this.#topics.set(topicId, { ...topic, partitions })
     }
     return partitions
-  }
-
-  #writableTopics(): Map<TopicId, TopicImage> {
-    this.#topics ??= new Map(this.#base.topics)
-    return this.#topics
-  }
-
-  #writableTopicIds(): Map<TopicName, TopicId> {
-    this.#topicIds ??= new Map(this.#base.topicIds)
-    return this.#topicIds
   }
 }

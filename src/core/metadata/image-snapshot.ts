@@ -3,7 +3,7 @@
 // whether a node replayed the log or loaded a snapshot (RAFT-33).
 
 import { unreachable } from '../../base/assert.ts'
-import { copyMapWithChanges } from '../../base/sharded-immutable-map.ts'
+import { copyMapWithChanges } from '../../base/layered-map.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName } from '../../model/ids.ts'
 import { withAcceptedLoss } from './accepted-loss.ts'
@@ -217,9 +217,12 @@ class ImageBuilder {
       voters,
       voteChanges: this.#voteChanges,
       brokers: this.#brokers,
-      topics: new Map([...this.#topics].map(([id, topic]) => [id, { ...topic, configs: resolve(topic) }])),
-      topicIds: this.#topicIdsByName,
-      deletedTopics: this.#deletionOffsetByTopicId,
+      topics: copyMapWithChanges(
+        EMPTY_IMAGE.topics,
+        Array.from(this.#topics, ([id, topic]) => [id, { ...topic, configs: resolve(topic) }] as const),
+      ),
+      topicIds: copyMapWithChanges(EMPTY_IMAGE.topicIds, this.#topicIdsByName),
+      deletedTopics: copyMapWithChanges(EMPTY_IMAGE.deletedTopics, this.#deletionOffsetByTopicId),
       groupConfigs: copyMapWithChanges(EMPTY_IMAGE.groupConfigs, this.#groupConfigs),
       ...settings,
       ...(this.#recovery && { recovery: this.#recovery }),

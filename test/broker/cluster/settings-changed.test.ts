@@ -7,6 +7,7 @@ import type { BrokerEnvironment } from '../../../src/broker/common/broker-enviro
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import { LogCleaner } from '../../../src/broker/upkeep/log-cleaner.ts'
 import { RetentionCheck } from '../../../src/broker/upkeep/retention-check.ts'
+import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 
@@ -80,7 +81,7 @@ describe('a setting changes while something waits by it', () => {
       tasks,
       environment: of,
       settings,
-      registry: { hostedPartitions: [partition] },
+      registry: { hostedPartitions: [partition], appliedImage: EMPTY_IMAGE, find: () => partition },
       clockCheck,
     })
     cleaner.partitionsChanged()

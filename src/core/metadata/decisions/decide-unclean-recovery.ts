@@ -3,8 +3,14 @@
 // - A partition awaits a comparison: an ELR member could lead, but its disk may be an old copy. decide-log-comparison.ts elects its leader.
 // - Crash recovery has truncated the logs of all ELR members, which `droppedTails` lists. The longest log wins.
 // - The topic has unclean.leader.election.enable. The most recent log wins, even if it lacks committed records.
+import { valuesWhere } from '../../../base/layered-map.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import { type ClusterImage, nonObserverReplicas, type PartitionImage } from '../cluster-image.ts'
+import {
+  type ClusterImage,
+  nonObserverReplicas,
+  type PartitionImage,
+  type TopicImage,
+} from '../cluster-image.ts'
 import {
   brokerEligibility,
   electLongestLog,
@@ -47,7 +53,7 @@ export interface RecoveryWait {
 /** The leaderless partitions for which the controller may choose a leader once it has compared their logs. */
 export function* recoverablePartitions(image: ClusterImage): Generator<TopicAndPartitionImage> {
   const { mayLead } = brokerEligibility(image)
-  for (const topic of image.topics.values()) {
+  for (const topic of valuesWhere(image.topics, lacksLeader)) {
     let allowsUnclean: boolean | null = null
     for (const partition of topic.partitions) {
       if (partition.leader !== null) continue
@@ -59,6 +65,10 @@ export function* recoverablePartitions(image: ClusterImage): Generator<TopicAndP
         yield { topic, partition }
     }
   }
+}
+
+function lacksLeader({ partitions }: TopicImage): boolean {
+  return partitions.some(({ leader }) => leader === null)
 }
 
 /** Whether a replica whose log is unknown may still report it in time. A `silent` replica's broker runs, but has not reported yet. */
