@@ -158,7 +158,7 @@ async function askStandbys(call: Call): Promise<ResponseOf<typeof describeStandb
     () => promise,
     () => timer.cancel(),
   )
-  return await Promise.any(
-    anyBroker.possibleStandbys.map((one) => call.send(describeStandbys, {}, toBroker(one))),
-  )
+  // Before any metadata, each bootstrap server may be a standby.
+  const standbys = call.view.clusterId === null ? anyBroker.bootstrapServers : call.view.standbys
+  return await Promise.any(standbys.map((one) => call.send(describeStandbys, {}, toBroker(one))))
 }

@@ -77,10 +77,8 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
     this.#options = options
   }
 
-  /** The standbys. Before any metadata, each bootstrap server may be one. */
-  get possibleStandbys(): readonly BrokerAddress[] {
-    const { view, bootstrapUrls } = this.#options
-    return view.clusterId === null ? bootstrapUrls.map((url) => ({ url, brokerId: null })) : view.standbys
+  get bootstrapServers(): readonly BrokerAddress[] {
+    return this.#options.bootstrapUrls.map((url) => ({ url, brokerId: null }))
   }
 
   /**
@@ -155,13 +153,13 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
 
   /** The brokers to try, in order; those of equal priority are shuffled to spread the load. */
   #brokersInTryOrder(tryLast: ReadonlySet<NodeId>): BrokerAddress[] {
-    const { connections, view, bootstrapUrls } = this.#options
+    const { connections, view } = this.#options
     // A fenced standby is still tried, because an operator may have recovered the cluster on it since.
     const known: readonly BrokerAddress[] = view
       .brokers()
       .filter(({ fenced, isStandby }) => !fenced || isStandby)
     if (view.standbys.length === 0) for (const { url } of known) this.#silent.delete(url)
-    const bootstrap: readonly BrokerAddress[] = bootstrapUrls.map((url) => ({ url, brokerId: null }))
+    const bootstrap = this.bootstrapServers
     const tryLastUrls = new Set([...tryLast].map((brokerId) => view.broker(brokerId)?.url))
     // Lower ranks go first: 0 connected, 1 not connected, 2 in `tryLast`, 3 in reconnect backoff, 4 a standby, 5 silent.
     const rank = (address: BrokerAddress): number => {

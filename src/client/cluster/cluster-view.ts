@@ -163,10 +163,6 @@ export class ClusterView {
     return this.#topics.get(name) ?? null
   }
 
-  hasTopic(topicId: TopicId): boolean {
-    return this.#namesById.has(topicId)
-  }
-
   unknownTopic(name: string): UnknownTopic | null {
     return this.#unknownTopics.get(name) ?? null
   }
@@ -222,7 +218,7 @@ export class ClusterView {
   applyMetadataChange(change: MetadataChange): ReadonlySet<string> {
     const changed = new Set<string>()
     for (const { topicId, partition, leader, leaderEpoch } of change.partitions) {
-      const topic = this.#topicById(topicId)
+      const topic = this.topicById(topicId)
       const known = topic?.partitions[partition]
       if (topic === undefined || known === undefined || leaderEpoch <= known.leaderEpoch) continue
       const partitions = topic.partitions.with(partition, { ...known, leader, leaderEpoch })
@@ -232,18 +228,16 @@ export class ClusterView {
     return changed
   }
 
-  /** Whether a broker's notification announces added partitions or changed configs, which require a metadata refresh. */
-  needsRefreshAfter(change: MetadataChange): boolean {
-    if (change.configuredTopics.some((topicId) => this.#namesById.has(topicId))) return true
-    return change.partitions.some(({ topicId, partition }) => {
-      const topic = this.#topicById(topicId)
-      return topic !== undefined && partition >= topic.partitions.length
-    })
+  /** The topics for which a broker's notification announces added partitions or changed configs, which require a metadata refresh. */
+  topicsOutdatedBy({ configuredTopics, partitions }: MetadataChange): readonly string[] {
+    const added = partitions.filter((one) => !this.topicById(one.topicId)?.partitions[one.partition])
+    return [...configuredTopics, ...added.map(({ topicId }) => topicId)].flatMap(
+      (id) => this.#namesById.get(id) ?? [],
+    )
   }
 
-  #topicById(topicId: TopicId): TopicView | undefined {
-    const name = this.#namesById.get(topicId)
-    return name === undefined ? undefined : this.#topics.get(name)
+  topicById(topicId: TopicId): TopicView | undefined {
+    return this.#topics.get(this.#namesById.get(topicId) ?? '')
   }
 
   #applyTopic(response: TopicMetadata, metadataOffset: MetadataOffset, nowMs: number): void {

@@ -37,6 +37,10 @@ export class MetadataCache {
   #isRefreshInFlight = false
   /** Set if the metadata request in flight omits a newly used topic or predates a known change. */
   #needsAnotherRefresh = false
+  /** The topics of the next request; null for all that are in use. Asking for all each time would cost the square of their number. */
+  #wantedTopics: Set<string> | null = new Set()
+  /** The same for the request in flight. */
+  #requestedTopics: ReadonlySet<string> | null = null
   #refreshTimer: Timer | null = null
   #nextRefreshAllowedAtMs = Number.NEGATIVE_INFINITY
   #consecutiveFailures = 0
@@ -104,6 +108,7 @@ export class MetadataCache {
     const isRefreshing = this.#isRefreshInFlight || this.#refreshTimer !== null
     if (!isRefreshing || this.view.unknownTopic(topic)?.error.code === 'TOPIC_AUTHORIZATION_FAILED')
       this.view.invalidate(topic)
+    this.#wantedTopics?.add(topic)
     if (this.#isRefreshInFlight) this.#needsAnotherRefresh = true
     else if (this.#consecutiveFailures === 0) this.#startRefresh()
     else this.requestRefresh()
@@ -127,6 +132,19 @@ export class MetadataCache {
   /** Concurrent calls share one request, whose success or failure notifies the listeners. `tryLast` may have stale metadata. */
   requestRefresh(tryLast: NodeId | null = null): void {
     if (tryLast !== null) this.#brokersToTryLast.add(tryLast)
+    if (this.#isRefreshInFlight && this.#requestedTopics === null) return
+    this.#wantedTopics = null
+    this.#scheduleRefresh()
+  }
+
+  /** Like `requestRefresh`, for a caller that waits for one topic. */
+  requestTopic(name: string): void {
+    if (this.#isRefreshInFlight && (this.#requestedTopics?.has(name) ?? true)) return
+    this.#wantedTopics?.add(name)
+    this.#scheduleRefresh()
+  }
+
+  #scheduleRefresh(): void {
     if (this.#isClosed || this.#isRefreshInFlight || this.#refreshTimer !== null) return
     const waitMs = this.#nextRefreshAllowedAtMs - this.#options.clock.monotonicMs()
     if (waitMs <= 0) {
@@ -143,7 +161,8 @@ export class MetadataCache {
   /** Refreshes the metadata if `found`, taken from another request's response, has more partitions than the cached topic. */
   refreshIfPartitionsAdded(found: TopicView): void {
     const known = this.view.topic(found.name)
-    if (known !== null && found.partitions.length > known.partitions.length) this.#requestNewerMetadata()
+    if (known !== null && found.partitions.length > known.partitions.length)
+      this.#requestNewerMetadata(found.name)
   }
 
   /** Invalidates a topic that this client changed with an admin call, so that producers wait for newer metadata. */
@@ -151,7 +170,7 @@ export class MetadataCache {
     this.view.invalidate(name)
     if (this.#isClosed || !this.#topicRefCounts.has(name)) return
     this.#notifyListeners()
-    this.#requestNewerMetadata()
+    this.#requestNewerMetadata(name)
   }
 
   /** Applies a broker's notification. It has no details of added partitions or changed configs, so those cause a refresh. */
@@ -159,7 +178,8 @@ export class MetadataCache {
     if (this.#isClosed) return
     for (const listener of this.#notificationListeners) listener(change)
     if (this.#isRefreshInFlight) this.#noteUncachedTopics(change)
-    if (this.view.needsRefreshAfter(change)) this.#requestNewerMetadata()
+    const outdated = this.view.topicsOutdatedBy(change)
+    if (outdated.length > 0) this.#requestNewerMetadata(...outdated)
     const changed = this.view.applyMetadataChange(change)
     if (changed.size === 0) return
     this.#unchangedResponseCount = 0
@@ -177,7 +197,7 @@ export class MetadataCache {
 
   #noteUncachedTopics({ metadataOffset, partitions, configuredTopics }: MetadataChange): void {
     for (const topicId of [...partitions.map((one) => one.topicId), ...configuredTopics])
-      if (!this.view.hasTopic(topicId))
+      if (this.view.topicById(topicId) === undefined)
         this.#uncachedChanges.set(topicId, Math.max(metadataOffset, this.#uncachedChanges.get(topicId) ?? 0))
   }
 
@@ -191,10 +211,11 @@ export class MetadataCache {
     this.#bootstrapStartExcludingPausesMs = null
   }
 
-  /** Like `requestRefresh`, but does not rely on a request in flight, whose response may be too old. */
-  #requestNewerMetadata(): void {
+  /** Like `requestTopic`, but does not rely on a request in flight, whose response may be too old. */
+  #requestNewerMetadata(...names: readonly string[]): void {
+    for (const name of names) this.#wantedTopics?.add(name)
     if (this.#isRefreshInFlight) this.#needsAnotherRefresh = true
-    else this.requestRefresh()
+    else this.#scheduleRefresh()
   }
 
   #startRefresh(): void {
@@ -214,7 +235,7 @@ export class MetadataCache {
     const { clock, settings, anyBroker } = this.#options
     const startedMs = clock.monotonicMs()
     this.#bootstrapStartExcludingPausesMs ??= startedMs - this.frozenMs
-    const topics = [...this.#topicRefCounts.keys()]
+    const topics = this.#takeWantedTopics()
     const tryLast = new Set(this.#brokersToTryLast)
     this.#brokersToTryLast.clear()
     const response = await anyBroker.send({
@@ -227,10 +248,22 @@ export class MetadataCache {
     const hasChanged = this.view.applyResponse(response, clock.monotonicMs(), (name) =>
       this.#topicRefCounts.has(name),
     )
-    for (const [topicId, metadataOffset] of this.#uncachedChanges)
-      if (metadataOffset > response.metadataOffset && this.view.hasTopic(topicId))
-        this.#needsAnotherRefresh = true
+    for (const [topicId, metadataOffset] of this.#uncachedChanges) {
+      const name = this.view.topicById(topicId)?.name
+      if (metadataOffset > response.metadataOffset && name !== undefined) this.#requestNewerMetadata(name)
+    }
     this.#unchangedResponseCount = hasChanged ? 0 : this.#unchangedResponseCount + 1
+  }
+
+  /** After a failure it takes all topics, because those of the failed request are still wanted. */
+  #takeWantedTopics(): readonly string[] {
+    const wanted = this.#consecutiveFailures > 0 ? null : this.#wantedTopics
+    const topics = [...(wanted ?? this.#topicRefCounts.keys())].filter((name) =>
+      this.#topicRefCounts.has(name),
+    )
+    this.#requestedTopics = topics.length < this.#topicRefCounts.size ? wanted : null
+    this.#wantedTopics = new Set()
+    return topics
   }
 
   /** While bootstrapping, limits a request to roughly the rest of `bootstrapTimeoutMs`. */
@@ -264,7 +297,7 @@ export class MetadataCache {
     const needsAnother = this.#needsAnotherRefresh
     this.#notifyListeners()
     if (needsAnother && failure === null) this.#startRefresh()
-    else if (needsAnother) this.requestRefresh()
+    else if (needsAnother || this.#wantedTopics?.size !== 0) this.#scheduleRefresh()
   }
 
   #notifyListeners(): void {

@@ -55,7 +55,7 @@ export class TopicDiscovery implements TopicResolver {
       const detail = `The metadata of topic "${this.name}" did not arrive within ${options.requestTimeoutMs} ms.`
       throw metadata.lastFailure ?? new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true })
     }
-    metadata.requestRefresh()
+    metadata.requestTopic(this.name)
     const dueMs = unknown === null ? this.#firstMetadataDeadlineMs : unknown.sinceMs + UNKNOWN_TOPIC_WAIT_MS
     // A wake-up time in the past would spin the loop, so wait for a metadata update instead.
     if (isStarting && dueMs > nowMs) wakeAt(dueMs)

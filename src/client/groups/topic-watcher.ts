@@ -217,7 +217,7 @@ export class TopicWatcher {
       this.#errorByMissingTopic.delete(name)
       return before?.topicId !== topicId || before.partitions.length !== partitions.length
     }
-    metadata.requestRefresh()
+    metadata.requestTopic(name)
     const unknown = metadata.view.unknownTopic(name)
     if (unknown === null || this.#errorByMissingTopic.has(name)) return false
     if (!this.isNamed(name)) {

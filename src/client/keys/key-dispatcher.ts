@@ -200,7 +200,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
       queue.lastError = metadata.view.unknownTopic(name)?.error ?? queue.lastError
       queue.notBeforeMs = Number.POSITIVE_INFINITY
       queue.moveTo(this.#waiting)
-      metadata.requestRefresh()
+      metadata.requestTopic(name)
       return
     }
     metadata.refreshIfOld(topic, nowMs)

@@ -87,7 +87,7 @@ export class RecordAppender {
     accumulator.reserve(recordBytes)
     // Not a closure: capturing `topic` and `entry` would cost every record an allocation.
     onAwaitingMetadata?.(this.#withdraw.bind(this, topic, entry))
-    metadata.requestRefresh()
+    metadata.requestTopic(topic.name)
     return true
   }
 
@@ -121,7 +121,7 @@ export class RecordAppender {
       if (error !== null) this.failRecordsAwaitingMetadata(topic, error)
       else this.#expire(topic, nowMs)
     }
-    if (this.#topicsAwaitingMetadata.size > 0) metadata.requestRefresh()
+    for (const { name } of this.#topicsAwaitingMetadata) metadata.requestTopic(name)
   }
 
   /** When the first record that waits for metadata times out; Infinity if there is none. */

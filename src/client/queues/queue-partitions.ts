@@ -225,7 +225,7 @@ export class QueuePartitions {
     }
     const reason = error ?? unknown?.error ?? metadata.lastFailure
     if (reason !== null) topic.missing = nextRetryState(topic.missing, reason, nowMs)
-    metadata.requestRefresh()
+    metadata.requestTopic(topic.name)
   }
 
   #applyView(topic: SubscribedTopic, { name, topicId, partitions }: TopicView): void {

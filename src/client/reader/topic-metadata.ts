@@ -59,7 +59,8 @@ export class TopicMetadata {
 
   readonly #applyChange = (change: MetadataChange): void => {
     // A notification that arrives before the first response may be newer than that response.
-    if (this.view.topic(this.#name) === null || this.view.needsRefreshAfter(change)) this.requestRefresh()
+    if (this.view.topic(this.#name) === null || this.view.topicsOutdatedBy(change).length > 0)
+      this.requestRefresh()
     if (this.view.applyMetadataChange(change).size > 0) this.#listener.onUpdate()
   }
 

@@ -45,7 +45,7 @@ export class ReadRoutingCache {
         return topic
       }
       this.#evictTopic(name)
-      metadata.requestRefresh()
+      metadata.requestTopic(name)
       const isLate = nowMs >= deadlineMs
       if (!isLate) await abort.step(() => this.sleep(deadlineMs - nowMs))
       const error = metadata.view.topic(name) === null ? this.#missingTopicError(name, isLate) : null

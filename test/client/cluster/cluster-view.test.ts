@@ -143,14 +143,14 @@ describe('cluster view', () => {
       [2, 3],
     ])
     const told = (partition: number, topicId: string = ID) =>
-      view.needsRefreshAfter({
+      view.topicsOutdatedBy({
         ...{ metadataOffset: 5, configuredTopics: [] },
         partitions: [{ topicId, partition, leader: 1, leaderEpoch: 9 }],
       })
-    expect([told(0), told(7), told(7, 'another')]).toEqual([false, true, false])
+    expect([told(0), told(7), told(7, 'another')]).toEqual([[], ['orders'], []])
     const configured = (topicId: string) =>
-      view.needsRefreshAfter({ metadataOffset: 5, partitions: [], configuredTopics: [topicId] })
-    expect([configured(ID), configured('another')]).toEqual([true, false])
+      view.topicsOutdatedBy({ metadataOffset: 5, partitions: [], configuredTopics: [topicId] })
+    expect([configured(ID), configured('another')]).toEqual([['orders'], []])
     expect([hint(0, 1, 4), hint(0, 1, 3), hint(7, 1, 9), hint(0, 1, 9, 'another')]).toEqual([[], [], [], []])
     expect(leaders()).toEqual([
       [2, 4],

@@ -51,17 +51,33 @@ describe('metadata cache', () => {
     await clock.rest()
     expect(sent.every(({ state }) => state === 'done')).toBe(true)
     expect(questions(harness).length).toBeLessThanOrEqual(2)
-    expect(new Set(questions(harness).at(-1)).size).toBe(50)
+    expect(new Set(questions(harness).flat()).size).toBe(50)
+    await expectCleanClose(harness)
+  })
+
+  it('100 topics, one after the other, and then a changed config -> each request names one topic', async () => {
+    const harness = await makeHarness()
+    const { clock, cluster, client } = harness
+    const topics = numbers(0, 100).map((name) => cluster.addTopic(`t${name}`, [1]))
+    const producer = client.producer()
+    for (const { name } of topics) {
+      watch(producer.send({ topic: name, value: 'a' }))
+      await clock.run(10)
+    }
+    for (const broker of cluster.brokers.values()) broker.hintOfConfigs(topics[7]!)
+    await clock.run(1_000)
+    expect(questions(harness).slice(0, 100)).toEqual(topics.map(({ name }) => [name]))
+    expect(new Set(questions(harness).slice(100).flat())).toEqual(new Set(['t7']))
     await expectCleanClose(harness)
   })
 
   it('more topics than one question may name: all are asked for', async () => {
     const harness = await makeHarness()
     const { clock, cluster, client } = harness
-    for (const name of numbers(0, 1_001)) cluster.addTopic(`t${name}`, [1])
+    for (const name of numbers(0, 1_002)) cluster.addTopic(`t${name}`, [1])
     const sent = sendAll(
       client.producer(),
-      numbers(0, 1_001).map((name) => ({ topic: `t${name}`, value: 'a' })),
+      numbers(0, 1_002).map((name) => ({ topic: `t${name}`, value: 'a' })),
     )
     await clock.run(1_000)
     expect(sent.every(({ state }) => state === 'done')).toBe(true)
@@ -79,7 +95,7 @@ describe('metadata cache', () => {
     await Promise.resolve()
     const second = watch(producer.send({ topic: 'b', value: '' }))
     await clock.rest()
-    expect([first.state, second.state, questions(harness)]).toEqual(['done', 'done', [['a'], ['a', 'b']]])
+    expect([first.state, second.state, questions(harness)]).toEqual(['done', 'done', [['a'], ['b']]])
     await expectCleanClose(harness)
   })
 
