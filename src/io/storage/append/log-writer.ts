@@ -28,6 +28,7 @@ import type { LeaderEpochsFile } from './leader-epochs-file.ts'
 import type { LogDerivedStateManager } from './log-derived-state.ts'
 import type { LogObserver, LogSettings } from './log-settings.ts'
 import { SegmentRoller } from './segment-roller.ts'
+import type { SegmentTimes } from './segment-times.ts'
 import type { TransactionsFlag } from './transactions-flag.ts'
 
 /** The parts of one log that its writer shares with truncation and maintenance. */
@@ -44,6 +45,7 @@ export interface LogComponents {
 
 interface LogWriterOptions extends LogComponents {
   readonly arrivals: ArrivalsFile
+  readonly segmentTimes: SegmentTimes
   readonly journal: Journal | null
   /** The partition key in UTF-8. */
   readonly encodedKey: Uint8Array
@@ -97,6 +99,7 @@ export class LogWriter {
       derived,
       clock,
       diskSpace: options.diskSpace,
+      segmentTimes: options.segmentTimes,
     })
     this.#endOffset = options.localLog.active.endOffset
     this.#endOffsetWithQueued = this.#endOffset

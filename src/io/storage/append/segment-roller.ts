@@ -15,12 +15,14 @@ import type { Flusher } from './flusher.ts'
 import type { JournalAppender } from './journal-appender.ts'
 import type { LogDerivedStateManager } from './log-derived-state.ts'
 import type { LogSettings } from './log-settings.ts'
+import type { SegmentTimes } from './segment-times.ts'
 
 interface SegmentRollerOptions {
   readonly localLog: LocalLog
   readonly flusher: Flusher
   readonly journalAppender: JournalAppender
   readonly derived: LogDerivedStateManager
+  readonly segmentTimes: SegmentTimes
   readonly clock: Clock
   readonly diskSpace: Pick<DiskSpaceLimit, 'space'>
 }
@@ -71,7 +73,7 @@ export class SegmentRoller {
   }
 
   async roll(baseOffset: Offset): Promise<void> {
-    const { localLog, flusher, journalAppender, derived } = this.#options
+    const { localLog, flusher, journalAppender, derived, segmentTimes } = this.#options
     await journalAppender.syncSegment()
     await flusher.pause()
     try {
@@ -80,5 +82,6 @@ export class SegmentRoller {
     } finally {
       flusher.resume()
     }
+    await segmentTimes.saveIfBehind()
   }
 }

@@ -9,6 +9,7 @@ import { hasValidCrc, type ScanResult, scanBatches } from '../segment/batch-scan
 import type { LogSegment, LogSegments, SegmentView } from '../segment/log-segment.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
 import { chooseReadStart } from '../segment/segment-reader.ts'
+import type { SegmentTimes } from './segment-times.ts'
 
 export interface TimestampAndOffset {
   readonly offset: Offset
@@ -28,24 +29,29 @@ type BoundedTimestampSearch = TimestampSearch & { readonly startOffset: Offset }
 
 /** The part of LogCorruptionTracker that a lookup uses. */
 interface CorruptionTracker {
+  readonly corruptRangeChangeCount: number
   positionAfterCorruption(segment: LogSegment, offset: Offset): OffsetPosition | null
   throwIfCorrupt(offset: Offset): void
   verifySegment(segment: LogSegment): Promise<unknown>
 }
 
-/**
- * For a sealed segment, a time that a search has shown none of its records to reach. A time index counts transaction markers too, so it
- * cannot rule out a segment of old records that were committed recently, and each search would read all of it again.
- */
-export type KnownMisses = WeakMap<LogSegment, { readonly timestampMs: number; readonly generation: number }>
+interface SearchedLog {
+  readonly segments: LogSegments
+  readonly segmentTimes: SegmentTimes
+  readonly corruptionTracker: CorruptionTracker
+}
 
 interface SegmentSearch extends BoundedTimestampSearch {
   readonly cpu: ChecksumsAndCodecs
 }
 
-interface SearchResult extends ScanResult {
+interface Outcome {
   readonly found: TimestampAndOffset | null
+  /** No record that the search has passed has a later timestamp. */
+  readonly passedMaxMs: number
 }
+
+type SearchResult = Outcome & ScanResult
 
 /** The time index usually leads to within a few batches of the match. */
 const SCAN_CHUNK_BYTES = 64 * 1024
@@ -58,24 +64,24 @@ const WRONG_CHECKSUM = 'its checksum is wrong'
  * @throws VltavaError CORRUPT_MESSAGE if the match may be in a corrupt batch.
  */
 export async function findTimestamp(
-  segments: LogSegments,
+  { segments, segmentTimes, corruptionTracker }: SearchedLog,
   search: BoundedTimestampSearch,
-  tracker: CorruptionTracker,
-  misses: KnownMisses,
 ): Promise<TimestampAndOffset | null> {
-  const { timestampMs } = search
-  const { generation } = segments
-  for (const segment of [...segments.all]) {
-    if (segment.baseOffset >= search.endOffset) return null
+  const { timestampMs, startOffset } = search
+  const { generation, all, context } = segments
+  await segmentTimes.load()
+  const revision = segments.generation + corruptionTracker.corruptRangeChangeCount
+  const first = Math.max(segmentTimes.countBefore(timestampMs, revision), segments.floorIndex(startOffset))
+  for (let i = first; i < all.length && all[i]!.baseOffset < search.endOffset; i++) {
+    const segment = all[i]!
     const endOffset = Math.min(search.endOffset, segment.endOffset)
-    if (endOffset <= search.startOffset) continue
-    const miss = misses.get(segment)
-    if (miss?.generation === generation && miss.timestampMs <= timestampMs) continue
-    const isWhole =
-      !segment.isActive && search.startOffset <= segment.baseOffset && endOffset === segment.endOffset
-    const found = await findInSegment(segment, { ...search, endOffset, cpu: segments.context.cpu }, tracker)
+    if (endOffset <= startOffset || segment.timestampBoundMs < timestampMs) continue
+    const isWhole = !segment.isActive && startOffset <= segment.baseOffset && endOffset === segment.endOffset
+    const segmentSearch = { ...search, endOffset, cpu: context.cpu }
+    const { found, passedMaxMs } = await findInSegment(segment, segmentSearch, corruptionTracker)
     if (found !== null) return found
-    if (isWhole) misses.set(segment, { timestampMs, generation })
+    // A time index counts transaction markers too, so it cannot rule out a segment of old records that were committed recently.
+    if (isWhole && generation === segments.generation) segmentTimes.lowerBound(segment, passedMaxMs)
   }
   return null
 }
@@ -85,20 +91,18 @@ async function findInSegment(
   segment: LogSegment,
   search: SegmentSearch,
   tracker: CorruptionTracker,
-): Promise<TimestampAndOffset | null> {
+): Promise<Outcome> {
   for (let isVerified = false; ; isVerified = true) {
-    const result = await segment.use(async (open) => {
-      if (open.maxTimestampMs < search.timestampMs) return null
-      const startOffset = Math.max(search.startOffset, open.timeIndex.searchStartOffset(search.timestampMs))
-      return scanFromIndex(
-        open,
-        { ...search, startOffset },
-        tracker.positionAfterCorruption(segment, startOffset),
-      )
+    const result = await segment.use(async (open): Promise<Outcome | SearchResult> => {
+      if (open.maxTimestampMs < search.timestampMs) return { found: null, passedMaxMs: open.maxTimestampMs }
+      const skipped = open.timeIndex.lastBefore(search.timestampMs)
+      const startOffset = Math.max(search.startOffset, skipped.offset)
+      const resume = tracker.positionAfterCorruption(segment, startOffset)
+      const scanned = await scanFromIndex(open, { ...search, startOffset }, resume)
+      return { ...scanned, passedMaxMs: Math.max(scanned.passedMaxMs, skipped.timestampMs) }
     })
-    if (result === null) return null
-    const { found, end, corruption } = result
-    if (corruption === null) return found
+    if (!('corruption' in result) || result.corruption === null) return result
+    const { end, corruption } = result
     tracker.throwIfCorrupt(end.offset)
     if (isVerified)
       throw new VltavaError(
@@ -132,6 +136,7 @@ async function scanFrom(
   const { timestampMs, startOffset, endOffset, cpu } = search
   const endPosition = open.sizeBytes
   let found: TimestampAndOffset | null = null
+  let passedMaxMs = -1
   const { end, corruption } = await scanBatches({
     handle: open.handle,
     start: { ...start, leaderEpoch: -1 },
@@ -141,14 +146,16 @@ async function scanFrom(
     visit(batch) {
       if (!hasValidCrc(batch, cpu)) return { corruption: WRONG_CHECKSUM }
       if (batch.nextOffset > endOffset) return 'stop'
+      if (!isControl(batch.bytes, batch.at))
+        passedMaxMs = Math.max(passedMaxMs, Math.min(batch.maxTimestampMs, timestampMs - 1))
       if (batch.maxTimestampMs < timestampMs || batch.nextOffset <= startOffset) return undefined
       // The matching records of this batch may all be below the log start offset, or removed by compaction.
       found = firstMatchingRecord(batch.bytes.subarray(batch.at, batch.at + batch.sizeBytes), search, cpu)
       return found === null ? undefined : 'stop'
     },
   })
-  if (end.offset >= endOffset) return { found, end, corruption: null }
-  return { found, end, corruption: end.position < endPosition ? corruption : 'the file ends' }
+  if (end.offset >= endOffset) return { found, passedMaxMs, end, corruption: null }
+  return { found, passedMaxMs, end, corruption: end.position < endPosition ? corruption : 'the file ends' }
 }
 
 /** A transaction's marker is no record. It has the time of the commit, which says nothing about the records after it. */

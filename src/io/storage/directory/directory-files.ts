@@ -13,7 +13,7 @@ import { isTransientError, joinPath } from '../files/file-system.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import type { LogStartCheckpoint } from '../upkeep/log-start-trimmer.ts'
 import { type DirectoryMeta, metaFileOf, newMeta, readMeta, unreadableMetaError } from './meta-file.ts'
-import { CHECKPOINT_VERSION, OffsetCheckpoint } from './offset-checkpoint.ts'
+import { CHANGES_SUFFIX, CHECKPOINT_VERSION, OffsetCheckpoint } from './offset-checkpoint.ts'
 
 interface DirectoryFilesOptions extends FileDependencies {
   readonly path: string
@@ -30,7 +30,7 @@ export class DirectoryFiles {
   readonly #recoveryPointsFile: OffsetCheckpoint
   readonly #highWatermarksFile: OffsetCheckpoint
   readonly #logStartsFile: OffsetCheckpoint
-  /** The recovery points to checkpoint. The entries of open logs are refreshed at each write. */
+  /** The recovery points to checkpoint. The entries of open logs are refreshed at each whole write. */
   #recoveryPoints = new Map<PartitionKey, Offset>()
   #highWatermarks = new Map<PartitionKey, Offset>()
   /** Counts the changes of high watermarks. It starts ahead, so that the first checkpoint replaces a missing or corrupt file. */
@@ -54,18 +54,26 @@ export class DirectoryFiles {
     this.#metaFile = metaFileOf(options, options.path)
     this.#cleanShutdownFile = this.#createAtomicFile('clean-shutdown', 1)
     this.#brokerEpochFile = this.#createAtomicFile('broker-epoch', 1)
-    this.#recoveryPointsFile = new OffsetCheckpoint(
-      this.#createAtomicFile('recovery-points', CHECKPOINT_VERSION),
-      () => this.#updatedRecoveryPoints(),
-    )
-    this.#highWatermarksFile = new OffsetCheckpoint(
-      this.#createAtomicFile('high-watermarks', CHECKPOINT_VERSION),
-      () => this.#highWatermarks,
-    )
-    this.#logStartsFile = new OffsetCheckpoint(
-      this.#createAtomicFile('log-start-offsets', CHECKPOINT_VERSION),
-      () => this.#logStartOffsets,
-    )
+    const { cpu } = options
+    const fileOf = (name: string): AtomicFile => this.#createAtomicFile(name, CHECKPOINT_VERSION)
+    this.#recoveryPointsFile = new OffsetCheckpoint({
+      cpu,
+      file: fileOf('recovery-points'),
+      changesFile: fileOf(`recovery-points${CHANGES_SUFFIX}`),
+      offsets: () => this.#recoveryPoints,
+      beforeWholeWrite: () => this.#updateRecoveryPoints(),
+    })
+    this.#highWatermarksFile = new OffsetCheckpoint({
+      cpu,
+      file: fileOf('high-watermarks'),
+      changesFile: fileOf(`high-watermarks${CHANGES_SUFFIX}`),
+      offsets: () => this.#highWatermarks,
+    })
+    this.#logStartsFile = new OffsetCheckpoint({
+      cpu,
+      file: fileOf('log-start-offsets'),
+      offsets: () => this.#logStartOffsets,
+    })
   }
 
   /** Reads meta.json, or creates it in a new directory. Throws as `readMeta`, and STORAGE_ERROR if logs exist without it. */
@@ -157,7 +165,7 @@ export class DirectoryFiles {
       if (!this.#recoveryPoints.has(key)) this.#recoveryPoints.set(key, 0)
       this.#unsavedCreations.add(key)
     }
-    await this.#saveCheckpoint(this.#recoveryPointsFile)
+    await this.#saveCheckpoint(this.#recoveryPointsFile, keys)
     for (const key of keys) this.#unsavedCreations.delete(key)
   }
 
@@ -195,7 +203,13 @@ export class DirectoryFiles {
     // containers that the directory is in use.
     await this.#saveCheckpoint(this.#recoveryPointsFile)
     const version = this.#highWatermarksVersion
-    await this.#saveIfChanged(version > this.#savedHighWatermarksVersion, this.#highWatermarksFile)
+    const file = this.#highWatermarksFile
+    if (
+      version > this.#savedHighWatermarksVersion ||
+      file.hasChangesFile ||
+      this.#unsavedCheckpoints.has(file)
+    )
+      await this.#saveCheckpoint(file)
     this.#savedHighWatermarksVersion = version
     // Record that the disk is no longer new. If it is full, the next checkpoint tries again.
     if (this.#isSavedAsNewDisk && !this.#isNewDisk)
@@ -216,16 +230,22 @@ export class DirectoryFiles {
 
   /** Durably removes deleted logs from all checkpoints, so that a new log under the same key starts at 0. */
   async removeFromCheckpoints(keys: readonly PartitionKey[]): Promise<void> {
-    const removeFrom = (offsets: Map<PartitionKey, Offset>): boolean =>
-      keys.filter((key) => offsets.delete(key)).length > 0
     for (const key of keys) this.#unsavedCreations.delete(key)
-    await this.#saveIfChanged(removeFrom(this.#recoveryPoints), this.#recoveryPointsFile)
-    await this.#saveIfChanged(removeFrom(this.#highWatermarks), this.#highWatermarksFile)
-    await this.#saveIfChanged(removeFrom(this.#logStartOffsets), this.#logStartsFile)
+    await this.#removeFrom(this.#recoveryPoints, this.#recoveryPointsFile, keys)
+    await this.#removeFrom(this.#highWatermarks, this.#highWatermarksFile, keys)
+    await this.#removeFrom(this.#logStartOffsets, this.#logStartsFile, keys)
   }
 
-  async #saveIfChanged(isChanged: boolean, checkpoint: OffsetCheckpoint): Promise<void> {
-    if (isChanged || this.#unsavedCheckpoints.has(checkpoint)) await this.#saveCheckpoint(checkpoint)
+  async #removeFrom(
+    offsets: Map<PartitionKey, Offset>,
+    checkpoint: OffsetCheckpoint,
+    keys: readonly PartitionKey[],
+  ): Promise<void> {
+    // A second removal precedes a new log under the same key. The old offset must then leave the main file, which older releases read alone.
+    const isRepeated = keys.some((key) => !offsets.has(key) && checkpoint.hasChanged(key))
+    const removed = keys.filter((key) => offsets.delete(key))
+    if (isRepeated || this.#unsavedCheckpoints.has(checkpoint)) await this.#saveCheckpoint(checkpoint)
+    else if (removed.length > 0) await this.#saveCheckpoint(checkpoint, removed)
   }
 
   /** Checkpoints a new log start offset. On failure, such as a full disk, the old offset is kept, also in memory. */
@@ -241,19 +261,18 @@ export class DirectoryFiles {
     }
   }
 
-  #updatedRecoveryPoints(): ReadonlyMap<PartitionKey, Offset> {
+  #updateRecoveryPoints(): void {
     for (const [key, log] of this.#options.logs) this.#recoveryPoints.set(key, log.recoveryPoint)
-    return this.#recoveryPoints
   }
 
   /**
    * An I/O error marks the data directory as failed, because recovery would later start at the wrong offset (STO-21). Lack of
    * space or descriptors only throws: the old file is still valid for a log that has only grown.
    */
-  async #saveCheckpoint(checkpoint: OffsetCheckpoint): Promise<void> {
+  async #saveCheckpoint(checkpoint: OffsetCheckpoint, keys?: readonly PartitionKey[]): Promise<void> {
     const { failure } = this.#options
     try {
-      await checkpoint.save()
+      await checkpoint.save(keys)
       this.#unsavedCheckpoints.delete(checkpoint)
     } catch (error) {
       this.#unsavedCheckpoints.add(checkpoint)

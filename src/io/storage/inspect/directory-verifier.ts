@@ -201,6 +201,7 @@ class DirectoryVerifier {
     await this.#checkStateFile(directory, 'compaction')
     await this.#checkStateFile(directory, 'damaged-ranges')
     await this.#checkStateFile(directory, 'producer-state')
+    await this.#checkStateFile(directory, 'segment-times')
     const epochs = await this.#checkStateFile(directory, 'leader-epochs')
     if (epochs.status === 'absent' && verified.logEndOffset > verified.logStartOffset) {
       const path = joinPath(directory, 'leader-epochs')

@@ -4,9 +4,10 @@ import type { Offset } from '../../../model/ids.ts'
 import { ARRIVALS_FILE, ARRIVALS_VERSION, decodeArrivals } from '../append/arrivals-file.ts'
 import { decodeEpochs } from '../append/leader-epochs-file.ts'
 import { decodeProducers, PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
+import { decodeSegmentTimes, SEGMENT_TIMES_FILE, SEGMENT_TIMES_VERSION } from '../append/segment-times.ts'
 import { DIRECTORY_FORMAT_VERSION } from '../directory/meta-file.ts'
 import { parsePosition } from '../directory/metadata-checkpoint.ts'
-import { CHECKPOINT_VERSION } from '../directory/offset-checkpoint.ts'
+import { CHANGES_SUFFIX, CHECKPOINT_VERSION, parseChanges } from '../directory/offset-checkpoint.ts'
 import { AtomicFile, type AtomicFileContent, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
 import { COMPACTION_VERSION, decodeCompaction } from '../upkeep/compaction-state.ts'
@@ -114,6 +115,16 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       adviceIfCorrupt: 'High watermarks are learned again; nothing to do.',
     },
   ],
+  ...['recovery-points', 'high-watermarks'].map((name): [string, StateFileKind] => [
+    `${name}${CHANGES_SUFFIX}`,
+    {
+      format: `${name}${CHANGES_SUFFIX}`,
+      version: CHECKPOINT_VERSION,
+      isVital: false,
+      adviceIfCorrupt: 'The next checkpoint removes the file; nothing to do.',
+      isValid: (data) => parseChanges(data) !== null,
+    },
+  ]),
   [
     'leader-epochs',
     {
@@ -132,6 +143,16 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       isVital: false,
       adviceIfCorrupt: 'Retention counts the age of all records from the next start; nothing to do.',
       isValid: (data) => decodeArrivals(data) !== null,
+    },
+  ],
+  [
+    SEGMENT_TIMES_FILE,
+    {
+      format: SEGMENT_TIMES_FILE,
+      version: SEGMENT_TIMES_VERSION,
+      isVital: false,
+      adviceIfCorrupt: 'The times are found again in the time indexes; nothing to do.',
+      isValid: (data) => decodeSegmentTimes(data) !== null,
     },
   ],
   [

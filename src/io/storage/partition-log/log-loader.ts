@@ -12,6 +12,7 @@ import { ARRIVALS_FILE, ARRIVALS_VERSION, ArrivalsFile } from '../append/arrival
 import { decodeEpochs, encodeEpochs, LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import { LogProducers } from '../append/log-producers.ts'
 import { PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
+import { SEGMENT_TIMES_FILE, SEGMENT_TIMES_VERSION, SegmentTimes } from '../append/segment-times.ts'
 import { TRANSACTIONS_FLAG_FILE, TransactionsFlag } from '../append/transactions-flag.ts'
 import { AtomicFile } from '../files/atomic-file.ts'
 import { joinPath } from '../files/file-system.ts'
@@ -142,6 +143,7 @@ class LogLoader {
         localLog,
         epochs,
         arrivals: await this.#readArrivals(names),
+        segmentTimes: this.#createSegmentTimes(localLog, epochs, names),
         producers,
         compactionState,
         startOffset,
@@ -236,6 +238,11 @@ class LogLoader {
     return names.includes(ARRIVALS_FILE)
       ? ArrivalsFile.load(file, this.#log, this.#environment.clock.wallMs())
       : new ArrivalsFile(file)
+  }
+
+  #createSegmentTimes(segments: LocalLog, epochs: LeaderEpochsFile, names: readonly string[]): SegmentTimes {
+    const file = this.#atomicFile(SEGMENT_TIMES_FILE, SEGMENT_TIMES_VERSION)
+    return new SegmentTimes({ segments, epochs, file, hasFile: names.includes(SEGMENT_TIMES_FILE) })
   }
 
   #createLocalLog(names: readonly string[]): LocalLog {

@@ -4,12 +4,8 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, TopicPartition } from '../../../model/ids.ts'
 import type { LogWriter } from '../append/log-writer.ts'
-import {
-  findTimestamp,
-  type KnownMisses,
-  type TimestampAndOffset,
-  type TimestampSearch,
-} from '../append/timestamp-lookup.ts'
+import type { SegmentTimes } from '../append/segment-times.ts'
+import { findTimestamp, type TimestampAndOffset, type TimestampSearch } from '../append/timestamp-lookup.ts'
 import { storageError } from '../files/storage-failure.ts'
 import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 import { SegmentRemovedError } from '../segment/pooled-file.ts'
@@ -25,6 +21,7 @@ const READ_ATTEMPTS_MAX = 3
 
 interface LogReaderOptions extends TopicPartition {
   readonly segments: LogSegments
+  readonly segmentTimes: SegmentTimes
   readonly tailCache: TailCache
   readonly readBuffers: ReadBuffers
   readonly writer: LogWriter
@@ -36,7 +33,6 @@ export class LogReader {
   readonly #options: LogReaderOptions
   /** Created by the first large file read, which most logs never have. */
   #readAhead: ReadAhead | null = null
-  readonly #timestampMisses: KnownMisses = new WeakMap()
 
   constructor(options: LogReaderOptions) {
     this.#options = options
@@ -49,15 +45,11 @@ export class LogReader {
   }
 
   offsetForTimestamp(search: TimestampSearch): Promise<TimestampAndOffset | null> {
-    const { segments, trimmer, corruptionTracker } = this.#options
-    const found = this.#retryIfSegmentsChange(search.endOffset, (endOffset) =>
-      findTimestamp(
-        segments,
-        { ...search, endOffset, startOffset: Math.max(search.startOffset ?? 0, trimmer.firstReadableOffset) },
-        corruptionTracker,
-        this.#timestampMisses,
-      ),
-    )
+    const { trimmer } = this.#options
+    const found = this.#retryIfSegmentsChange(search.endOffset, (endOffset) => {
+      const startOffset = Math.max(search.startOffset ?? 0, trimmer.firstReadableOffset)
+      return findTimestamp(this.#options, { ...search, startOffset, endOffset })
+    })
     if (!trimmer.isInGap(trimmer.startOffset - 1)) return found
     return found.then((record) => {
       // The gap lies just before this record, and a record in the gap may have been the first to reach the timestamp.

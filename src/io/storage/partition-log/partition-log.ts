@@ -35,6 +35,7 @@ import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import type { LogProducers } from '../append/log-producers.ts'
 import type { LogObserver, LogSettings } from '../append/log-settings.ts'
 import { type AppendListener, type LogComponents, LogWriter } from '../append/log-writer.ts'
+import type { SegmentTimes } from '../append/segment-times.ts'
 import type { TimestampAndOffset, TimestampSearch } from '../append/timestamp-lookup.ts'
 import type { ReserveUser } from '../files/disk-space-monitor.ts'
 import { type DiskSpaceLimit, NO_SPACE_LIMIT } from '../files/disk-space-monitor.ts'
@@ -93,6 +94,7 @@ interface LoadedLog {
   readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
   readonly arrivals: ArrivalsFile
+  readonly segmentTimes: SegmentTimes
   readonly producers: LogProducers
   readonly compactionState: CompactionState
   readonly startOffset: Offset
@@ -123,6 +125,7 @@ export class PartitionLog {
   }
   readonly #localLog: LocalLog
   readonly #epochs: LeaderEpochsFile
+  readonly #segmentTimes: SegmentTimes
   readonly #failure: StorageFailure
   readonly #observer: LogObserver
   readonly #flusher: Flusher
@@ -141,12 +144,12 @@ export class PartitionLog {
     const { failure, clock, tailCacheBudget } = environment
     const { topicId, partition, observer = {}, journal = null } = options
     const { localLog, epochs, producers, compactionState, startOffset, recoveryTruncation } = loaded
-    const { localLog: segments, corruption: corruptionAtStartup, arrivals } = loaded
+    const { localLog: segments, corruption: corruptionAtStartup, segmentTimes } = loaded
     const derived = producers.snapshotManager
     const tailCache = new TailCache(tailCacheBudget)
     const flusher = new Flusher({ localLog, journal, failure, clock, observer })
-    const writerComponents = { localLog, epochs, derived, tailCache, flusher, failure, producers, arrivals }
-    const writer = createWriter(environment, options, writerComponents)
+    const writerComponents = { localLog, epochs, derived, tailCache, flusher, failure }
+    const writer = createWriter(environment, options, writerComponents, loaded)
     const { logStart: checkpoint, remoteRange = null } = options
     const trimmerOptions = { localLog, epochs, derived, writer, checkpoint, startOffset, remoteRange }
     const trimmer = new LogStartTrimmer(trimmerOptions)
@@ -165,6 +168,7 @@ export class PartitionLog {
       partition,
       localLog,
       segments,
+      segmentTimes,
       epochs,
       producers,
       derived,
@@ -186,7 +190,8 @@ export class PartitionLog {
     this.producers = producers
     this.compaction = new LogCompaction(components)
     this.retentionStats = new SegmentRetentionStats(localLog, clock)
-    this.arrivals = arrivals
+    this.arrivals = loaded.arrivals
+    this.#segmentTimes = segmentTimes
     this.health = corruptionTracker
     this.repair = new LogRepair(components)
     this.files = components
@@ -518,6 +523,7 @@ export class PartitionLog {
           await this.#localLog.writeIndexes()
           // A full disk must not fail the stop. The leader sends or makes these marks again.
           await this.arrivals.save().catch(() => {})
+          await this.#segmentTimes.saveIfBehind()
         }
       } finally {
         await this.#localLog.discardWriteBuffer()
@@ -603,11 +609,13 @@ export class PartitionLog {
 function createWriter(
   { clock, cpu }: LogEnvironment,
   options: PartitionLogOptions,
-  components: LogComponents & { readonly producers: LogProducers; readonly arrivals: ArrivalsFile },
+  components: LogComponents,
+  { producers, arrivals, segmentTimes }: LoadedLog,
 ): LogWriter {
-  const { localLog, epochs, derived, tailCache, flusher, failure, producers, arrivals } = components
+  const { localLog, epochs, derived, tailCache, flusher, failure } = components
   return new LogWriter({
     arrivals,
+    segmentTimes,
     localLog,
     epochs,
     derived,

@@ -100,12 +100,15 @@ export class LocalLog implements LogSegments {
   }
 
   floor(offset: Offset): LogSegment | undefined {
-    const count = countWhile(this.#segments.length, (i) => this.#segments[i]!.baseOffset <= offset)
-    return this.#segments[count - 1]
+    return this.#segments[this.floorIndex(offset)]
+  }
+
+  floorIndex(offset: Offset): number {
+    return countWhile(this.#segments.length, (i) => this.#segments[i]!.baseOffset <= offset) - 1
   }
 
   next(segment: LogSegment): LogSegment | undefined {
-    return this.all[this.all.indexOf(segment) + 1]
+    return this.#segments[this.floorIndex(segment.baseOffset) + 1]
   }
 
   open({ syncsDirectory = true } = {}): Promise<unknown> {
@@ -296,7 +299,7 @@ export class LocalLog implements LogSegments {
     assert(at >= 0 && replaced.every((stale, i) => this.all[at + i] === stale), 'replaced segments are gone')
     const range = { baseOffset: cleaned.baseOffset, endOffset: replaced.at(-1)!.endOffset }
     await commitSwap(fileSystem, { directory, range })
-    const segment = new Segment(this.context, range)
+    const segment = this.#cleanedSegment(cleaned, range.endOffset)
     const ready = deferred<void>()
     segment.blockReadsUntil(ready.promise)
     this.#generation++
@@ -340,7 +343,7 @@ export class LocalLog implements LogSegments {
     }
     await this.#sealIndexes(cleaned, range.endOffset)
     this.#generation++
-    this.#segments.unshift(new Segment(this.context, range))
+    this.#segments.unshift(this.#cleanedSegment(cleaned, range.endOffset))
   }
 
   /**
@@ -355,6 +358,7 @@ export class LocalLog implements LogSegments {
     segment.blockReadsUntil(ready.promise)
     try {
       await segment.close()
+      segment.forgetTimestampBound()
       await removeIndexFiles(fileSystem, segment.files)
       if (copyPath !== undefined) await fileSystem.rename(copyPath, segment.path)
       await fileSystem.syncDirectory(directory)
@@ -404,6 +408,12 @@ export class LocalLog implements LogSegments {
 
   #emptySegment(baseOffset: Offset): Segment {
     return new Segment(this.context, { baseOffset, endOffset: baseOffset })
+  }
+
+  #cleanedSegment({ baseOffset, maxTimestampMs }: OpenSegment, endOffset: Offset): Segment {
+    const segment = new Segment(this.context, { baseOffset, endOffset })
+    segment.lowerTimestampBound(maxTimestampMs)
+    return segment
   }
 
   #pushActiveSegment(next: Segment): void {

@@ -17,7 +17,7 @@ export interface SegmentView {
   /** -1 if the segment has no records; UNKNOWN_MAX_TIMESTAMP if a batch was corrupt when it was indexed. */
   readonly maxTimestampMs: number
   readonly offsetIndex: Pick<OffsetIndex, 'floor' | 'last'>
-  readonly timeIndex: Pick<TimeIndex, 'searchStartOffset'>
+  readonly timeIndex: Pick<TimeIndex, 'lastBefore'>
   /** Discards an offset index that contradicts the batches. Reads then scan from the start of the segment. */
   dropOffsetIndex(): Promise<void>
 }
@@ -31,6 +31,12 @@ export interface LogSegment {
   readonly isActive: boolean
   /** Synchronous access to the active segment, which is always open; null for a sealed one. */
   readonly activeView: SegmentView | null
+  /**
+   * No record of the segment has a later timestamp. It is known once the sealed segment has been open, and outlasts its closing. Until then,
+   * and while the segment is active, it is UNKNOWN_MAX_TIMESTAMP.
+   */
+  readonly timestampBoundMs: number
+  lowerTimestampBound(boundMs: number): void
   /**
    * Opens the segment if necessary and keeps it open until `work` settles.
    * @throws SegmentRemovedError if the segment was removed from the log and is already closed.
@@ -53,5 +59,7 @@ export interface LogSegments {
   readonly isTruncating: boolean
   /** The last segment whose base offset is at or below `offset`. */
   floor(offset: Offset): LogSegment | undefined
+  /** The position of that segment in `all`; -1 if there is none. */
+  floorIndex(offset: Offset): number
   next(segment: LogSegment): LogSegment | undefined
 }

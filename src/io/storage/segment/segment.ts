@@ -15,6 +15,7 @@ import { type FileOwner, SegmentRemovedError } from './pooled-file.ts'
 import type { PooledFileSystem } from './pooled-files.ts'
 import type { CachedSegment, SegmentCache } from './segment-cache.ts'
 import { removeIndexFiles, type SegmentFilePaths, segmentFiles } from './segment-files.ts'
+import { UNKNOWN_MAX_TIMESTAMP } from './time-index.ts'
 import type { WriteBufferUsage } from './write-buffer.ts'
 
 export interface SegmentContext {
@@ -56,6 +57,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   /** While set, reads wait for it to settle. */
   #readBarrier: Promise<unknown> | null = null
   #isRemovedFromLog = false
+  #timestampBoundMs = UNKNOWN_MAX_TIMESTAMP
 
   constructor(context: SegmentContext, offsets: { readonly baseOffset: Offset; readonly endOffset: Offset }) {
     this.#context = context
@@ -70,6 +72,19 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
 
   get isUnused(): boolean {
     return this.#readsInFlight === 0
+  }
+
+  get timestampBoundMs(): number {
+    return this.#timestampBoundMs
+  }
+
+  lowerTimestampBound(boundMs: number): void {
+    if (!this.#isActive) this.#timestampBoundMs = Math.min(this.#timestampBoundMs, boundMs)
+  }
+
+  /** Call when the segment may gain records. */
+  forgetTimestampBound(): void {
+    this.#timestampBoundMs = UNKNOWN_MAX_TIMESTAMP
   }
 
   /** Opens or creates the log file for writing. */
@@ -128,7 +143,10 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   seal(endOffset: Offset): void {
     this.endOffset = endOffset
     this.#isActive = false
-    if (this.#openSegment !== null) this.#context.cache.indexBudget.addSealed(this.#openSegment)
+    if (this.#openSegment !== null) {
+      this.lowerTimestampBound(this.#openSegment.maxTimestampMs)
+      this.#context.cache.indexBudget.addSealed(this.#openSegment)
+    }
     this.#context.cache.touch(this)
   }
 
@@ -212,6 +230,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
       if (syncsDirectory) await fileSystem.syncDirectory(directory)
       this.#openSegment = openSegment
       this.#isActive = true
+      this.forgetTimestampBound()
       this.#context.cache.indexBudget.addActive(openSegment)
       return openSegment
     } catch (error) {
@@ -243,6 +262,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
       if (!openSegment.isSealed(this.endOffset) || unindexedBytes > gapMaxBytes)
         await this.#rebuildIndexes(openSegment)
       this.#openSegment = openSegment
+      this.lowerTimestampBound(openSegment.maxTimestampMs)
       indexBudget.addSealed(openSegment)
       return openSegment
     } catch (error) {

@@ -103,10 +103,10 @@ export class TimeIndex {
     } else this.append(entry)
   }
 
-  /** The offset at which to start a search: all records below it have smaller timestamps. */
-  searchStartOffset(timestampMs: number): Offset {
+  /** Where to start a search: all records below the entry's offset have at most its timestamp, which is smaller than the given one. */
+  lastBefore(timestampMs: number): TimeIndexEntry {
     const count = countWhile(this.#count, (i) => this.#timestampsMs[i]! < timestampMs)
-    return count === 0 ? this.#baseOffset : this.#entryAt(count - 1).offset
+    return count === 0 ? { timestampMs: -1, offset: this.#baseOffset } : this.#entryAt(count - 1)
   }
 
   /** Drops the entries that cover offsets at or beyond this one. */

@@ -105,7 +105,7 @@ describe('time index', () => {
       [201, 20],
     ]
     for (const [timestampMs, relative] of starts) {
-      expect(index.searchStartOffset(timestampMs)).toBe(BASE + relative)
+      expect(index.lastBefore(timestampMs).offset).toBe(BASE + relative)
     }
   })
 

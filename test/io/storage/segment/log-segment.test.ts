@@ -26,6 +26,8 @@ describe('LogSegment', () => {
       endOffset: 13,
       isActive: false,
       activeView: null,
+      timestampBoundMs: 1_000,
+      lowerTimestampBound: () => {},
       use: (work) => work(view),
     }
     const batches = await readFromSegment(segment, {
