@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks'
 import type { Receipt } from '../../src/client/browser.ts'
 import { useClient } from '../app/client.ts'
 import { Field, FormDialog } from '../ui/dialog.tsx'
+import { plural } from '../ui/format.ts'
 import { IntegerField, Select, SelectField, TextField } from '../ui/inputs.tsx'
 import {
   type Draft,
@@ -14,6 +15,7 @@ import {
   sendAll,
   withKey,
 } from './logic/draft.ts'
+import { SHOWN_HEADERS_MAX } from './logic/limits.ts'
 
 const LINE_FORMATS = { values: 'A value', keyed: 'key:value', records: 'A record, as in a download' }
 const EXAMPLES = {
@@ -110,7 +112,7 @@ function DraftFields({
         bytes={draft.value}
         onChange={(value) => onChange({ value })}
       />
-      {headers.map((header, i) => (
+      {headers.slice(0, SHOWN_HEADERS_MAX).map((header, i) => (
         <div key={i} class="draft-row">
           <TextField
             label={`Header ${i + 1}`}
@@ -133,10 +135,16 @@ function DraftFields({
           </button>
         </div>
       ))}
+      {headers.length > SHOWN_HEADERS_MAX && (
+        <small>
+          The other {plural(headers.length - SHOWN_HEADERS_MAX, 'header')} will be sent unchanged.
+        </small>
+      )}
       <div>
         <button
           type="button"
           class="small"
+          disabled={headers.length >= SHOWN_HEADERS_MAX}
           onClick={() => onChange({ headers: [...headers, { key: '', value: { text: '', as: 'text' } }] })}
         >
           Add a header

@@ -4,6 +4,7 @@ import { decodeText } from '../base/text-encoding.ts'
 import { splitList } from '../base/text-list.ts'
 import { waitingMoves } from '../client/admin/drain-plan.ts'
 import type { OngoingReassignment, WantedReplicas } from '../client/admin/reassign-calls.ts'
+import { parseBoundedJson } from '../model/bounded-json.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
 import { readBoundedFile } from '../server/security/bounded-file.ts'
@@ -134,12 +135,7 @@ function parseBrokerIds(text: string): readonly number[] {
 function parseReassignmentFile(text: string): readonly WantedReplicas[] {
   const isIndex = (value: unknown): boolean =>
     Number.isInteger(value) && (value as number) >= 0 && (value as number) <= INT32_MAX
-  let plan: unknown
-  try {
-    plan = JSON.parse(text)
-  } catch (error) {
-    throw new UsageError(`--file: this is not JSON: ${(error as Error).message}`)
-  }
+  const plan = parseBoundedJson(text, (problem) => new UsageError(`--file: this ${problem}`))
   const partitions = (plan as { readonly partitions?: unknown } | null)?.partitions
   if (!Array.isArray(partitions) || partitions.length === 0)
     throw new UsageError('--file: the plan needs a list "partitions" with at least one entry')

@@ -70,6 +70,8 @@ export const CONFIG_FILE_ENTRIES_MAX = 10_000
 export const APPLY_FILE_MAX_BYTES = 8 * 1024 * 1024
 /** Keys and values in the file of `vltava apply`, with every alias expanded, because nested aliases grow exponentially. */
 export const APPLY_FILE_VALUES_MAX = 1_000_000
+/** Levels of lists and maps in that file. A valid one has fewer than ten. */
+export const APPLY_FILE_DEPTH_MAX = 100
 /** Size of the cluster secret file, so that a wrong path cannot exhaust memory. */
 export const SECRET_FILE_MAX_BYTES = 16 * 1024 * 1024
 /** Size of a reassignment plan, which the CLI holds in memory: enough for 300,000 partitions. */
@@ -269,6 +271,12 @@ export const TOPICS_PER_REQUEST_MAX = 1_000
 export const PERMISSION_QUERY_RESOURCES_MAX = 1_000
 /** Size of a record batch, compressed or decompressed; no config can exceed it. It bounds the buffers for reading a batch. */
 export const BATCH_ABSOLUTE_MAX_BYTES = 8 * 1024 * 1024
+/** Headers of a record that Vltava's client sends. Each takes about 500 bytes of memory on its way into a batch. Brokers store any number. */
+export const RECORD_HEADERS_MAX = 100_000
+/** Levels of arrays and objects in a value that is written. It is the default limit of Jackson, with which most Java consumers read JSON. */
+export const VALUE_DEPTH_MAX = 1_000
+/** Values in one JSON text, about 300 MB once parsed. The value of a record is too short to have more. */
+export const JSON_VALUES_MAX = 2 ** 22
 /** Compressed batches per partition in a request. Each costs the leader a codec initialization; clients send one. */
 export const COMPRESSED_BATCHES_MAX = 256
 /** Appends queued for decompression on a broker: a few seconds of ordinary work. Partitions with none queued share a quarter more. */

@@ -45,7 +45,7 @@ describe('vltava/client/reader, as built', () => {
   it('a page that imports only errors and codecs from the full client -> nothing else', async () => {
     const names = 'json, PermanentError, text, VltavaError'
     const [page] = await buildPage(root, `import { ${names} } from 'vltava/client'\nconsole.log(${names})`)
-    expect(gzipSync(page.code).length).toBeLessThan(8_000)
+    expect(gzipSync(page.code).length).toBeLessThan(8_200)
   })
 
   it('a runtime without WebSocket -> it can be imported, and createReader says what to use', async () => {

@@ -43,6 +43,7 @@ describe('POST /records', () => {
         ['', '{"a":', JSON_BODY, 400, /body is not JSON/],
         ['', Buffer.from('\ufeff{}', 'utf16le'), JSON_BODY, 400, /not JSON in UTF-8/],
         ['', '1\n{\n2', LINES, 400, /Line 2 is not JSON/],
+        ['', '['.repeat(20_000), JSON_BODY, 400, /body is nested more than 1000 levels/],
         ['', '1\n'.repeat(10_001), LINES, 413, /10000 records/],
         ['', 'x'.repeat(50_001), {}, 413, /50000 bytes/],
         ['', 'x'.repeat(50_000), {}, 413, /max.message.bytes/],

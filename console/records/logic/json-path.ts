@@ -8,6 +8,9 @@ const SECOND_CONDITION = /&&|\|\||(?:\s(?:and|or)|,)\s+\S+\s*[=<>~!]/i
 
 type Step = (value: TaggedJson) => readonly TaggedJson[]
 
+/** The step `..`. It takes all values at once, because they may be inside one another. */
+const DESCENDANTS = 'descendants'
+
 const childrenOf: Step = (value) => (typeof value === 'object' && value !== null ? Object.values(value) : [])
 
 /** @throws Error quoting the part that cannot be parsed. */
@@ -16,10 +19,10 @@ export function compileJsonCondition(condition: string): (text: string) => boole
     .trim()
     .replace(/^(?![$.[])/, '.')
     .replace(/^\$/, '')
-  const steps: Step[] = []
+  const steps: (Step | typeof DESCENDANTS)[] = []
   for (let found = STEP.exec(rest); found !== null; found = STEP.exec(rest)) {
     const [whole, dots, name, index, doubleQuoted, singleQuoted] = found
-    if (dots === '..') steps.push(descendantsOf)
+    if (dots === '..') steps.push(DESCENDANTS)
     if ((name ?? index) === '*') steps.push(childrenOf)
     else if (name !== undefined && /^\d+$/.test(name)) steps.push(memberOrElement(name))
     else
@@ -31,7 +34,9 @@ export function compileJsonCondition(condition: string): (text: string) => boole
   const accepts = compileComparison(rest.trim())
   return (text) => {
     const root = parseTagged(text)
-    return root !== undefined && steps.reduce((values, step) => values.flatMap(step), [root]).some(accepts)
+    let values = root === undefined ? [] : [root]
+    for (const step of steps) values = step === DESCENDANTS ? descendantsOf(values) : values.flatMap(step)
+    return values.some(accepts)
   }
 }
 
@@ -53,11 +58,11 @@ function memberOrElement(digits: string): Step {
   return (value) => steps.flatMap((step) => step(value))
 }
 
-/** Returns the value and all its descendants. Iterative, because deep nesting could overflow the stack. */
-function descendantsOf(value: TaggedJson): readonly TaggedJson[] {
-  const all = [value]
-  for (const one of all) for (const child of childrenOf(one)) all.push(child)
-  return all
+/** Returns the values and all their descendants, each once. Iterative, because deep nesting could overflow the stack. */
+function descendantsOf(values: readonly TaggedJson[]): TaggedJson[] {
+  const all = new Set(values)
+  for (const one of all) for (const child of childrenOf(one)) all.add(child)
+  return [...all]
 }
 
 function compileComparison(text: string): (value: TaggedJson) => boolean {

@@ -4,7 +4,7 @@ const MIB = 1024 * 1024
 export const PAGE_ROWS = 100
 /** Rows rendered while a live tail runs: one tall screen. The rest appear when it stops. */
 export const TAIL_RENDERED_ROWS = 50
-/** Headers rendered in the record dialog. */
+/** Headers rendered in the dialogs that show and produce a record. */
 export const SHOWN_HEADERS_MAX = 100
 /** Rows kept in memory. Browsers render this many without noticeable lag. */
 export const BUFFER_ROWS_MAX = 1_000

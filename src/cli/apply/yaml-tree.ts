@@ -1,15 +1,20 @@
 // Turns YAML or JSON into a tree of texts with line numbers. Scalars stay as they were written, so that 1.10, 007 and no are names.
 import {
+  Composer,
+  type CST,
+  type Document,
   isAlias,
   isMap,
   isScalar,
+  Lexer,
   LineCounter,
   type ParsedNode,
-  parseDocument,
+  Parser,
   type Scalar,
   type YAMLMap,
+  YAMLParseError,
 } from 'yaml'
-import { APPLY_FILE_VALUES_MAX } from '../../model/limits.ts'
+import { APPLY_FILE_DEPTH_MAX, APPLY_FILE_VALUES_MAX } from '../../model/limits.ts'
 import { countEntries, firstSyntaxError } from '../../server/yaml/yaml-syntax.ts'
 import { formatCount } from '../terminal/output.ts'
 import type { Problem } from './desired-state.ts'
@@ -42,15 +47,14 @@ export function parseYamlTree(text: string, problems: Problem[]): YamlValue | nu
     return null
   }
   const lineCounter = new LineCounter()
-  const document = parseDocument(text, {
-    lineCounter,
-    prettyErrors: false,
-    // The parser's own check for duplicate keys takes quadratic time.
-    uniqueKeys: false,
-    // Tags such as !!omap and !!binary become errors, even after %YAML 1.1.
-    schema: 'core',
-    resolveKnownTags: false,
-  })
+  const document = parseBoundedDocument(text, lineCounter)
+  if (typeof document === 'number') {
+    problems.push({
+      line: lineCounter.linePos(document).line,
+      message: `Lists or maps are nested too deeply: the limit is ${APPLY_FILE_DEPTH_MAX} levels. Check that it is the right file.`,
+    })
+    return null
+  }
   const error = firstSyntaxError({ text, document, lineCounter })
   if (error !== null) {
     problems.push({
@@ -62,6 +66,29 @@ export function parseYamlTree(text: string, problems: Problem[]): YamlValue | nu
   const builder = new TreeBuilder(lineCounter, problems)
   const root = builder.build(document.contents, 1)
   return builder.isBroken ? null : root
+}
+
+/** Like the library's `parseDocument`, which would hold a kilobyte for each open level. Returns the position at which the text is too deep. */
+function parseBoundedDocument(text: string, lineCounter: LineCounter): Document.Parsed | number {
+  const parser = new Parser(lineCounter.addNewLine)
+  const tokens: CST.Token[] = []
+  lineCounter.addNewLine(0)
+  for (const lexeme of new Lexer().lex(text)) {
+    tokens.push(...parser.next(lexeme))
+    // The stack also has the document and the current scalar.
+    if (parser.stack.length > APPLY_FILE_DEPTH_MAX + 2) return parser.offset
+  }
+  const composer = new Composer({
+    // The parser's own check for duplicate keys takes quadratic time.
+    uniqueKeys: false,
+    // Tags such as !!omap and !!binary become errors, even after %YAML 1.1.
+    schema: 'core',
+    resolveKnownTags: false,
+  })
+  const [document, second] = composer.compose([...tokens, ...parser.end()], true, text.length)
+  if (second !== undefined)
+    document!.errors.push(new YAMLParseError([second.range[0], second.range[1]], 'MULTIPLE_DOCS', ''))
+  return document!
 }
 
 /** An alias shares the value of its anchor, so the tree stays small however large it would be when expanded. */

@@ -181,7 +181,7 @@ export function showValue(value: unknown): string {
     try {
       shown = JSON.stringify(value, showNested) ?? String(value)
     } catch {
-      shown = 'a value with a cycle'
+      shown = 'a cyclic or very deep value'
     }
   }
   return shown.length > 80 ? `${shown.slice(0, 80)}...` : shown

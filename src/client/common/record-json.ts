@@ -1,6 +1,9 @@
 // The JSON lines format of records, used by `consume --json`, `produce --input json`, the console and `vltava/http`.
+
 import { isWellFormed } from '../../base/unicode.ts'
+import { parseBoundedJson } from '../../model/bounded-json.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { checkHeadersCount } from './header-limit.ts'
 import type { ConsumerRecord, ProducerHeader } from './records.ts'
 
 /** Conversions that differ between Node and browsers. */
@@ -35,15 +38,14 @@ export interface EncodedBytes {
   readonly encoding: Encoding
 }
 
+/** `ignoreBOM` keeps a leading byte-order mark in the string, so that it encodes back to the same bytes. */
+const STRICT_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
 /** Encodes losslessly: as a string if the bytes are valid UTF-8, otherwise as Base64. */
 export function encodeBytes(bytes: Uint8Array | null, codecs: Pick<JsonCodecs, 'toBase64'>): EncodedBytes {
   if (bytes === null) return { text: null, encoding: 'utf8' }
   try {
-    // `ignoreBOM` keeps a leading byte-order mark in the string, so that it encodes back to the same bytes.
-    return {
-      text: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes),
-      encoding: 'utf8',
-    }
+    return { text: STRICT_UTF8.decode(bytes), encoding: 'utf8' }
   } catch {
     return { text: codecs.toBase64(bytes), encoding: 'base64' }
   }
@@ -102,12 +104,10 @@ export function recordFromJson(line: Uint8Array, codecs: JsonCodecs): RecordFrom
 }
 
 function parseObject(line: Uint8Array): Readonly<Record<string, unknown>> {
-  let json: unknown
-  try {
-    json = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(line))
-  } catch (cause) {
-    throw invalidRecordJsonError(`it is not JSON in UTF-8: ${(cause as Error).message}`)
-  }
+  const hasByteOrderMark = line[0] === 0xef && line[1] === 0xbb && line[2] === 0xbf
+  const json = parseBoundedJson(hasByteOrderMark ? line.subarray(3) : line, (problem) =>
+    invalidRecordJsonError(`it ${problem}`),
+  )
   if (typeof json === 'object' && json !== null && !Array.isArray(json))
     return json as Record<string, unknown>
   throw invalidRecordJsonError('it is not a JSON object such as {"key":"a","value":"1"}')
@@ -142,6 +142,7 @@ function parseHeaders(json: unknown, codecs: JsonCodecs): readonly ProducerHeade
   if (json === undefined || json === null) return undefined
   if (!Array.isArray(json))
     throw invalidRecordJsonError('headers must be a list such as [{"key":"trace","value":"1"}]')
+  checkHeadersCount(json.length)
   return json.map((header: unknown) => {
     const { key, value = null, valueEncoding, ...rest } = (header ?? {}) as Readonly<Record<string, unknown>>
     if (typeof key !== 'string') throw invalidRecordJsonError('each header needs a "key" that is text')

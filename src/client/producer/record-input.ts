@@ -5,11 +5,13 @@ import { isUint8Array } from '../../base/type-checks.ts'
 import { isWellFormed, LONE_SURROGATE } from '../../base/unicode.ts'
 import type { RecordHeader, RecordInput } from '../../formats/record/batch-builder.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { RECORD_HEADERS_MAX } from '../../model/limits.ts'
+import { checkHeadersCount } from '../common/header-limit.ts'
 import { isNonNegativeInteger, showValue } from '../common/options.ts'
 import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
 import { DEPENDS_ON_HEADER, formatToken, type TokenPosition } from '../common/token.ts'
 
-/** The result shares the caller's byte arrays. Throws INVALID_ARGUMENT. */
+/** The result shares the caller's byte arrays. Throws INVALID_ARGUMENT, or RECORD_TOO_LARGE for too many headers. */
 export function toRecordInput(input: ProducerRecord, cpu: ChecksumsAndCodecs, wallMs: number): RecordInput {
   const { key = null, value, headers, partition, timestampMs = wallMs } = input
   if (partition !== undefined && !isNonNegativeInteger(partition)) {
@@ -35,6 +37,7 @@ export function withDependsOnHeader(
 
 function encodeHeaders(headers: readonly ProducerHeader[], cpu: ChecksumsAndCodecs): readonly RecordHeader[] {
   if (!Array.isArray(headers)) throw invalidFieldError('headers', 'a list of { key, value }', headers)
+  checkHeadersCount(headers.length)
   return headers.map((header: ProducerHeader) => {
     if (typeof header?.key !== 'string')
       throw invalidFieldError('headers', 'a list of { key: text, value }', header)
@@ -87,7 +90,7 @@ export function copyRecord(record: ProducerRecord): ProducerRecord {
 }
 
 function copyHeaders(headers: ProducerRecord['headers']): ProducerRecord['headers'] {
-  if (!Array.isArray(headers)) return headers
+  if (!Array.isArray(headers) || headers.length > RECORD_HEADERS_MAX) return headers
   return headers.map((header: ProducerHeader) =>
     typeof header?.key === 'string' ? { key: header.key, value: copyIfBytes(header.value) } : header,
   )

@@ -2,6 +2,7 @@
 // truncated file stays readable.
 // A history lists what test clients did and observed, so that it can be checked for lost, duplicated or reordered records.
 import { assert } from '../../base/assert.ts'
+import { parseBoundedJson } from '../../model/bounded-json.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { DecodeError, decodeEvent, showJson } from './event-decode.ts'
 import { EventOrderValidator } from './event-order-validator.ts'
@@ -92,12 +93,12 @@ export class HistoryParser {
     // Count blank lines too, so that line numbers in errors match the file.
     const lineNumber = ++this.#linesCount
     if (isBlank(line)) return
-    let json: unknown
-    try {
-      json = JSON.parse(quoteImpreciseNumbers(line))
-    } catch {
-      throw invalidLineError(lineNumber, ` is not JSON: ${showJson(line)}`)
-    }
+    const json = parseBoundedJson(quoteImpreciseNumbers(line), (problem) =>
+      invalidLineError(
+        lineNumber,
+        ` ${problem.startsWith('is not JSON') ? `is not JSON: ${showJson(line)}` : problem}`,
+      ),
+    )
     if (!this.#hasHeader) this.#parseHeader(json, lineNumber)
     else this.#parseEvent(json, lineNumber)
   }
@@ -168,7 +169,7 @@ function fitsInDouble(number: string): boolean {
 
 function isJson(text: string): boolean {
   try {
-    JSON.parse(text)
+    parseBoundedJson(text, Error)
     return true
   } catch {
     return false

@@ -45,6 +45,7 @@ export class RecordCursor {
   recordPosition = 0
   recordEnd = 0
   #headersPosition = 0
+  #emptyView: Uint8Array | null = null
   #recordIndex = -1
   #offsetDelta = -1
   readonly #lastOffsetDelta: number
@@ -244,6 +245,11 @@ export class RecordCursor {
   #fieldAt(read: VarintCursor): Uint8Array | null {
     readVarint(this.bytes, read, this.#recordsEndPosition)
     if (read.value < 0) return null
+    if (read.value === 0) {
+      // A view takes a hundred bytes, and a stored record can have millions of empty fields.
+      this.#emptyView ??= this.#view(0, 0)
+      return this.#emptyView
+    }
     read.position += read.value
     return this.#view(read.position - read.value, read.value)
   }

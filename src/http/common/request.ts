@@ -1,6 +1,8 @@
 // Reads the parameters and headers of a request to the HTTP interface for records, keys and streams. Whatever could be read in two ways is
 // refused.
+
 import { showValue } from '../../client/common/options.ts'
+import { parseBoundedJson } from '../../model/bounded-json.ts'
 import type { Budgets, Reservation } from './budgets.ts'
 import { HttpError, type Reply } from './reply.ts'
 import type { ServedTopic } from './served-topic.ts'
@@ -30,8 +32,6 @@ const CONTENT_TYPE_MAX_CHARACTERS = 256
 
 /** Any producer can store a content type, so this admits only what a response header may hold. */
 const CONTENT_TYPE_PATTERN = /^([\w!#$&^.+-]+\/[\w!#$&^.+-]+)[ \t]*(?:;[ -~]*)?$/
-
-const STRICT_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 export const JSON_TYPE = 'application/json'
 export const BINARY_TYPE = 'application/octet-stream'
@@ -99,11 +99,7 @@ export function listsTag(condition: string, etag: string | undefined): boolean {
 
 /** Parses strict UTF-8 JSON. The result is only for checks. It must not be stored, because parsing rounds large numbers (HTTP-07). */
 export function parseJson(bytes: Uint8Array, what: string): unknown {
-  try {
-    return JSON.parse(STRICT_UTF8.decode(bytes))
-  } catch (cause) {
-    throw badRequest(`${what} is not JSON in UTF-8: ${(cause as Error).message}`)
-  }
+  return parseBoundedJson(bytes, (problem) => badRequest(`${what} ${problem}`))
 }
 
 /** Removes a byte-order mark and the white space around a JSON text. */

@@ -245,6 +245,6 @@ describe('showing a value', () => {
   it('a cycle: does not throw', () => {
     const cycle: Record<string, unknown> = {}
     cycle['self'] = cycle
-    expect(showValue(cycle)).toBe('a value with a cycle')
+    expect(showValue(cycle)).toBe('a cyclic or very deep value')
   })
 })

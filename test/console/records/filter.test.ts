@@ -92,3 +92,11 @@ describe('record filter', () => {
     expect([filter(record), filter(sample({ value: null }))]).toEqual([matches, false])
   })
 })
+
+it('two steps ".." in a value that is 50,000 levels deep -> each part is visited once', () => {
+  const deep = `${'{"a":'.repeat(50_000)}{"b":1}${'}'.repeat(50_000)}`
+  expect(['$..a..b = 1', '$..a..b = 2'].map((path) => compileJsonCondition(path)(deep))).toEqual([
+    true,
+    false,
+  ])
+})

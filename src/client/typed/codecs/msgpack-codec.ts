@@ -4,6 +4,7 @@ import type { Codec } from './codec.ts'
 import { checkLosses } from './loss-probe.ts'
 import { rejectExtensions } from './msgpack-extensions.ts'
 import { toPackable } from './msgpack-values.ts'
+import { Nesting } from './nesting.ts'
 import { type StandardSchema, withSchema } from './standard-schema.ts'
 import type { ValueCheck } from './value-check.ts'
 
@@ -35,8 +36,17 @@ export function msgpack(schema?: StandardSchema): Codec<unknown> {
   const parse = (bytes: Uint8Array): unknown => {
     rejectExtensions(bytes)
     // msgpackr adds a property to the array that it reads, and checks it with `instanceof`, so it gets a view of its own.
-    return packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length))
+    const view = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
+    try {
+      return packr.unpack(view)
+    } catch (thrown) {
+      if (!String(thrown).includes('call stack')) throw thrown
+      throw new TypeError('it is nested too deeply for the call stack; read it with bytes()')
+    }
   }
-  const serialize = (value: unknown, check: ValueCheck): Uint8Array => packr.pack(toPackable(value, check))
+  const serialize = (value: unknown, check: ValueCheck): Uint8Array => {
+    check.nesting = new Nesting()
+    return packr.pack(toPackable(value, check))
+  }
   return withSchema<Uint8Array>({ name: 'msgpack', serialize, parse }, schema, checkLosses)
 }

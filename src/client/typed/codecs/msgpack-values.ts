@@ -51,6 +51,7 @@ function checkKey(key: string, check: ValueCheck): void {
 
 function toPackableArray(items: readonly unknown[], check: ValueCheck): readonly unknown[] {
   let copy: unknown[] | null = null
+  check.nesting?.enter()
   for (let i = 0; i < items.length; i++) {
     const item = items[i]
     const earlierCount = check.losses.length
@@ -61,11 +62,13 @@ function toPackableArray(items: readonly unknown[], check: ValueCheck): readonly
     copy ??= [...items]
     copy[i] = packable
   }
+  check.nesting?.leave()
   return copy ?? items
 }
 
 function toPackableObject(object: object, isInstance: boolean, check: ValueCheck): object {
   let copy: Record<string, unknown> | null = null
+  check.nesting?.enter()
   for (const key in object) {
     const child = (object as Record<string, unknown>)[key]
     if (isInstance && !isData(object, key, child)) continue
@@ -78,6 +81,7 @@ function toPackableObject(object: object, isInstance: boolean, check: ValueCheck
     copy ??= { ...object }
     copy[key] = packable
   }
+  check.nesting?.leave()
   return copy ?? object
 }
 
@@ -123,6 +127,7 @@ function hasBuiltInToJson(value: object, tag: string): boolean {
 function toPackableMap(map: ReadonlyMap<unknown, unknown>, check: ValueCheck): Map<unknown, unknown> {
   const copy = new Map<unknown, unknown>()
   const names = new Set<string>()
+  check.nesting?.enter()
   for (const [key, child] of map) {
     if (Object(key) === key || typeof key === 'symbol' || key === undefined) {
       addLoss(check, `a Map key of the type ${typeof key}`)
@@ -136,5 +141,6 @@ function toPackableMap(map: ReadonlyMap<unknown, unknown>, check: ValueCheck): M
     if (names.has(name)) addLoss(check, 'two Map keys that are the same as text')
     names.add(name)
   }
+  check.nesting?.leave()
   return copy
 }

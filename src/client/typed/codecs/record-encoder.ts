@@ -7,6 +7,7 @@ import type { Duration } from '../../../base/units.ts'
 import { isCodecUnavailable, VltavaError } from '../../../model/errors.ts'
 import type { PartitionIndex } from '../../../model/ids.ts'
 import type { AbortOptions } from '../../common/abort.ts'
+import { checkHeadersCount } from '../../common/header-limit.ts'
 import {
   checkOptionName,
   isNonNegativeInteger,
@@ -241,7 +242,9 @@ function toHeaderList(headers: NonNullable<RecordOptions['headers']>, caller: Ca
       `headers must be a plain object such as { source: "web" }, got ${showValue(headers)}`,
     )
   const list: ProducerHeader[] = []
-  for (const key of Object.keys(headers)) {
+  const keys = Object.keys(headers)
+  checkHeadersCount(keys.length)
+  for (const key of keys) {
     const value = headers[key]
     if (!isWellFormed(key) || (typeof value === 'string' && !isWellFormed(value)))
       throw invalidOptionError(caller, `header ${showValue(key)}: ${LONE_SURROGATE}`)

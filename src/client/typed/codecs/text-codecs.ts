@@ -3,6 +3,7 @@ import { isWellFormed, LONE_SURROGATE } from '../../../base/unicode.ts'
 import { showValue } from '../../common/options.ts'
 import type { Codec } from './codec.ts'
 import { checkLosses } from './loss-probe.ts'
+import { Nesting } from './nesting.ts'
 import { type StandardSchema, withSchema } from './standard-schema.ts'
 import { checkJson, type Format, type ValueCheck } from './value-check.ts'
 
@@ -23,7 +24,7 @@ export function json<Input, Value>(schema: StandardSchema<Input, Value>): Codec<
 /** The codec for JSON whose type is declared but not checked, as in `json<Order>()`. */
 export function json<Value = unknown>(): Codec<Value>
 export function json(schema?: StandardSchema): Codec<unknown> {
-  return withSchema(jsonFormat(), schema, checkLosses)
+  return withSchema({ ...jsonFormat(), serialize: toLimitedJson }, schema, checkLosses)
 }
 
 /** The `json` of `vltava/client/reader`. A reader encodes only keys, so its pages do without the code that examines losses. */
@@ -41,6 +42,17 @@ function toJson(value: unknown, check: ValueCheck): string {
   if (encoded === undefined) throw new TypeError(`JSON cannot hold ${showValue(value)}`)
   checkJson(value, '', check)
   return encoded
+}
+
+function toLimitedJson(value: unknown, check: ValueCheck): string {
+  check.nesting = new Nesting()
+  try {
+    return toJson(value, check)
+  } catch (thrown) {
+    // If `JSON.stringify` has overflowed the stack, the check throws an error that names the limit.
+    if (thrown instanceof RangeError) checkJson(value, '', check)
+    throw thrown
+  }
 }
 
 /** The codec for strings that are checked against a schema, such as `text(z.uuid())`. */

@@ -1,5 +1,6 @@
 // Finds the parts of a value that JSON would lose. msgpack-values.ts does the same for MessagePack.
 import { isDate, isError, toStringTag } from '../../../base/type-checks.ts'
+import type { Nesting } from './nesting.ts'
 
 /** A part of a value that a format cannot store. */
 export interface Loss {
@@ -18,6 +19,8 @@ export interface ValueCheck {
   /** Whether a consumer may get some part in another form, such as a Date as text. */
   isConverted: boolean
   readonly losses: Loss[]
+  /** Set by a format that limits the depth. The reader's does not, because it encodes only keys to search for. */
+  nesting?: Nesting
 }
 
 /** A format without a schema. */
@@ -54,8 +57,7 @@ export function isNativeError(value: object): value is Error {
 }
 
 /**
- * Notes in `check` what JSON converts or loses. `JSON.stringify` must have accepted the value, so that it has no cycle, and any bigint has
- * a `toJSON`.
+ * Notes in `check` what JSON converts or loses. It leaves cycles and bigints to `JSON.stringify`, which must come first.
  */
 export function checkJson(given: unknown, key: string | number, check: ValueCheck): void {
   if (typeof given === 'string' || typeof given === 'boolean' || given === null) return
@@ -72,7 +74,10 @@ export function checkJson(given: unknown, key: string | number, check: ValueChec
   if (typeof value === 'number') {
     if (!Number.isFinite(value)) addLoss(check, String(value))
   } else if (typeof value === 'object') {
-    if (value !== null) checkJsonObject(value, check)
+    if (value === null) return
+    check.nesting?.enter()
+    checkJsonObject(value, check)
+    check.nesting?.leave()
   } else if (value === undefined) {
     check.isConverted = true
     if (typeof key === 'number') addLoss(check, 'undefined in an array', 'item')
