@@ -42,13 +42,8 @@ interface ConnectionPolls extends Slots {
 export class LongPolls {
   readonly #byConnection = new WeakMap<object, ConnectionPolls>()
 
-  countAt(connection: object): number {
-    const { count, lanes } = this.#pollsOf(connection)
-    return Object.values(lanes).reduce((sum, lane) => sum + lane.count, count)
-  }
-
   send<T>(connection: object, { lane: name, maxWaitMs, isWanted, send }: LongPoll<T>): Promise<T> {
-    const polls = this.#pollsOf(connection)
+    const polls = this.pollsOf(connection)
     if (name === null || polls.count < LONG_POLLS_MAX) return occupy(polls, send(maxWaitMs))
     const lane = polls.lanes[name] ?? { count: 0, waiting: [] }
     polls.lanes[name] = lane
@@ -64,11 +59,16 @@ export class LongPolls {
     })
   }
 
-  #pollsOf(connection: object): ConnectionPolls {
+  pollsOf(connection: object): ConnectionPolls {
     const polls = this.#byConnection.get(connection) ?? { count: 0, lanes: {} }
     this.#byConnection.set(connection, polls)
     return polls
   }
+}
+
+/** Not a method, so that the browser reader leaves it out. */
+export function countPolls({ count, lanes }: ConnectionPolls): number {
+  return Object.values(lanes).reduce((sum, lane) => sum + lane.count, count)
 }
 
 function occupy<T>(slots: Slots, response: Promise<T>): Promise<T> {

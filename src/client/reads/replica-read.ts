@@ -10,6 +10,7 @@ import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import { REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
+import { countPolls } from '../cluster/long-polls.ts'
 import { type CallAbort, neverAborted } from '../common/abort.ts'
 import { type TokenPosition, topicIdentity } from '../common/token.ts'
 import type { TokenPositions } from './token-positions.ts'
@@ -62,7 +63,10 @@ export async function readReplica(
     context.connections.connectedTo(broker) ?? (await abort.step(() => dial(context, request)))
   // Reads may take half of the request slots that long polls leave. The rest is for writes and heartbeats.
   const { requestsInFlight } = connection
-  if (requestsInFlight >= (REQUESTS_IN_FLIGHT_MAX + context.connections.longPolls.countAt(connection)) / 2)
+  if (
+    requestsInFlight >=
+    (REQUESTS_IN_FLIGHT_MAX + countPolls(context.connections.longPolls.pollsOf(connection))) / 2
+  )
     throw new VltavaError(
       'SERVER_BUSY',
       `${requestsInFlight} requests wait for this broker already; read less at a time.`,

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
-import { LongPolls } from '../../../src/client/cluster/long-polls.ts'
+import { countPolls, LongPolls } from '../../../src/client/cluster/long-polls.ts'
 import { LONG_POLLS_MAX } from '../../../src/model/limits.ts'
 
 it('long polls beyond the limit -> take short turns in order, lane by lane, and unwanted ones are not sent', async () => {
@@ -30,12 +30,12 @@ it('long polls beyond the limit -> take short turns in order, lane by lane, and 
     125,
     10_000,
   ])
-  expect([polls.countAt(connection), polls.countAt({})]).toEqual([sent.size, 0])
+  expect([countPolls(polls.pollsOf(connection)), countPolls(polls.pollsOf({}))]).toEqual([sent.size, 0])
 
   sent.get('turn-0')!.reject(new Error('lost'))
   expect(await closed).toMatchObject({ code: 'CLOSED' })
   expect(waitsOf('closed', 'first', 'second')).toEqual([undefined, 125, undefined])
   for (const { resolve } of sent.values()) resolve()
   await Promise.all(earlier)
-  expect([polls.countAt(connection), ...waitsOf('second')]).toEqual([1, 125])
+  expect([countPolls(polls.pollsOf(connection)), ...waitsOf('second')]).toEqual([1, 125])
 })

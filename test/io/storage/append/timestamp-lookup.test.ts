@@ -38,12 +38,12 @@ async function longLog(timestamps: readonly number[]) {
     disk,
     append,
     log: () => log,
-    async restart({ flush }: { readonly flush: boolean }, between = async () => {}) {
+    restart: async ({ flush }: { readonly flush: boolean }, between = async () => {}) => {
       await log.close({ flush })
       await between()
       log = (await openTestLog(disk, options)).log
     },
-    async find(timestampMs: number) {
+    find: async (timestampMs: number) => {
       open.mockClear()
       const found = await log.offsetForTimestamp({ timestampMs, endOffset: log.logEndOffset })
       return {
