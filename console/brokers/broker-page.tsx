@@ -131,6 +131,11 @@ function Storage(props: { readonly broker: Broker; readonly replicas: readonly R
         </p>
       )}
       {answer?.isDiskFull && <p class="notice bad">The disk is full, so the broker refuses records.</p>}
+      {answer?.diskFault && (
+        <p class="notice bad">
+          The disk is or was {answer.diskFault}, so other brokers do this one’s work until it has stayed well.
+        </p>
+      )}
       {offlineLogs > 0 && (
         <p class="notice bad">
           {plural(offlineLogs, 'log')} damaged or missing. The broker’s log names the files.

@@ -16,6 +16,7 @@ export function BrokerState(broker: Broker): VNode {
   return (
     <>
       <Badge tone={status === 'up' ? 'good' : broker.isStandby ? 'warn' : 'bad'}>{status}</Badge>{' '}
+      {broker.answer?.diskFault && <Badge tone="bad">sidelined</Badge>}{' '}
       {broker.cordoned && <Badge tone="plain">{broker.isStandby ? 'standby' : 'cordoned'}</Badge>}
     </>
   )

@@ -97,6 +97,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a full disk and refuses records."
           description: "Enlarge the disk, or move its replicas. A lower retention.ms also frees space, but deletes the older records."
+      - alert: VltavaNodeSidelined
+        expr: vltava_node_sidelined{job=~"vltava.*"} == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has a stalled or slow disk, so other nodes do its work."
+          description: "New records have one copy less. `vltava cluster health` has what the node has measured. Check its disk."
       - alert: VltavaDiskSpaceLow
         expr: vltava_disk_free_bytes{job=~"vltava.*"} unless vltava_disk_space_low == 0
         for: 5m

@@ -36,7 +36,9 @@ export class BrokerNode {
   readonly remote: WholeBroker['remote']
   readonly standby: WholeBroker['standby']
   readonly cutOffCheck: WholeBroker['cutOffCheck']
+  readonly vitals: WholeBroker['vitals']
   readonly services: BrokerServices
+  readonly onVitalsChanged: () => void
   readonly #broker: WholeBroker
 
   constructor(options: BrokerNodeOptions) {
@@ -45,7 +47,9 @@ export class BrokerNode {
     const hosting = hostPartitions(connected, late)
     const broker = addFeatures(hosting, late)
     this.services = createServices(broker, () => this.requireMetadata())
-    late.bind({ ...broker, events: handleEvents(broker, () => this.isReady) })
+    const events = handleEvents(broker, () => this.isReady)
+    late.bind({ ...broker, events })
+    this.onVitalsChanged = () => events.onVitalsChanged()
 
     this.#broker = broker
     this.tasks = broker.tasks
@@ -63,6 +67,7 @@ export class BrokerNode {
     this.remote = broker.remote
     this.standby = broker.standby
     this.cutOffCheck = broker.cutOffCheck
+    this.vitals = broker.vitals
   }
 
   /** The metadata image that clients see, which may lag the newest one fetched. */

@@ -138,12 +138,13 @@ function createReplication(broker: ConnectedBroker, late: LateBinding): Replicat
     brokerEpoch,
     counters,
     throttle: followerThrottle,
-    isDiskFull: () => directory.readOnlyReason !== null,
+    disk: () => ({ diskFull: directory.readOnlyReason !== null, diskFault: broker.vitals.sidelined?.fault }),
   })
   const followerLiveness = new FollowerLivenessTracker({
     clock,
     fetchWaitMaxMs: () => settings.replicaFetchWaitMaxMs,
     onFollowerSilent: () => prober.start(),
+    onFollowerSidelined: () => lagCheck.checkAllNow(),
   })
   const lagCheck = new LagCheck(
     clock,

@@ -3,12 +3,14 @@
 //
 // A few components also call one that is built after them. They reach it through `LateBinding`, so `LateParts` lists every
 // reference that runs against the order of construction.
+
 import { assert } from '../base/assert.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'
 import type { CurrentSettings } from '../core/metadata/settings/current-settings.ts'
 import type { MetadataCheckpoint } from '../io/storage/directory/metadata-checkpoint.ts'
 import type { LogDirectory } from '../io/storage/log-directory.ts'
+import type { Vitals } from '../model/vitals.ts'
 import type { SecurityServices } from '../security/guard.ts'
 import type { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
 import type { ControllerAddress } from './cluster/controller-channel.ts'
@@ -38,6 +40,8 @@ export interface BrokerNodeOptions {
   readonly guard: SecurityServices
   readonly identity: BrokerIdentity
   readonly directory: LogDirectory
+  /** What the node finds out about its own disk and CPU time. */
+  readonly vitals: { readonly report: Vitals; readonly sidelined: Vitals['sidelined'] }
   readonly metadataCheckpoint: MetadataCheckpoint
   /** On a standby, keeps deletion and compaction away from the records that its point needs. */
   readonly pointGuard: PointGuard
@@ -64,6 +68,8 @@ export interface BrokerEvents {
   onRolesChanged(): void
   /** A log has turned out to be corrupt. */
   onCorruption(): void
+  /** The node has sidelined itself because of its disk, or has returned, or the fault has changed. */
+  onVitalsChanged(): void
   /** The periodic check for lagging followers is about to run. */
   onTick(): void
 }

@@ -95,7 +95,7 @@ export class BrokerHandlers {
     const isIncarnationRunning = (id: IncarnationId): boolean => sessions?.isAlive(id) ?? false
     const decide: DecideCommand<ResponseOf<typeof brokerHeartbeat>> = (context) => {
       const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers, isIncarnationRunning })
-      // A heartbeat may report a full disk or unreachable peers, which requires moving partition leaders. If this heartbeat
+      // A heartbeat may report a bad disk or unreachable peers, which requires moving partition leaders. If this heartbeat
       // already produces metadata records, the move is left to the next heartbeat.
       const { records } =
         sessions === null || decision.records.length > 0 ? decision : sessions.leaderHandover.decide(context)
@@ -109,7 +109,7 @@ export class BrokerHandlers {
     const adoption = this.#staticDefaults.onHeartbeat(brokerId, body)
     const response = controller.run(decide)
     if (adoption !== null) await Promise.all([adoption, response])
-    const decided = await response
+    const decided = { ...(await response), ...(sessions?.health.needsMoreWitnesses && { probesPeers: true }) }
     return {
       body: body.standby && sessions ? { ...decided, controllerTime: sessions.controllerTime } : decided,
     }

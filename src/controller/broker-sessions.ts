@@ -11,6 +11,8 @@
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../base/clock.ts'
+import { RUNNING_TIME_TICK_MS, RunningTime } from '../base/running-time.ts'
+import { untilNextTickMs } from '../base/ticks.ts'
 import { BrokerHealth, type HealthReport } from '../core/metadata/broker-health.ts'
 import {
   BrokerLiveness,
@@ -54,6 +56,8 @@ export class BrokerSessions {
   readonly standbyReports: StandbyReports
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
+  /** The clock of the sessions. If the whole machine pauses, the brokers on it cannot send heartbeats, and must not be fenced for that. */
+  readonly #time: RunningTime
   readonly #appliedOffsetWaiters: ThresholdWaiters
   /** Keyed by incarnation id, because a request from a dead broker process may arrive after one from its replacement. */
   readonly #activityByIncarnation = new Map<IncarnationId, BrokerConnectionActivity>()
@@ -71,12 +75,12 @@ export class BrokerSessions {
     this.#options = options
     this.standbyReports = new StandbyReports(options.term, options.clock.monotonicMs())
     this.#liveness = new BrokerLiveness(options.settings)
+    this.#time = new RunningTime(options.clock)
     this.#appliedOffsetWaiters = new ThresholdWaiters(options.clock)
     this.onImage(image)
-    const nowMs = options.clock.monotonicMs()
-    this.#startedAtMs = nowMs
+    this.#startedAtMs = options.clock.monotonicMs()
     for (const broker of this.#unfencedBrokers.values()) {
-      if (options.isDisconnected(broker)) this.#liveness.onDisconnect(broker.brokerId, nowMs)
+      if (options.isDisconnected(broker)) this.#liveness.onDisconnect(broker.brokerId, this.#time.nowMs)
     }
     this.#scheduleExpiryCheck()
   }
@@ -139,7 +143,7 @@ export class BrokerSessions {
       if (this.#registeredBrokers.get(nodeId)?.incarnationId !== incarnationId)
         this.#activityByIncarnation.delete(incarnationId)
       if (this.#unfencedBrokers.get(nodeId)?.incarnationId !== incarnationId) return
-      this.#liveness.onDisconnect(nodeId, this.#options.clock.monotonicMs())
+      this.#liveness.onDisconnect(nodeId, this.#time.nowMs)
       this.#scheduleExpiryCheck()
       for (const other of activity.openConnections) this.#checkAliveOnConnection(peer, other)
     })
@@ -196,9 +200,9 @@ export class BrokerSessions {
         this.#options.clock.monotonicMs(),
       )
     if (this.#unfencedBrokers.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) return
-    this.#liveness.heartbeat(broker, this.#options.clock.monotonicMs())
+    this.#liveness.heartbeat(broker, this.#time.nowMs)
     this.#liveness.recordAppliedOffset(broker.brokerId, report.metadataOffset)
-    this.health.report(broker.brokerId, report)
+    this.health.report(broker.brokerId, report, this.#time.nowMs)
     this.#appliedOffsetWaiters.advanceTo(this.minAppliedOffsetExcluding(null))
   }
 
@@ -237,7 +241,7 @@ export class BrokerSessions {
   }
 
   #startTrackingBroker(broker: BrokerImage): void {
-    const nowMs = this.#options.clock.monotonicMs()
+    const { nowMs } = this.#time
     this.#liveness.track(broker, nowMs)
     this.health.forget(broker.brokerId)
     // The connection may have closed before the broker was tracked.
@@ -258,25 +262,26 @@ export class BrokerSessions {
   }
 
   /**
-   * Sets the timer for the next session that can expire. The timer lets Node read pending socket input first: if this process has stalled,
+   * Sets the timer for the next expiry or tick. The timer lets Node read pending socket input first: if this process has stalled,
    * heartbeats that arrived in time may still be waiting there.
    */
   #scheduleExpiryCheck(): void {
     this.#expiryCheckTimer?.cancel()
     this.#expiryCheckTimer = null
+    this.#time.tick()
     const dueAtMs = this.#liveness.nextExpiryAtMs()
     if (dueAtMs === null || this.#stopped) return
     const { clock } = this.#options
-    this.#expiryCheckTimer = setTimerAfterIo(clock, dueAtMs - clock.monotonicMs(), () =>
-      this.#fenceExpiredBrokers(),
-    )
+    const tickInMs = untilNextTickMs(clock.monotonicMs(), RUNNING_TIME_TICK_MS)
+    const delayMs = Math.min(Math.ceil(dueAtMs - this.#time.nowMs), tickInMs)
+    this.#expiryCheckTimer = setTimerAfterIo(clock, delayMs, () => this.#fenceExpiredBrokers())
   }
 
   #fenceExpiredBrokers(): void {
     this.#expiryCheckTimer = null
-    for (const expired of this.#liveness.expiredBrokers(this.#options.clock.monotonicMs())) {
+    for (const expired of this.#liveness.expiredBrokers(this.#time.nowMs)) {
       if (this.#isOnlyBrokerInThisProcess(expired)) {
-        this.#liveness.heartbeat(expired, this.#options.clock.monotonicMs())
+        this.#liveness.heartbeat(expired, this.#time.nowMs)
         continue
       }
       // Stop tracking the broker, so that it is not fenced twice concurrently.
@@ -313,7 +318,7 @@ export class BrokerSessions {
   #retryFencing({ brokerId, brokerEpoch }: ExpiredBroker): void {
     const broker = this.#unfencedBrokers.get(brokerId)
     if (this.#stopped || broker?.brokerEpoch !== brokerEpoch) return
-    const nowMs = this.#options.clock.monotonicMs()
+    const { nowMs } = this.#time
     this.#liveness.track(broker, nowMs)
     // Without a minimum pause, retries could busy-loop while Raft is overloaded or is transferring leadership.
     const pauseMs = Math.max(0, FENCE_RETRY_MIN_MS - this.#options.settings.disconnectGraceMs)

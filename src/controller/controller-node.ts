@@ -50,6 +50,7 @@ import type { ClusterId, DirectoryId, IncarnationId, NodeId } from '../model/ids
 import { METADATA_LOG_MEMORY_FACTOR, type MemoryUse } from '../model/memory-budgets.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import { addAccessHandlers } from './access-flows.ts'
+import { brokerProblems } from './broker-problems.ts'
 import type {
   ConnectPeer,
   ControllerDirectory,
@@ -177,6 +178,7 @@ export class ControllerNode {
       ...this.#voter.brokerConflicts.problems,
       ...voterListProblems(nodeId, { listed: voters, voters: this.image.voters }),
       ...(sessions === null ? [] : spreadProblems(this.image, sessions.health)),
+      ...(sessions === null ? [] : brokerProblems(this.image, sessions.health)),
     ]
   }
 

@@ -57,7 +57,7 @@ export interface RaftDriverOptions extends Pick<ControllerEnvironment, 'clock' |
   readonly store: RaftStore
   readonly peers: Pick<RaftPeers, 'send' | 'setVoters'>
   readonly stateMachine: StateMachine
-  /** A leader steps down when one write to its own disk takes this long, and much longer than its recent ones. */
+  /** A leader steps down when a commit has waited this long for its own disk alone, and much longer than its recent writes took. */
   readonly diskStallMs: number
 }
 
@@ -71,6 +71,8 @@ export class RaftDriver {
   /** Null while there is no Raft state to write. */
   #writeLoop: Promise<void> | null = null
   #writeStartedAtMs = 0
+  /** Since when a majority of the voters has had entries that this leader is still writing; null while it has not. */
+  #aloneBehindSinceMs: number | null = null
   /** Raises `diskStallMs` while writes are slow. If all disks are slow, a fixed limit would depose each leader before its first commit. */
   readonly #stallTimeout: AdaptiveTimeout
   #isWriteFailing = false
@@ -181,6 +183,12 @@ export class RaftDriver {
     return result
   }
 
+  /** Steps down as the leader, provided that the other voters can elect one and commit without this node. */
+  resignIfDispensable(): void {
+    if (this.#isMajority(({ isCaughtUp }) => isCaughtUp))
+      this.#runAndFlush(() => this.#node.resign(this.#nowMs()))
+  }
+
   /** Linearizable read barrier: resolves once the state machine has applied everything committed before this call. */
   async readBarrier(timeoutMs: number): Promise<void> {
     if (this.#stopped) throw new VltavaError('NOT_CONTROLLER', 'This node is stopping.')
@@ -255,10 +263,7 @@ export class RaftDriver {
   #tick(): void {
     this.#deferredTickTimer = null
     this.#runAndFlush(() => {
-      const stallMs = this.#stallTimeout.atLeast(this.#options.diskStallMs)
-      if (this.#writeLoop !== null && this.#nowMs() - this.#writeStartedAtMs >= stallMs) {
-        this.#resignOnDiskStall()
-      }
+      this.#resignIfCommitsStall()
       this.#node.tick(this.#nowMs())
     })
   }
@@ -268,10 +273,24 @@ export class RaftDriver {
     this.#deferredTickTimer?.cancel()
   }
 
-  /** Resigns on a stalled disk. Heartbeats need no disk, so followers would not notice that nothing commits (RAFT-36). */
-  #resignOnDiskStall(): void {
-    if (!this.isLeader) return
-    const stalledMs = Math.round(this.#nowMs() - this.#writeStartedAtMs)
+  /** Whether the followers that pass the test are a majority of the voters, without this leader. */
+  #isMajority(test: (follower: FollowerStatus) => boolean): boolean {
+    const count = this.#node.followers.filter((follower) => follower.isVoter && test(follower)).length
+    return 2 * count > this.#node.voterSet.ids.length
+  }
+
+  /**
+   * Heartbeats need no disk, so followers would not notice that nothing commits (RAFT-36). A node with a stalled disk is usually sidelined
+   * before this limit. But the voters may be able to go on although the brokers, with which it compares its disk, are no better.
+   */
+  #resignIfCommitsStall(): void {
+    const { commitIndex } = this.#node
+    const isBehind =
+      this.#writeLoop !== null && this.#isMajority(({ matchIndex }) => matchIndex > commitIndex)
+    this.#aloneBehindSinceMs = isBehind ? (this.#aloneBehindSinceMs ?? this.#nowMs()) : null
+    if (this.#aloneBehindSinceMs === null) return
+    const stalledMs = Math.round(this.#nowMs() - Math.max(this.#aloneBehindSinceMs, this.#writeStartedAtMs))
+    if (stalledMs < this.#stallTimeout.atLeast(this.#options.diskStallMs)) return
     this.#options.log.warn('metadata-disk-stalled', { stalledMs, term: this.#node.term })
     this.#node.resign(this.#nowMs())
   }

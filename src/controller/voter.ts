@@ -34,7 +34,7 @@ import { ReplicaAdjuster } from './replica-adjuster.ts'
 import { ReplicaRemovals } from './replica-removals.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 
-/** The leader steps down if a disk write takes longer than this many election timeouts. */
+/** The leader steps down if a commit waits for its disk alone for longer than this many election timeouts. */
 const DISK_STALL_ELECTION_TIMEOUTS = 5
 
 const TYPICAL_ENTRY_BYTES = 1_024

@@ -48,6 +48,8 @@ export const PROBLEMS = {
   'broker-unreachable': kind('degraded', 'A broker does not respond'),
   'broker-cut-off': kind('degraded', 'A broker has no contact with the active controller'),
   'replicas-cut-off': kind('degraded', 'A broker refuses clients because it cannot confirm who leads'),
+  'broker-links-down': kind('degraded', 'Some brokers cannot reach a broker that runs'),
+  'cpu-starved': kind('warning', 'A node gets too little CPU time'),
   'memory-low': kind('warning', 'A node has nearly used up a memory budget'),
   'task-failing': kind('warning', 'A background task keeps failing'),
   'certificate-expiring': kind('warning', 'A TLS certificate is about to expire, or has expired'),
@@ -61,6 +63,8 @@ export const PROBLEMS = {
   'standby-stale': kind('warning', 'The consistent point of a standby is old, or its age is unknown'),
 
   // Disks
+  'disk-stalled': kind('degraded', 'The disk of a node has stalled'),
+  'disk-slow': kind('warning', 'The disk of a node is slow'),
   'disk-full': kind('degraded', 'A broker has a full disk'),
   'disk-low': kind('warning', 'A node is running out of disk space'),
   'disk-fills-soon': kind('warning', 'Topics without a retention limit will soon fill a disk'),

@@ -20,6 +20,7 @@ import { isTopicDefault } from '../core/metadata/settings/topic-default-settings
 import type { AnyApi } from '../formats/protocol/api.ts'
 import { describeCopy } from '../formats/protocol/describe-copy.ts'
 import { readMetadataLog } from '../formats/protocol/metadata-log.ts'
+import { probeDisk } from '../formats/protocol/probe-disk.ts'
 import { APIS } from '../formats/protocol/wire/api-table.ts'
 import type { Connection } from '../io/net/connection.ts'
 import { type Acceptor, registerHandshake } from '../io/net/handshake.ts'
@@ -65,6 +66,7 @@ import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
 import { metricsWithAccessControl } from './security/metrics-access.ts'
 import { operatorToken } from './security/operator-token.ts'
 import { type PeerAddress, parseOrigins } from './setting-readers.ts'
+import { VitalsMonitor } from './vitals/vitals-monitor.ts'
 
 const SECRET_BYTES = 32
 const THREAD_POOL_SIZE_DEFAULT = 4
@@ -118,6 +120,7 @@ interface NodeComponents extends Roles {
   readonly url: string
   readonly kafka: KafkaListeners
   readonly heapTuning: Timer | undefined
+  readonly vitalsTasks: TaskScope
   readonly traffic: TrafficSampler | null
   readonly bootstrapAdmin: BootstrapAdmin | null
 }
@@ -294,7 +297,7 @@ export class NodeServer {
 
   /** Runs every shutdown step even if one fails, and then throws the first error. */
   async #stop(): Promise<void> {
-    const { broker, controller, guard, peers, ports, directory, heapTuning } = this.#components
+    const { broker, controller, guard, peers, ports, directory, heapTuning, vitalsTasks } = this.#components
     heapTuning?.cancel()
     this.#components.traffic?.stop()
     this.#network?.stop()
@@ -311,6 +314,7 @@ export class NodeServer {
     await attempt(() => controller?.stop())
     guard.quotas.delayedRequests.stop()
     peers.close()
+    await attempt(() => vitalsTasks.stop())
     for (const port of ports) await attempt(() => port.close())
     const cleanBrokerEpoch = failures.length === 0 ? (broker?.cleanBrokerEpoch ?? null) : null
     await attempt(() => directory.close({ cleanBrokerEpoch, hasUnconfirmedLogs: broker?.hasUnconfirmedLogs }))
@@ -402,6 +406,7 @@ async function assembleNodeComponents(
     capacity: environment.listenerCapacity,
     traffic: null,
     diskSampler: null,
+    vitals: null,
   }
   const loopback = new MemoryNetwork(clock)
   const tlsFor: SecuredNetwork['tlsFor'] = (listener) => options.network?.tlsFor(listener) ?? {}
@@ -429,6 +434,19 @@ async function assembleNodeComponents(
     loopback: { transport: loopback, url: LOOPBACK_URL },
     configuredUrl: (id) => voters.find((voter) => voter.nodeId === id)?.url ?? null,
   })
+  const tasks = new TaskScope(environment)
+  const vitalsTasks = tasks.child()
+  const vitals = new VitalsMonitor({
+    nodeId: identity.nodeId,
+    tasks: vitalsTasks,
+    log,
+    directory,
+    roundTripTimeoutMs: roundTripTimeoutMs(current),
+    connectPeer: (id, advertisedUrl) => peers.connect(id, advertisedUrl),
+    image: () => newestImageOf(roles),
+    onChange: () => roles.broker?.onVitalsChanged(),
+    whileSidelined: () => roles.controller?.voter?.driver.resignIfDispensable(),
+  })
   try {
     await kafka.open(native)
     own.listeners.push(...native, ...kafka.listeners)
@@ -448,6 +466,8 @@ async function assembleNodeComponents(
         history: nodeHistory,
         metadataCheckpoint,
         pointGuard,
+        tasks,
+        vitals,
         identity: broker,
       }),
     )
@@ -455,10 +475,11 @@ async function assembleNodeComponents(
     router.handle(describeCopy, async () => ({
       body: await describeOwnCopy({ ...roles, ...identity, pointFile }),
     }))
+    router.handle(probeDisk, () => ({ body: vitals.onPeerAsks() }))
     kafka.serve(roles.broker)
     const traffic = roles.broker && addStatsHandlers(router, { ...options, directory, broker: roles.broker })
     const diskSampler = roles.broker && new DiskSampler(roles.broker)
-    Object.assign(roles, { traffic, diskSampler })
+    Object.assign(roles, { traffic, diskSampler, vitals })
     addProblemSurvey(router, {
       ...roles,
       nodeId: identity.nodeId,
@@ -470,6 +491,7 @@ async function assembleNodeComponents(
     })
     options.network?.start(guard.metadata)
     await roles.controller?.start()
+    vitals.start()
     const startBrokerRole = (): void => {
       roles.broker?.start()
       diskSampler?.start()
@@ -485,11 +507,22 @@ async function assembleNodeComponents(
       operatorToken: () => operatorToken(secret, clock.wallMs()),
       startBrokerRole,
     }
-    return { directory, inProcess, ports, native, kafka, peers, ...roles, url, heapTuning, bootstrapAdmin }
+    return {
+      directory,
+      inProcess,
+      ports,
+      native,
+      kafka,
+      peers,
+      ...roles,
+      url,
+      heapTuning,
+      vitalsTasks,
+      bootstrapAdmin,
+    }
   } catch (error) {
     // The roles schedule their periodic tasks when they are constructed, and those timers would keep the process alive.
-    roles.broker?.tasks.cancel()
-    roles.controller?.tasks.cancel()
+    tasks.cancel()
     peers.close()
     await Promise.all([...nativePorts, ...kafka.closables].map((open) => open.close()))
     throw error
@@ -551,13 +584,14 @@ function makeRoles(parts: {
   readonly history: NodeHistory
   readonly metadataCheckpoint: MetadataCheckpoint
   readonly pointGuard: PointGuard
+  readonly tasks: TaskScope
+  readonly vitals: VitalsMonitor
 }): Roles {
-  const { directory, current, voters, guard, identity } = parts
+  const { directory, current, voters, guard, identity, tasks, vitals } = parts
   const { environment, config } = parts.options
   const connectPeer = (id: NodeId, url: string | null = null): Promise<Connection> =>
     parts.peers.connect(id, url)
   const { nodeId } = identity
-  const tasks = new TaskScope(environment)
   // The controller has its own settings object, because each role applies the metadata log independently.
   const currentOfController = new CurrentSettings(config)
   const controller = config.roles.controller
@@ -597,6 +631,7 @@ function makeRoles(parts: {
         guard,
         identity,
         directory,
+        vitals,
         voters: ordered,
         metadataCheckpoint: parts.metadataCheckpoint,
         pointGuard: parts.pointGuard,

@@ -86,7 +86,12 @@ export async function hostedPartition(
   const clock = new ManualClock()
   const process = { memoryMaxBytes: Infinity }
   const environment = { clock, cpu, log: silentLog, process } as unknown as BrokerEnvironment
-  const contacts = new FollowerLivenessTracker({ clock, fetchWaitMaxMs: () => 500, onFollowerSilent() {} })
+  const contacts = new FollowerLivenessTracker({
+    clock,
+    fetchWaitMaxMs: () => 500,
+    onFollowerSilent() {},
+    onFollowerSidelined() {},
+  })
   let isUnsettled = false
   const tickUntilIdle = (): void => {
     isUnsettled = true

@@ -29,7 +29,7 @@ const TABLE: readonly [codes: string, about: About, withSubject: string, without
     'brokers/controllers',
   ],
   [
-    'problems-unchecked broker-down broker-not-ready broker-unreachable broker-cut-off standby-down standby-no-point standby-stale disk-full disk-low logs-offline object-store-unavailable',
+    'problems-unchecked broker-down broker-not-ready broker-unreachable broker-cut-off broker-links-down cpu-starved disk-slow disk-stalled standby-down standby-no-point standby-stale disk-full disk-low logs-offline object-store-unavailable',
     { brokerId: 7 },
     'brokers/7',
     'brokers',

@@ -260,11 +260,12 @@ describe('the sessions of brokers', () => {
     expect(fenced).toEqual(['1 heartbeat-missed at 3000', '1 link-closed at 3050', '1 link-closed at 3100'])
   })
 
-  it('after a stall of the controller no broker is fenced whose heartbeat lies in the socket', () => {
+  it('after a stall of the controller a silent broker, which may have stood still too, has the rest of its session', () => {
     const clock = new StallingClock()
     const { sessions, fenced } = sessionsOf(clock, image)
     clock.stall(60_000, () => sessions.heartbeat(run, heartbeatAt(0)))
-    expect(fenced).toEqual(['2 heartbeat-missed at 60000'])
+    for (let i = 0; i < 4; i++) clock.stall(500, () => {})
+    expect(fenced).toEqual(['2 heartbeat-missed at 62000'])
   })
 
   it('stopped, it fences no broker', () => {

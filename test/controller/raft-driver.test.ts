@@ -363,19 +363,58 @@ describe('the Raft driver', () => {
     expect(process.failures).toMatchObject([{ reason: 'the metadata quorum contradicts itself' }])
   })
 
-  it('RAFT-36: a leader whose disk is stuck gives up its place', async () => {
-    const { driver, store, clock, node } = driverOf({ voters: [1] })
+  /** Node 1 leads, and its write of the entry at index 2 never ends. The followers store the entries up to `storedIndex`. */
+  async function leaderWithStuckWrite(storedIndex: number, responding = [2, 3]) {
+    const { driver, store, clock, node } = driverOf({ voters: [1, 2, 3] })
     driver.start()
-    await setImmediate()
-    while (store.underWay > 0) await store.finish()
+    step(driver, { type: 'timeout-now', from: 2, to: 1, term: 1 })
+    const common = { to: 1, term: 2 }
+    const finishWrites = async (): Promise<void> => {
+      await setImmediate()
+      while (store.underWay > 0) await store.finish()
+    }
+    await finishWrites()
+    step(driver, { type: 'vote-response', from: 2, ...common, granted: true })
+    await finishWrites()
     driver.propose(bytesOf('a'))
     driver.flush()
-    await pass(clock, 4_900)
+    async function respondFor(ms: number): Promise<void> {
+      for (let passedMs = 0; passedMs < ms; passedMs += 100) {
+        for (const from of responding)
+          step(driver, { type: 'append-response', from, ...common, index: storedIndex, conflict: null })
+        await pass(clock, 100)
+      }
+    }
+    return { driver, node, respondFor }
+  }
+
+  it('RAFT-36: a leader whose disk is stuck gives up its place', async () => {
+    const { driver, node, respondFor } = await leaderWithStuckWrite(2)
+    await respondFor(4_900)
     expect(node.role).toBe('leader')
-    await pass(clock, 300)
+    await respondFor(400)
     expect(node.role).not.toBe('leader')
     expect(driver.isLeaderReady).toBe(false)
   })
+
+  it('the disks of the followers are stuck too -> the leader stays', async () => {
+    const { node, respondFor } = await leaderWithStuckWrite(1)
+    await respondFor(8_000)
+    expect(node.role).toBe('leader')
+  })
+
+  it.each([
+    [[2, 3], 'follower'],
+    [[2], 'leader'],
+  ])(
+    'a sidelined leader hears from %j -> it resigns only if they are a majority',
+    async (responding, role) => {
+      const { driver, node, respondFor } = await leaderWithStuckWrite(2, responding)
+      await respondFor(200)
+      driver.resignIfDispensable()
+      expect(node.role).toBe(role)
+    },
+  )
 
   it('after a stall it reads its sockets before it misses the leader', async () => {
     const clock = new StallingClock()

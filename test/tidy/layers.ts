@@ -207,7 +207,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['http', ['common', 'reads', 'streams', '.']],
   ['formats/kafka-wire', ['codec', 'apis']],
   ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'policies', 'listener']],
-  ['server', ['listeners', 'metrics', 'problems', 'security', 'yaml', '.', 'recovery', 'gateway']],
+  ['server', ['vitals', 'listeners', 'metrics', 'problems', 'security', 'yaml', '.', 'recovery', 'gateway']],
   ['testing', ['network', 'process', 'recording', 'time', 'cluster', 'simulation', 'scenario', '.']],
   [
     'cli',

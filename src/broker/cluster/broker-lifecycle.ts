@@ -3,6 +3,7 @@
 //
 // A broker starts fenced, which means that it may lead no partition. Its heartbeats ask to be unfenced once its logs are open.
 // Before a stop, they ask the controller to move its leaderships away.
+
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -22,6 +23,7 @@ import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import type { MetadataPosition } from '../../model/metadata-lineage.ts'
 import type { ControllerTime, StandbyReport } from '../../model/standby/standby-status.ts'
 import { internalTopicFactorsOf } from '../../model/topic-replication.ts'
+import type { Vitals } from '../../model/vitals.ts'
 import type { BrokerEnvironment, BrokerIdentity, BrokerSettings } from '../common/broker-environment.ts'
 import type { ControllerChannel } from './controller-channel.ts'
 import type { PeerProber } from './peer-prober.ts'
@@ -93,7 +95,8 @@ export interface BrokerLifecycleOptions {
   /** The latest metadata that the broker has fetched. */
   readonly image: () => ClusterImage
   readonly registry: () => LogStatusSource
-  readonly prober: Pick<PeerProber, 'unreachablePeers'>
+  readonly prober: Pick<PeerProber, 'unreachablePeers' | 'start'>
+  readonly vitals: { readonly report: Vitals }
 }
 
 export class BrokerLifecycle {
@@ -281,6 +284,7 @@ export class BrokerLifecycle {
           standby: this.#options.standbyReport?.(),
           applied: this.#options.appliedMetadata?.(),
           disk: directory.diskReport,
+          vitals: this.#options.vitals.report,
           sentAfter: this.#controllerTimeNow(),
           host: this.#options.identity.host,
         },
@@ -299,6 +303,7 @@ export class BrokerLifecycle {
       this.#controllerTime = response.controllerTime
       this.#isFenced = response.fenced
       this.#mayShutDown = response.mayShutDown
+      if (response.probesPeers) prober.start()
       run.recordSuccess()
     } catch (thrown) {
       run.recordFailure(thrown)

@@ -8,7 +8,8 @@ import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Peers } from './peers.ts'
 
-const PROBE_PAUSE_MS = 1_000
+/** Short, because the controller acts on a report until the next probe corrects it. */
+const PROBE_PAUSE_MS = 250
 
 /** The errors which mean that the peer did not respond. Any other error came from the peer, which is therefore reachable. */
 const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([

@@ -41,7 +41,7 @@ import {
 import { recycleWhenSent } from './recycle-when-sent.ts'
 import type { ReadPriority } from './response-memory-budget.ts'
 
-type Request = Omit<RequestOf<typeof replicaFetch>, 'diskFull' | 'heldUs'> & {
+type Request = Omit<RequestOf<typeof replicaFetch>, 'diskFull' | 'diskFault' | 'heldUs'> & {
   readonly heldMs: number
   readonly minBytes: number
   readonly receivedAtMs: number
@@ -93,7 +93,7 @@ export class FollowerFetch {
     connection: Connection,
     response?: PendingResponse,
   ): FetchResult | Promise<FetchResult> {
-    this.#options.followerLiveness.recordHeardFrom(connection.identity!.nodeId, request.diskFull)
+    this.#options.followerLiveness.recordHeardFrom(connection.identity!.nodeId, request)
     const receivedAtMs = this.#options.environment.clock.monotonicMs()
     const received: Request = {
       brokerEpoch: request.brokerEpoch,
@@ -117,7 +117,7 @@ export class FollowerFetch {
     const { environment, followerLiveness, registry } = this.#options
     const { brokerEpoch } = message
     const nowMs = environment.clock.monotonicMs()
-    followerLiveness.recordHeardFrom(replicaId, message.diskFull)
+    followerLiveness.recordHeardFrom(replicaId, message)
     for (const { topicId, partition, leaderEpoch, flushedOffset, logEndOffset } of message.partitions) {
       const role = registry.find(registry.keyOf(topicId, partition))?.leader ?? null
       role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch, flushedOffset, logEndOffset, nowMs })

@@ -5,8 +5,8 @@ import type { Clock } from '../../base/clock.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 
-/** Long enough for broker.disconnect.grace.ms and a controller election. */
-const DELAY_MAX_MS = 1_000
+/** Long enough for broker.disconnect.grace.ms and a controller election, or for the hand-over from a broker whose port is closed. */
+const DELAY_MAX_MS = 2_000
 
 export interface FailoverMetadataDelayOptions {
   readonly clock: Clock

@@ -5,6 +5,7 @@
 // Usually one fetch is in flight, and it waits at the leader until there are records. If a partition must be listed meanwhile, a second
 // fetch makes the leader respond to the first. An fsync is reported in a notification instead. A distant leader also *pushes* further
 // responses between two fetches, which ContinuedFetches applies in order. While it lets that window stand, no fetch is in flight.
+
 import { AssertionError } from '../../base/assert.ts'
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
@@ -25,6 +26,7 @@ import type { Connection, ReceivedMessage } from '../../io/net/connection.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import type { FollowerDisk } from '../cluster/follower-liveness-tracker.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { FollowerRole } from '../partition/follower-role.ts'
@@ -79,7 +81,7 @@ export interface ReplicaFetcherOptions {
   readonly nodeId: NodeId
   /** Limits the replication traffic of reassignments. Shared by the fetchers of all leaders. */
   readonly throttle: ReassignmentThrottle
-  readonly isDiskFull: () => boolean
+  readonly disk: () => FollowerDisk
 }
 
 export class ReplicaFetcher {
@@ -230,26 +232,27 @@ export class ReplicaFetcher {
   /**
    * Call several times a second. Sends the leader a keepalive while a slow disk or a large response keeps this broker from
    * fetching. An unreachable leader gets none, so that it stops waiting for this follower.
-   * @returns whether a fetch response is overdue
+   * @returns whether the connection is lost, or a fetch response is overdue
    */
   checkLeader(isReachable: boolean): boolean {
-    const { environment, settings, isDiskFull } = this.#options
+    const { environment, settings } = this.#options
     const nowMs = environment.clock.monotonicMs()
     const waitMaxMs = settings.replicaFetchWaitMaxMs
-    const session = this.#session
-    if (
-      isReachable &&
-      session?.connection.isOpen &&
-      nowMs - this.#lastSentAtMs > waitMaxMs + KEEPALIVE_MARGIN_MS
-    ) {
-      this.#lastSentAtMs = nowMs
-      const { connection, brokerEpoch } = session
-      connection.notify(flushNotification, { brokerEpoch, partitions: [], diskFull: isDiskFull() })
-    }
+    if (isReachable && nowMs - this.#lastSentAtMs > waitMaxMs + KEEPALIVE_MARGIN_MS) this.sendKeepalive()
     if (this.#lastSentAtMs - (this.#consumerReadAtMs ?? 0) > PROMPT_HIGH_WATERMARKS_MS)
       this.#consumerReadAtMs = null
+    if (this.#connectionLostAtMs !== null) return true
     const sinceMs = this.#awaitingResponseSinceMs
     return sinceMs !== null && nowMs - sinceMs > waitMaxMs + RESPONSE_OVERDUE_AFTER_MS
+  }
+
+  /** Tells the leader that this broker is alive, and in what state its disk is. */
+  sendKeepalive(): void {
+    if (!this.#session?.connection.isOpen) return
+    const { connection, brokerEpoch } = this.#session
+    const { diskFull, diskFault } = this.#options.disk()
+    this.#lastSentAtMs = this.#options.environment.clock.monotonicMs()
+    connection.notify(flushNotification, { brokerEpoch, partitions: [], diskFull, diskFault })
   }
 
   /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
@@ -270,10 +273,10 @@ export class ReplicaFetcher {
     if (this.#session === null) return
     const { connection, brokerEpoch } = this.#session
     if (!connection.isOpen || brokerEpoch !== this.#options.brokerEpoch()) return
-    const diskFull = this.#options.isDiskFull()
+    const { diskFull, diskFault } = this.#options.disk()
     for (let start = 0; start < partitions.length; start += PARTITIONS_PER_REQUEST_MAX) {
       const part = partitions.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
-      connection.notify(flushNotification, { brokerEpoch, partitions: part, diskFull })
+      connection.notify(flushNotification, { brokerEpoch, partitions: part, diskFull, diskFault })
     }
   }
 
@@ -453,7 +456,7 @@ export class ReplicaFetcher {
   #sendFetch(prepared: FetchInFlight): Promise<FetchResponse> {
     const { connection, request, brokerEpoch, maxWaitMs, maxBytes, heldMs } = prepared
     const { session, forgotten } = request
-    const diskFull = this.#options.isDiskFull()
+    const { diskFull, diskFault } = this.#options.disk()
     const allowsLateHighWatermarks = this.#consumerReadAtMs === null
     const partitions = request.updates.map(({ fetchState }) => fetchState.body)
     return connection.request(
@@ -470,6 +473,7 @@ export class ReplicaFetcher {
         windowBytes: maxBytes,
         fetchesInFlight: this.#fetchesInFlight.length - 1,
         heldUs: heldMs > 0 ? Math.floor(1_000 * heldMs) : undefined,
+        diskFault,
       },
       { timeoutMs: maxWaitMs + FETCH_TIMEOUT_MARGIN_MS },
     )

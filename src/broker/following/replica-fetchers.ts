@@ -60,12 +60,16 @@ export class ReplicaFetchers implements LeaderFetchers {
     if (leaderId !== undefined) this.#fetchers.get(leaderId)?.markChanged(partition)
   }
 
-  /** Lets each fetcher send a keepalive if it needs one and its leader is reachable. Returns whether any fetch response is overdue. */
+  /** Lets each fetcher send a keepalive if it needs one and its leader is reachable. Returns whether any leader is missed. */
   checkLeaders(unreachable: ReadonlySet<NodeId>): boolean {
     let isOverdue = false
     for (const [leaderId, fetcher] of this.#fetchers)
       if (fetcher.checkLeader(!unreachable.has(leaderId))) isOverdue = true
     return isOverdue
+  }
+
+  sendKeepalives(): void {
+    for (const fetcher of this.#fetchers.values()) fetcher.sendKeepalive()
   }
 
   get connectionLostAtMsByLeader(): ReadonlyMap<NodeId, number> {

@@ -1,17 +1,35 @@
-// Broker health reported in heartbeats: unreachable peers and full disks. It is kept only in the active controller's memory; a
-// new controller rebuilds it from the first heartbeats.
+// Broker health reported in heartbeats: unreachable peers, full disks and the broker's vitals. It is kept only in the active controller's
+// memory; a new controller rebuilds it from the first heartbeats.
+//
+// A *witness* against a broker is another broker that cannot reach it.
 import type { NodeId } from '../../model/ids.ts'
+import type { Vitals } from '../../model/vitals.ts'
 import { sameOrder } from './partition-change.ts'
+
+/**
+ * A broker counts as missed once it has sent heartbeats for this long while it had witnesses. That outlasts the pause between two of their
+ * probes, so their reports are not left over from a fault that has ended.
+ */
+const MISSED_AFTER_MS = 400
 
 export interface HealthReport {
   readonly unreachable: readonly NodeId[]
   readonly diskFull: boolean
   /** The maximum number of replicas that fit into the broker's memory. */
   readonly replicasMax?: number | undefined
+  /** Absent from a broker that does not measure them. Nothing moves because of what such a broker's witnesses say. */
+  readonly vitals?: Vitals | undefined
+}
+
+interface BrokerState extends Omit<HealthReport, 'replicasMax'> {
+  /** Since when every heartbeat of the broker was punctual, and found witnesses against it; null if the last one did not. */
+  readonly witnessedSinceMs: number | null
+  readonly isMissed: boolean
+  readonly takesNoConnections: boolean
 }
 
 export class BrokerHealth {
-  readonly #reports = new Map<NodeId, HealthReport>()
+  readonly #states = new Map<NodeId, BrokerState>()
   readonly #unhealthyBrokers = new Set<NodeId>()
   /** Each broker's replica limit. Kept for fenced brokers too, since they can still be assigned replicas. */
   readonly #replicaLimitByBroker = new Map<NodeId, number>()
@@ -21,7 +39,7 @@ export class BrokerHealth {
     return this.#unhealthyBrokers.size === 0
   }
 
-  /** Grows whenever a broker's unreachable peers or its disk state change, or its report is forgotten. */
+  /** Grows whenever something changes on which a hand-over depends. */
   get reportChangeCount(): number {
     return this.#reportChangeCount
   }
@@ -30,39 +48,102 @@ export class BrokerHealth {
     return this.#replicaLimitByBroker
   }
 
-  report(brokerId: NodeId, { unreachable, diskFull, replicasMax }: HealthReport): void {
+  /** Whether a broker has only one witness. The others may have no reason to call that broker, and are then asked to. */
+  get needsMoreWitnesses(): boolean {
+    return [...this.#unhealthyBrokers].some((witness) =>
+      this.#states
+        .get(witness)!
+        .unreachable.some((brokerId) => this.hasReported(brokerId) && this.#witnesses(brokerId).length === 1),
+    )
+  }
+
+  report(
+    brokerId: NodeId,
+    { unreachable, diskFull, replicasMax, vitals }: HealthReport,
+    nowMs: number,
+  ): void {
     if (replicasMax !== undefined) this.#replicaLimitByBroker.set(brokerId, replicasMax)
-    const before = this.#reports.get(brokerId)
-    if (before?.diskFull === diskFull && sameOrder(before.unreachable, unreachable)) return
+    const before = this.#states.get(brokerId)
+    // A broker that stands still is missed too. It is fenced if that lasts, and otherwise nothing should move.
+    const witnesses = vitals?.wasPaused === false ? this.#witnesses(brokerId) : []
+    const witnessedSinceMs = witnesses.length === 0 ? null : (before?.witnessedSinceMs ?? nowMs)
+    const isMissed = witnessedSinceMs !== null && nowMs - witnessedSinceMs >= MISSED_AFTER_MS
+    // Once found, it holds while the witnesses say so. A pause of the broker must not give it its leaderships back.
+    const takesNoConnections =
+      (isMissed || before?.takesNoConnections === true) && this.#hasConnectedWitnesses(brokerId)
+    const state = { unreachable, diskFull, vitals, witnessedSinceMs, isMissed, takesNoConnections }
+    this.#states.set(brokerId, state)
+    if (before !== undefined && leadsToSameHandOvers(before, state)) return
     this.#reportChangeCount++
-    this.#reports.set(brokerId, { unreachable, diskFull })
-    if (unreachable.length > 0 || diskFull) this.#unhealthyBrokers.add(brokerId)
+    if (unreachable.length > 0 || diskFull || vitals?.sidelined) this.#unhealthyBrokers.add(brokerId)
     else this.#unhealthyBrokers.delete(brokerId)
   }
 
   forget(brokerId: NodeId): void {
-    if (this.#reports.delete(brokerId)) this.#reportChangeCount++
+    if (this.#states.delete(brokerId)) this.#reportChangeCount++
     this.#unhealthyBrokers.delete(brokerId)
   }
 
   hasReported(brokerId: NodeId): boolean {
-    return this.#reports.has(brokerId)
+    return this.#states.has(brokerId)
   }
 
   isDiskFull(brokerId: NodeId): boolean {
-    return this.#reports.get(brokerId)?.diskFull ?? false
+    return this.#states.get(brokerId)?.diskFull ?? false
   }
 
-  /** Whether both brokers report each other as unreachable. A one-sided report may just mean that the reporter stalled. */
-  bothReportUnreachable(a: NodeId, b: NodeId): boolean {
-    return this.#cannotReach(a, b) && this.#cannotReach(b, a)
+  sidelined(brokerId: NodeId): Vitals['sidelined'] {
+    return this.#states.get(brokerId)?.vitals?.sidelined ?? null
+  }
+
+  isStarved(brokerId: NodeId): boolean {
+    return this.#states.get(brokerId)?.vitals?.isStarved ?? false
+  }
+
+  /** The brokers that cannot reach this one, although its own heartbeats are punctual. */
+  witnessesAgainst(brokerId: NodeId): readonly NodeId[] {
+    return this.#states.get(brokerId)?.isMissed === true ? this.#witnesses(brokerId) : []
+  }
+
+  /** Whether the broker runs, but two brokers that reach each other cannot reach it. Its port may be closed. */
+  takesNoConnections(brokerId: NodeId): boolean {
+    return this.#states.get(brokerId)?.takesNoConnections ?? false
+  }
+
+  /**
+   * Whether the follower is known to be unable to fetch from the leader. Its own report is not enough, because either of the two may just
+   * have stalled. The leader or another witness must confirm it.
+   */
+  isCutOffFrom(follower: NodeId, leader: NodeId): boolean {
+    return (
+      this.cannotReach(follower, leader) &&
+      (this.cannotReach(leader, follower) || this.takesNoConnections(leader))
+    )
   }
 
   eitherReportsUnreachable(a: NodeId, b: NodeId): boolean {
-    return this.#cannotReach(a, b) || this.#cannotReach(b, a)
+    return this.cannotReach(a, b) || this.cannotReach(b, a)
   }
 
-  #cannotReach(a: NodeId, b: NodeId): boolean {
-    return this.#reports.get(a)?.unreachable.includes(b) ?? false
+  cannotReach(a: NodeId, b: NodeId): boolean {
+    return this.#states.get(a)?.unreachable.includes(b) ?? false
   }
+
+  #witnesses(brokerId: NodeId): readonly NodeId[] {
+    return [...this.#unhealthyBrokers].filter((id) => this.cannotReach(id, brokerId)).sort((a, b) => a - b)
+  }
+
+  #hasConnectedWitnesses(brokerId: NodeId): boolean {
+    const witnesses = this.#witnesses(brokerId)
+    return witnesses.some((a) => witnesses.some((b) => a < b && !this.eitherReportsUnreachable(a, b)))
+  }
+}
+
+function leadsToSameHandOvers(a: BrokerState, b: BrokerState): boolean {
+  return (
+    a.diskFull === b.diskFull &&
+    a.takesNoConnections === b.takesNoConnections &&
+    a.vitals?.sidelined?.fault === b.vitals?.sidelined?.fault &&
+    sameOrder(a.unreachable, b.unreachable)
+  )
 }

@@ -1,6 +1,8 @@
 // What a leader knows about one follower: how much of the log it has stored, and when it was last caught up. The high watermark and
 // the changes of the ISR are computed from these values.
+
 import type { BrokerEpoch, NodeId, Offset } from '../../model/ids.ts'
+import type { DiskFault } from '../../model/vitals.ts'
 
 /** An unknown offset or broker epoch. Compares lower than any real value. */
 export const UNKNOWN = -1
@@ -195,10 +197,13 @@ export interface FollowerHealth {
   /** Time since the broker's last fetch or notification; Infinity before the first. */
   silentMs(replicaId: NodeId): number
   isDiskFull(replicaId: NodeId): boolean
+  /** Why the broker has sidelined itself; undefined if it has not. */
+  diskFault(replicaId: NodeId): DiskFault | undefined
 }
 
 export const ALL_FOLLOWERS_HEALTHY: FollowerHealth = {
   silenceUntilDownMs: Number.POSITIVE_INFINITY,
   silentMs: () => 0,
   isDiskFull: () => false,
+  diskFault: () => undefined,
 }

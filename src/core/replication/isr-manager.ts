@@ -3,8 +3,10 @@
 // The state is `committed` while no proposal is open. The maximal ISR is the committed ISR plus the replicas that are proposed for it. A
 // follower's replicated offset is how far it has fsynced the log, or written it if flush.messages is above 1. `synced` is the metadata's
 // note that every ISR member has fsynced all committed records.
+
 import { assert } from '../../base/assert.ts'
 import type { BrokerEpoch, NodeId, Offset } from '../../model/ids.ts'
+import type { DiskFault } from '../../model/vitals.ts'
 import {
   ALL_FOLLOWERS_HEALTHY,
   type FollowerHealth,
@@ -42,7 +44,7 @@ export interface IsrManagerOptions extends IsrCommit {
   readonly brokers: BrokerStates
   /** replica.lag.time.max.ms: how long an ISR member may lag before the leader proposes its removal. */
   readonly lagTimeMaxMs: number
-  /** A live view of which followers are down or have a full disk. By default all count as healthy. */
+  /** A live view of which followers are down, sidelined, or have a full disk. By default all count as healthy. */
   readonly health?: FollowerHealth
   readonly nowMs: number
 }
@@ -193,7 +195,8 @@ export class IsrManager {
 
   /**
    * Proposes removing members that have lagged for longer than replica.lag.time.max.ms. A lagging member that is down or has a
-   * full disk is removed immediately if at least `minIsr` members remain. A fully caught-up member is never removed.
+   * full disk is removed immediately if at least `minIsr` members remain. So is a sidelined member, even if it is caught up: the next
+   * write would wait for it, and the next election could choose it.
    */
   proposeShrink(leader: LeaderLogSnapshot, minIsr: number): IsrProposal | null {
     if (this.#state.kind !== 'committed' || leader.nowMs < this.#shrinkBackoffUntilMs) return null
@@ -202,20 +205,27 @@ export class IsrManager {
     const removable = behind.filter(
       (follower) => this.#isLagging(follower, leader) || this.#outageReason(follower, leader) !== null,
     )
-    const leaving =
+    const late =
       isr.length - removable.length >= minIsr
         ? removable
         : behind.filter((follower) => this.#isLagging(follower, leader))
+    const sidelined = this.#sidelinedMembers(late).slice(0, Math.max(0, isr.length - late.length - minIsr))
+    const leaving = [...late, ...sidelined]
     if (leaving.length === 0) return null
-    const details = leaving.map((follower) => {
+    const details = late.map((follower) => {
       const lagMs = leader.nowMs - follower.caughtUpAtMs
       const outage = this.#outageReason(follower, leader)
       const since = `for ${lagMs} ms${outage === null ? '' : `, ${outage}`}`
       return `replica ${follower.replicaId} (holds all below ${follower.replicatedOffset}) ${since}`
     })
+    const reasons = sidelined.map(
+      ({ replicaId }) => `the disk of broker ${replicaId} is ${this.#followerHealth.diskFault(replicaId)}`,
+    )
+    if (late.length > 0)
+      reasons.push(`not caught up to log end ${leader.logEndOffset}: ${details.join(', ')}`)
     return this.#propose('shrink', {
       isr: isr.filter((id) => !leaving.some((follower) => follower.replicaId === id)),
-      reason: `not caught up to log end ${leader.logEndOffset}: ${details.join(', ')}`,
+      reason: reasons.join('; '),
     })
   }
 
@@ -240,6 +250,15 @@ export class IsrManager {
     })
   }
 
+  /** Those with a stalled disk come first. */
+  #sidelinedMembers(except: readonly FollowerProgress[]): readonly FollowerProgress[] {
+    const faultOf = ({ replicaId }: FollowerProgress): DiskFault | undefined =>
+      this.#followerHealth.diskFault(replicaId)
+    return this.#followers
+      .filter((one) => faultOf(one) && this.#state.isr.includes(one.replicaId) && !except.includes(one))
+      .sort((a, b) => Number(faultOf(b) === 'stalled') - Number(faultOf(a) === 'stalled'))
+  }
+
   #isLagging(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
     return !follower.hasBeenCaughtUp(leader, this.#lagTimeMaxMs)
   }
@@ -256,10 +275,13 @@ export class IsrManager {
 
   /**
    * Whether the follower may join the ISR. One with a full disk would be removed again immediately, unless the ISR needs it. It
-   * then joins if it has the whole log, so that the writes which may use the disk reserve can be committed (JOB-04).
+   * then joins if it has the whole log, so that the writes which may use the disk reserve can be committed (JOB-04). A sidelined follower
+   * also joins only an ISR that needs it, since slow commits are better than none.
    */
   #mayJoin(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
     if (!this.#joinEligibility.mayJoin(follower, leader)) return false
+    if (!leader.isBelowMinIsr && this.#followerHealth.diskFault(follower.replicaId) !== undefined)
+      return false
     if (!this.#followerHealth.isDiskFull(follower.replicaId)) return true
     return leader.isBelowMinIsr && follower.replicatedOffset >= leader.logEndOffset
   }

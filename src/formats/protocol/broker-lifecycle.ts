@@ -4,6 +4,7 @@
 //
 // With `applied`, the broker shows the latest metadata that it has seen. A controller that lacks this metadata, for example because its
 // disk was rolled back, refuses the broker (ADR 93).
+
 import {
   boolean,
   bytes,
@@ -44,6 +45,7 @@ import { metadataPositionSchema } from '../../model/metadata-lineage.ts'
 import { rackSchema } from '../../model/rack.ts'
 import { controllerTimeSchema, standbyReportSchema } from '../../model/standby/standby-status.ts'
 import { internalTopicFactorsSchema } from '../../model/topic-replication.ts'
+import { vitalsSchema } from '../../model/vitals.ts'
 import { defineApi } from './api.ts'
 import { configListSchema } from './topics.ts'
 
@@ -163,6 +165,8 @@ export const brokerHeartbeat = defineApi({
     applied: optional(metadataPositionSchema),
     /** The free space, which decides where new replicas go; absent if it is unknown. */
     disk: optional(diskReportSchema),
+    /** Whether the broker has sidelined itself because of its disk, and whether it lacks CPU time. */
+    vitals: optional(vitalsSchema),
   }),
   response: struct({
     fenced: boolean(),
@@ -174,6 +178,8 @@ export const brokerHeartbeat = defineApi({
      * the link does not look newer than it is.
      */
     controllerTime: optional(controllerTimeSchema),
+    /** One broker cannot reach another. The receiver should test its own links, so that the controller can tell whose fault that is. */
+    probesPeers: optional(boolean()),
   }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],
 })

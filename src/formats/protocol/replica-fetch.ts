@@ -1,6 +1,7 @@
 // The messages that replicate a partition between brokers. As in Kafka, a follower long-polls its leader, here with `replica-fetch`. Two
 // one-way notifications carry news while that fetch waits: the follower reports its fsyncs, and the leader reports a new high watermark.
 // Replicas also exchange `compaction-progress`, so that none removes a tombstone which another replica still needs.
+
 import {
   boolean,
   integer,
@@ -24,6 +25,7 @@ import {
   FETCH_RESPONSE_MAX_BYTES,
   PARTITIONS_PER_REQUEST_MAX,
 } from '../../model/limits.ts'
+import { diskFaultSchema } from '../../model/vitals.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 import {
@@ -84,6 +86,8 @@ export const replicaFetch = defineApi({
     ...windowRequestFields,
     /** For how many microseconds the follower held this fetch back because the last window stood. It is no part of the round trip. */
     heldUs: optional(integer(0, Number.MAX_SAFE_INTEGER)),
+    /** The follower is sidelined: it leaves every ISR that can continue without it, and joins only those that cannot. */
+    diskFault: optional(diskFaultSchema),
   }),
   response: struct({
     /**
@@ -165,6 +169,8 @@ export const flushNotification = defineApi({
     ),
     /** Whether the follower's disk is full. */
     diskFull: withFallback(boolean(), false),
+    /** As in `replica-fetch`. */
+    diskFault: optional(diskFaultSchema),
   }),
   response: noResponse,
   errors: [],

@@ -70,6 +70,11 @@ export const CLOSE_CODES = {
     retriable: true,
     meaning: 'The login has expired, or its user was deleted or has a new password.',
   },
+  DISK_STALLED: {
+    code: 4009,
+    retriable: true,
+    meaning: 'The disk of the broker has stalled, and other brokers have taken over.',
+  },
 } as const satisfies Record<string, CloseCode>
 
 export const ABNORMAL_CLOSE: CloseReason = { code: ABNORMAL_CLOSE_CODE, reason: '' }

@@ -37,6 +37,7 @@ import { generationOf } from '../../model/recovery.ts'
 import { LOG_SETTINGS_DEFAULT, type LogObserver, type LogSettings } from './append/log-settings.ts'
 import { DirectoryFiles } from './directory/directory-files.ts'
 import { DirectoryLock } from './directory/directory-lock.ts'
+import { writeDiskProbe } from './directory/disk-probe.ts'
 import { JournalManager } from './directory/journal-manager.ts'
 import type { Tail } from './directory/log-copy.ts'
 import { LogCreator } from './directory/log-creator.ts'
@@ -44,6 +45,7 @@ import { checkClusterId, type DirectoryRecovery } from './directory/meta-file.ts
 import { missingLogError } from './directory/missing-log-error.ts'
 import { type DeletedPartition, TopicDirectories } from './directory/topic-directories.ts'
 import { DelayedRemovals } from './files/delayed-removals.ts'
+import { DiskMeter } from './files/disk-meter.ts'
 import {
   DISK_SPACE_SETTINGS_DEFAULT,
   DiskSpaceMonitor,
@@ -53,7 +55,7 @@ import {
 import { makeDurableDirectory, syncAncestors } from './files/file-io.ts'
 import { type DiskSpace, type FileSystem, isNotFound, joinPath } from './files/file-system.ts'
 import { FlushLimiter, guardFileSystemFsyncs } from './files/fsync-guarded-file-system.ts'
-import { isTransientFailure, StorageFailure } from './files/storage-failure.ts'
+import { isOperatorFixable, isTransientFailure, StorageFailure } from './files/storage-failure.ts'
 import { JOURNAL_SETTINGS_DEFAULT, type JournalSettings, type JournalStats } from './journal/journal.ts'
 import { type OpenLogOptions, openLog } from './partition-log/log-loader.ts'
 import type { LogEnvironment, PartitionLog } from './partition-log/partition-log.ts'
@@ -135,6 +137,7 @@ export class LogDirectory {
   /** The broker epoch of the previous run; null if that did not shut down cleanly, or was not a broker. */
   readonly cleanShutdownBrokerEpoch: BrokerEpoch | null
   readonly topicDirectories: TopicDirectories
+  readonly meter: DiskMeter
   onClusterJoined: () => void = () => {}
 
   private constructor(parts: {
@@ -142,6 +145,7 @@ export class LogDirectory {
     readonly environment: LogEnvironment
     readonly topics: TopicDirectories
     readonly lock: DirectoryLock
+    readonly meter: DiskMeter
     readonly files: DirectoryFiles
     readonly diskSpace: DiskSpaceMonitor
     readonly cleanShutdownBrokerEpoch: BrokerEpoch | null
@@ -152,6 +156,7 @@ export class LogDirectory {
     this.#environment = parts.environment
     this.topicDirectories = parts.topics
     this.#lock = parts.lock
+    this.meter = parts.meter
     this.#files = parts.files
     this.#diskSpace = parts.diskSpace
     this.#openLogs = parts.logs
@@ -189,7 +194,9 @@ export class LogDirectory {
       options.onFailure(error)
     })
     const onLost = (error: unknown): void => failure.markFailed(error)
-    const lock = await DirectoryLock.acquire({ ...options, directory: path, onLost })
+    const meter = new DiskMeter(clock)
+    const timed = meter.wrap(options.fileSystem)
+    const lock = await DirectoryLock.acquire({ ...options, fileSystem: timed, directory: path, onLost })
     const limiter = new FlushLimiter(settings.flushesMax)
     const guarded = guardFileSystemFsyncs(lock.fileSystem, { failure, limiter })
     const fileSystem = new FilePool({ fileSystem: guarded, openFilesMax: settings.openFilesMax, log })
@@ -227,7 +234,7 @@ export class LogDirectory {
         readBuffers: new ReadBuffers(tailCacheBudget),
         producerBudget: new ProducerBudget(settings.producerStateBytes),
       }
-      const parts = { options, environment, topics, lock, files, diskSpace, logs, found }
+      const parts = { options, environment, topics, lock, meter, files, diskSpace, logs, found }
       const directory = new LogDirectory({ ...parts, cleanShutdownBrokerEpoch })
       await directory.#recoverJournal()
       await diskSpace.start()
@@ -332,6 +339,15 @@ export class LogDirectory {
   /** Why appends are rejected for lack of space; null while they are accepted. */
   get readOnlyReason(): string | null {
     return this.#diskSpace.rejectionReason
+  }
+
+  /** Gives the meter a test write to time. It bypasses the limit on concurrent fsyncs, whose queue says nothing about the disk. */
+  async probe(): Promise<void> {
+    try {
+      await writeDiskProbe(this.fileSystem, this.path)
+    } catch (error) {
+      if (!isOperatorFixable(error)) this.#environment.failure.markFailed(error)
+    }
   }
 
   expectClusterId(clusterId: ClusterId): void {

@@ -89,7 +89,7 @@ export class KafkaService {
     })
     const entryPoint = new SaslAuthenticator(broker.services, connection, this.#dispatcher)
     connection.start()
-    if (limits.add(connection, ip) !== null) stream.close()
+    if (limits.add(connection, ip, () => stream.close()) !== null) stream.close()
   }
 
   stop(): void {

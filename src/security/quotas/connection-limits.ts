@@ -31,6 +31,7 @@ export class ConnectionLimits {
   }
   readonly #options: ConnectionLimitsOptions
   readonly #warningLog: RateLimitedLog
+  readonly #disconnects = new Set<() => void>()
   readonly #openCountByAddress = new Map<string, number>()
   readonly #openCountByUser = new Map<string, number>()
   readonly #nodeCreationRateBudget = new ThrottleBudget()
@@ -46,7 +47,7 @@ export class ConnectionLimits {
   }
 
   /** Counts a connection until it closes and charges it to the creation rates, or returns an error if it is over a limit. */
-  add(connection: Closable, ip: string): VltavaError | null {
+  add(connection: Closable, ip: string, disconnect: () => void): VltavaError | null {
     const { clock, settings } = this.#options
     const open = this.#openCountByAddress.get(ip) ?? 0
     if (open >= (settings.perAddressMax ?? Number.POSITIVE_INFINITY))
@@ -62,7 +63,14 @@ export class ConnectionLimits {
     }
     for (const [, budget] of rates) budget.charge(1, nowMs)
     countWhileOpen(this.#openCountByAddress, ip, connection)
+    this.#disconnects.add(disconnect)
+    connection.onClose(() => this.#disconnects.delete(disconnect))
     return null
+  }
+
+  /** Calls the `disconnect` of every client's open connection. */
+  disconnectAll(): void {
+    for (const disconnect of [...this.#disconnects]) disconnect()
   }
 
   /** Returns an error if over the per-user connection limit. Anonymous clients and the operator are exempt. */

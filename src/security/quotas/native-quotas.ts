@@ -59,8 +59,9 @@ export class NativeQuotas implements QuotaEnforcer {
     const quotas = this.#quotas
     const ip = remoteIp(connection)
     const error =
-      (known === undefined ? quotas.connectionLimits.add(connection, ip) : null) ??
-      quotas.connectionLimits.addForUser(connection, ip, connection.login)
+      (known === undefined
+        ? quotas.connectionLimits.add(connection, ip, () => connection.close('DISK_STALLED'))
+        : null) ?? quotas.connectionLimits.addForUser(connection, ip, connection.login)
     if (error !== null) return reject(call, error)
     const client = {
       principal,

@@ -1,4 +1,4 @@
-// The Prometheus metrics of a broker's disk: its space, and what keeps retention and compaction from freeing more.
+// The Prometheus metrics of a node's disk: its speed, its space, and what keeps retention and compaction from freeing more.
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { brokerGauge } from './broker-metrics.ts'
 import { type MetricDefinition, optionalGauge } from './metric-row.ts'
@@ -13,6 +13,32 @@ function spaceGauge(
 }
 
 export const DISK_METRICS: readonly MetricDefinition[] = [
+  {
+    ...optionalGauge(
+      'vltava_disk_fsyncs_total',
+      'Completed fsyncs of files in the data directory.',
+      ({ vitals }) => vitals?.meter.syncTotals.count,
+    ),
+    type: 'counter',
+  },
+  {
+    ...optionalGauge(
+      'vltava_disk_fsync_seconds_total',
+      'The time that those fsyncs took. Divide its rate by theirs to get the mean.',
+      ({ vitals }) => (vitals ? vitals.meter.syncTotals.ms / 1_000 : undefined),
+    ),
+    type: 'counter',
+  },
+  optionalGauge(
+    'vltava_disk_wait_seconds',
+    'For how long the disk has made no progress with its oldest unfinished call.',
+    ({ vitals }) => (vitals ? vitals.meter.waitingMs / 1_000 : undefined),
+  ),
+  optionalGauge(
+    'vltava_node_sidelined',
+    '1 while the node leaves its work to others because its disk is stalled or slow.',
+    ({ vitals }) => (vitals ? Number(vitals.sidelined !== null) : undefined),
+  ),
   spaceGauge(
     'vltava_disk_size_bytes',
     "The size of the file system with the broker's data directory.",

@@ -1,11 +1,13 @@
 // The definition of one Prometheus metric of a node. The other files of this directory list such definitions, and metrics-endpoint.ts calls
 // the `samples` function of each at every scrape.
+
 import { createRequire } from 'node:module'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import type { ListenerCapacity } from '../../io/net/node/listening.ts'
 import type { SecurityServices } from '../../security/guard.ts'
+import type { VitalsMonitor } from '../vitals/vitals-monitor.ts'
 import type { DiskSampler } from './disk-sampler.ts'
 import type { GroupLagReport } from './group-survey.ts'
 import type { QueueReport } from './queue-survey.ts'
@@ -18,6 +20,7 @@ export interface MetricsSource {
   readonly capacity?: ListenerCapacity | undefined
   readonly traffic?: TrafficSampler | null
   readonly diskSampler?: DiskSampler | null
+  readonly vitals?: VitalsMonitor | null
 }
 
 type Labels = Readonly<Record<string, string | number>>

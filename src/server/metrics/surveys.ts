@@ -116,6 +116,7 @@ function brokerStats({
       probe.hasFailed && !probe.ownership?.refusal
         ? probe.problem?.slice(0, STORE_PROBLEM_MAX_CHARACTERS)
         : undefined,
+    diskFault: broker.vitals.sidelined?.fault,
   }
 }
 

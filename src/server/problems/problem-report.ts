@@ -69,6 +69,8 @@ const NODE_CODES: ReadonlySet<ProblemCode> = new Set([
   'certificate-expiring',
   'disk-fills-soon',
   'disk-low',
+  'disk-slow',
+  'disk-stalled',
   'leader-cannot-load',
   'log-tails-saved',
   'logs-conflict',

@@ -26,6 +26,7 @@ import { nodeProblems } from './node-problems.ts'
 import { measureOffsetProblems, UNMEASURED_OFFSETS } from './offset-problems.ts'
 import { reportProblems, withOwnNode } from './problem-report.ts'
 import { taskProblems } from './task-problems.ts'
+import { vitalsProblems } from './vitals-problems.ts'
 
 const CONTROLLER_TIMEOUT_MS = 1_000
 
@@ -81,6 +82,7 @@ function* machineProblems(node: ProblemSurveyOptions): Iterable<NodeFinding> {
   const { nodeId, broker, directory, tlsProblems } = node
   yield* node.controller?.problems ?? []
   yield* node.historyProblems()
+  if (node.vitals) yield* vitalsProblems(nodeId, node.vitals, broker?.image ?? null)
   yield* memoryProblems(nodeId, memoryUses(node), broker !== null && isStandbyNode(broker.image, nodeId))
   for (const finding of tlsProblems()) yield { ...finding, message: `Node ${nodeId}: ${finding.message}` }
   if (broker === null && directory.isDiskSpaceLow) {

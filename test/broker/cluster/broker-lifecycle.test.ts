@@ -103,7 +103,8 @@ function lifecycleAt(
       logsTruncatedByRecovery: [],
       applyDeferredImage: () => {},
     }),
-    prober: { unreachablePeers: new Set() },
+    prober: { unreachablePeers: new Set(), start: () => {} },
+    vitals: { report: { sidelined: null, wasPaused: false, isStarved: false } },
   })
 }
 

@@ -5,11 +5,15 @@ import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 function contactsWith(fetchWaitMaxMs = 500) {
   const clock = new ManualClock()
   let silences = 0
+  let sidelinings = 0
   const contacts = new FollowerLivenessTracker({
     clock,
     fetchWaitMaxMs: () => fetchWaitMaxMs,
     onFollowerSilent: () => {
       silences++
+    },
+    onFollowerSidelined: () => {
+      sidelinings++
     },
   })
   /** Time passes, and is looked at each half second. */
@@ -19,7 +23,7 @@ function contactsWith(fetchWaitMaxMs = 500) {
       contacts.tick()
     }
   }
-  return { clock, contacts, pass, silences: () => silences }
+  return { clock, contacts, pass, silences: () => silences, sidelinings: () => sidelinings }
 }
 
 describe('the contacts of a leader with its followers', () => {
@@ -27,22 +31,31 @@ describe('the contacts of a leader with its followers', () => {
     const { clock, contacts, pass } = contactsWith()
     expect(contacts.silentMs(2)).toBe(Number.POSITIVE_INFINITY)
     clock.advance(300)
-    contacts.recordHeardFrom(2, false)
+    contacts.recordHeardFrom(2, { diskFull: false })
     pass(3_000)
     clock.advance(7)
     expect(contacts.silentMs(2)).toBe(3_007)
-    contacts.recordHeardFrom(2, true)
+    contacts.recordHeardFrom(2, { diskFull: true })
     expect([contacts.silentMs(2), contacts.isDiskFull(2), contacts.isDiskFull(3)]).toEqual([0, true, false])
   })
 
   it('this process stood still -> messages sent meanwhile have yet to be read, so no follower was silent for that long', () => {
     const { clock, contacts } = contactsWith()
-    contacts.recordHeardFrom(2, false)
+    contacts.recordHeardFrom(2, { diskFull: false })
     clock.advance(60_000)
     expect(contacts.silentMs(2)).toBe(1_000)
     contacts.tick()
     clock.advance(500)
     expect(contacts.silentMs(2)).toBe(1_500)
+  })
+
+  it('a follower says that it is sidelined -> announced once for each fault, and forgotten when it falls silent', () => {
+    const { contacts, pass, sidelinings } = contactsWith()
+    for (const diskFault of [undefined, 'slow', 'slow', 'stalled'] as const)
+      contacts.recordHeardFrom(2, { diskFull: false, diskFault })
+    expect([sidelinings(), contacts.diskFault(2)]).toEqual([2, 'stalled'])
+    pass(2_500)
+    expect(contacts.diskFault(2)).toBeUndefined()
   })
 
   it.each([
@@ -55,7 +68,7 @@ describe('the contacts of a leader with its followers', () => {
 
   it('records wait for a follower that has not asked for a while -> it is looked for', () => {
     const { contacts, pass, silences } = contactsWith()
-    contacts.recordHeardFrom(2, false)
+    contacts.recordHeardFrom(2, { diskFull: false })
     pass(1_000)
     contacts.reportIfAnySilent([2])
     expect(silences()).toBe(0)

@@ -14,8 +14,8 @@ describe('metadata about a leader whose link broke 100 ms ago', () => {
     ['is replaced', 2, 300, 300, 300],
     ['is replaced, and the partitions take their new roles later', 2, 200, 300, 300],
     ['was replaced before the request, and the partitions are changing roles', 2, 100, 300, 300],
-    ['is replaced, and the partitions never take their new roles', 2, 100, NEVER, 1_100],
-    ['stays', 2, NEVER, NEVER, 1_000],
+    ['is replaced, and the partitions never take their new roles', 2, 100, NEVER, 2_100],
+    ['stays', 2, NEVER, NEVER, 2_000],
     ['leads nothing that was asked for', 3, 100, 300, 100],
     ['is lost, but leads nothing that was asked for', 3, 300, 300, 100],
   ])('the leader %s', async (_, askedLeader, replacedAtMs, appliedAtMs, answeredAtMs) => {
@@ -35,7 +35,7 @@ describe('metadata about a leader whose link broke 100 ms ago', () => {
     })
     clock.advance(100)
     const answered = doubts.whenFailoversComplete((leaderId) => leaderId === askedLeader).then(elapsedMs)
-    while (elapsedMs() < 2_000) {
+    while (elapsedMs() < 3_000) {
       await nextTurn()
       clock.advance(100)
       if (elapsedMs() <= 300) images.advanceTo(elapsedMs())

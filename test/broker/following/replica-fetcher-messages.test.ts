@@ -42,7 +42,7 @@ async function following() {
     connect: () => Promise.resolve(connection),
     brokerEpoch: () => 11,
     counters: new BrokerCounters(),
-    isDiskFull: () => false,
+    disk: () => ({ diskFull: false }),
   } as unknown as ReplicaFetcherOptions)
   const partitions = hosted.map(({ partition }, index) => {
     Object.assign(partition, { key: partitionKey(TOPIC_ID, index) })

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { AssertionError } from '../../../src/base/assert.ts'
+import { ALL_FOLLOWERS_HEALTHY } from '../../../src/core/replication/follower-progress.ts'
 import { ISR_JOIN_WAIT_MAX_MS } from '../../../src/core/replication/isr-manager.ts'
 import { ISR_BACKOFF_MS } from '../../../src/core/replication/join-eligibility.ts'
 import type { PartitionLeader } from '../../../src/core/replication/partition-leader.ts'
@@ -266,6 +267,7 @@ describe('shrinking', () => {
   ])('gone after 2 s, and %s -> removed at once where enough others stay', (_, sign, isr, reason) => {
     const { silentMs = 0, isDiskFull = false } = sign as { silentMs?: number; isDiskFull?: boolean }
     const signs = {
+      ...ALL_FOLLOWERS_HEALTHY,
       silenceUntilDownMs: 2_000,
       silentMs: (id: number) => (id === 2 ? silentMs : 0),
       isDiskFull: (id: number) => id === 2 && isDiskFull,
@@ -286,6 +288,7 @@ describe('shrinking', () => {
 
   it('a leadership that is younger than the silence -> no follower is gone yet', () => {
     const signs = {
+      ...ALL_FOLLOWERS_HEALTHY,
       silenceUntilDownMs: 2_000,
       silentMs: () => Number.POSITIVE_INFINITY,
       isDiskFull: () => false,
@@ -315,6 +318,7 @@ describe('shrinking', () => {
   it('the disk of a follower is full -> it does not join, and holds up no commit, until it has room', () => {
     let isDiskFull = true
     const signs = {
+      ...ALL_FOLLOWERS_HEALTHY,
       silenceUntilDownMs: 2_000,
       silentMs: () => 0,
       isDiskFull: (id: number) => id === 3 && isDiskFull,
@@ -327,6 +331,42 @@ describe('shrinking', () => {
     isDiskFull = false
     expect(fetch(leader, 3, { offset: 5 })).toMatchObject({ isrProposal: { change: 'expand' } })
   })
+
+  it.each([
+    ['one is slow', { 2: 'slow' }, 2, [1, 3], 'the disk of broker 2 is slow'],
+    [
+      'one is slow and one stalled',
+      { 2: 'slow', 3: 'stalled' },
+      2,
+      [1, 2],
+      'the disk of broker 3 is stalled',
+    ],
+    ['both are, and neither is needed', { 2: 'slow', 3: 'stalled' }, 1, [1], 'stalled; the disk of broker 2'],
+    ['one is stalled, but all are needed', { 2: 'stalled' }, 3, null, ''],
+  ] as const)('sidelined followers that are caught up: %s', (_, faults, minInsyncReplicas, isr, reason) => {
+    const diskFault = (id: number) => (faults as Record<number, 'slow' | 'stalled'>)[id]
+    const leader = leaderWith({ health: { ...ALL_FOLLOWERS_HEALTHY, diskFault }, minInsyncReplicas })
+    for (const id of [2, 3]) fetch(leader, id, { offset: 0 })
+    const { isrProposal } = leader.tick(1)
+    expect(isrProposal?.isr.map(({ replicaId }) => replicaId) ?? null).toEqual(isr)
+    expect(isrProposal?.reason ?? '').toContain(reason)
+  })
+
+  it.each([
+    ['enough members', [1, 2], null],
+    ['too few members', [1], 'expand'],
+  ])(
+    'a sidelined follower has caught up with an ISR of %s -> it joins only if it is needed',
+    (_, isr, change) => {
+      const diskFault = (id: number) => (id === 3 ? ('slow' as const) : undefined)
+      const leader = leaderWith({
+        health: { ...ALL_FOLLOWERS_HEALTHY, diskFault },
+        isr,
+        minInsyncReplicas: 2,
+      })
+      expect(fetch(leader, 3, { offset: 0 })).toMatchObject({ isrProposal: change && { change } })
+    },
+  )
 
   it('fetches all but never flushes -> removed', () => {
     const leader = leaderWith({ isr: [1, 2] })

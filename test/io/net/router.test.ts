@@ -428,6 +428,7 @@ describe('router', () => {
         'move-cluster': client,
         'take-standby-cut': peer,
         'describe-copy': client,
+        'probe-disk': peer,
         'advance-standby-point': peer,
         'back-up-partition': peer,
         'change-restore': peer,

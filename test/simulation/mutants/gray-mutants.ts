@@ -19,8 +19,8 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     item: 'GRAY',
     edit: {
       file: 'src/core/metadata/decisions/decide-hand-over.ts',
-      text: 'if (!isFull && lost.length === 0) return null',
-      replacement: 'if (!isFull) return null',
+      text: 'if (lost.length === 0) return null',
+      replacement: 'if (lost.length >= 0) return null',
     },
     killer: { kind: 'simulation', expected: /GRAY\b.*all links/ },
   },
@@ -84,5 +84,53 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
       replacement: 'if (turn.endMs > 0) return',
     },
     killer: { kind: 'simulation', expected: /SINGLE-CONNECTION/ },
+  },
+]
+
+/** Only the seeds with a half-broken node can detect these. */
+export const HALF_BROKEN_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'G8',
+    name: 'a stalled disk is not compared with those of its peers',
+    item: 'CALM',
+    edit: {
+      file: 'src/core/replication/disk-judge.ts',
+      text: 'factor * longestMs <= this.#waitedMs',
+      replacement: 'factor * longestMs >= 0',
+    },
+    killer: { kind: 'simulation', expected: /CALM/ },
+  },
+  {
+    id: 'G9',
+    name: 'a sidelined follower stays in the ISR',
+    item: 'PROGRESS',
+    edit: {
+      file: 'src/core/replication/isr-manager.ts',
+      text: 'const leaving = [...late, ...sidelined]',
+      replacement: 'const leaving = late',
+    },
+    killer: { kind: 'simulation', expected: /PROGRESS/ },
+  },
+  {
+    id: 'G10',
+    name: 'a stalled broker keeps its clients waiting',
+    item: 'PROGRESS',
+    edit: {
+      file: 'src/broker/cluster/stalled-clients.ts',
+      text: 'this.#dutiesMin < before)',
+      replacement: 'this.#dutiesMin > before)',
+    },
+    killer: { kind: 'simulation', expected: /PROGRESS/ },
+  },
+  {
+    id: 'G11',
+    name: 'a pause of the controller counts as the silence of its brokers',
+    item: 'CALM',
+    edit: {
+      file: 'src/base/running-time.ts',
+      text: 'this.#countedMs += Math.min(passedMs, COUNTED_PER_TICK_MAX_MS)',
+      replacement: 'this.#countedMs += passedMs',
+    },
+    killer: { kind: 'simulation', expected: /CALM/ },
   },
 ]

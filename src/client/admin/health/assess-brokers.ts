@@ -45,7 +45,7 @@ function* stateProblems(broker: ObservedBroker, cluster: ObservedCluster): Itera
   const name = `Broker ${brokerId}`
   const state = brokerState(broker)
   if (state === 'down') {
-    const start = `Start it again with its data directory${LOOPBACK_URL.test(url) ? ', in a local cluster with "vltava cluster up"' : ''}.`
+    const start = `Start it again with its data directory${LOOPBACK_URL.test(url) ? ', in a local cluster with "vltava cluster up"' : ''}. If it still runs, check its network, and that it gets CPU time.`
     const advice = areOtherCopiesKnown(cluster)
       ? `${start} If it is gone for good, replace or decommission it.`
       : `${start} It may hold the only copy of some records, so do not erase its disk or decommission it.`
@@ -57,7 +57,7 @@ function* stateProblems(broker: ObservedBroker, cluster: ObservedCluster): Itera
     yield {
       code: 'broker-unreachable',
       message: `${name} does not respond: ${contact.reason}`,
-      advice: `Check that it runs, and that this machine reaches ${url}. If that address is wrong, change the broker's advertised.url or advertised.listeners.`,
+      advice: `Check that it runs and gets CPU time, and that this machine reaches ${url}. If that address is wrong, change the broker's advertised.url or advertised.listeners.`,
     }
   } else if (state === 'starting' || state === 'stopping') {
     const advice = `Wait until it ${state === 'starting' ? 'is ready' : 'has stopped, and start it again'}. Its log shows the progress.`

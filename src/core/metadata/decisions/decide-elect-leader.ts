@@ -90,15 +90,15 @@ export function decidePreferredLeaders(context: DecisionContext, health: BrokerH
   return { records, response: null }
 }
 
-/** Leadership would move again if the preferred replica's disk is full, or if it cannot reach a replica that the leader can. */
+/** Leadership would move again if the preferred replica has a bad disk, or if a replica that reaches the leader does not reach it. */
 function wouldLoseLeadership(
   preferred: NodeId,
   { partition, health }: { readonly partition: PartitionImage; readonly health: BrokerHealth },
 ): boolean {
-  const isCutOffFrom = (replica: NodeId): boolean =>
-    health.bothReportUnreachable(preferred, replica) &&
-    !health.bothReportUnreachable(partition.leader!, replica)
-  return health.isDiskFull(preferred) || nonObserverReplicas(partition).some(isCutOffFrom)
+  const wouldBeLost = (replica: NodeId): boolean =>
+    health.isCutOffFrom(replica, preferred) && !health.isCutOffFrom(replica, partition.leader!)
+  const hasBadDisk = health.isDiskFull(preferred) || health.sidelined(preferred) !== null
+  return hasBadDisk || nonObserverReplicas(partition).some(wouldBeLost)
 }
 
 /** Whether some partition is led by another broker although its preferred replica is active (but possibly not in sync). */

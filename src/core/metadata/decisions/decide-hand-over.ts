@@ -1,5 +1,5 @@
-// Replaces a live leader that cannot commit, because its disk is full or it cannot reach enough followers. Leadership moves only
-// to an eligible replica that can commit, so it does not flap while conditions stay the same.
+// Replaces a live leader whose disk is full, stalled or slow, or which too few followers can reach. Leadership moves only to an eligible
+// replica that can do better, so it does not flap while conditions stay the same.
 import type { NodeId } from '../../../model/ids.ts'
 import type { BrokerHealth } from '../broker-health.ts'
 import {
@@ -63,38 +63,44 @@ interface HandoverContext {
   readonly minIsrOf: (partition: PartitionImage) => number
 }
 
+/** Why a leader should be replaced. */
+interface Trouble {
+  /** The replicas with which a successor would do better than the leader does. */
+  readonly isUsable: (brokerId: NodeId) => boolean
+  /** Whether the leader can still follow, and so stays in an ISR that needs it. */
+  readonly canFollow: (successor: NodeId) => boolean
+  readonly describe: (successor: NodeId, others: readonly NodeId[]) => string
+}
+
 interface SuccessorCandidate {
   readonly brokerId: NodeId
-  /** The replicas that this candidate can reach and that have free disk space, including itself. */
+  /** The usable replicas that this candidate can reach, including itself. */
   readonly reachable: readonly NodeId[]
 }
 
-/** The record that moves the leadership; null if the leader can commit, or no successor can reach enough replicas to commit. */
+/** The record that moves the leadership; null if the leader is well, or no successor can reach enough replicas to commit. */
 function leaderHandoverRecord(context: DecisionContext, handover: HandoverContext): MetadataRecord | null {
   const { target, health, minIsrOf } = handover
   const { partition } = target
   const { leader, isr } = partition
   if (leader === null) return null
-  const synchronous = nonObserverReplicas(partition)
-  const isFull = health.isDiskFull(leader)
-  const lost = synchronous.filter((brokerId) => health.bothReportUnreachable(leader, brokerId))
-  if (!isFull && lost.length === 0) return null
   const brokers = brokerEligibility(context.image)
-  const alive = synchronous.filter(brokers.mayLead)
+  const alive = nonObserverReplicas(partition).filter(brokers.mayLead)
+  const trouble = diskTrouble(leader, health) ?? linkTrouble(alive, handover)
+  if (trouble === null) return null
   const minIsr = minIsrOf(partition)
-  const usable = alive.filter((brokerId) => !health.isDiskFull(brokerId) && !lost.includes(brokerId))
-  if (!isFull && usable.length >= minIsr) return null
-  const successor = bestSuccessor(alive, handover)
-  if (successor === null || successor.reachable.length < minIsr) return null
+  const successor = bestSuccessor(alive.filter(trouble.isUsable), handover)
+  if (successor === null) return null
   const { reachable } = successor
+  const leaderFollows = trouble.canFollow(successor.brokerId)
+  // A leader that is cut off still has a good disk, so it counts. One with a bad disk does not, or the hand-over would gain nothing.
+  const helps = leaderFollows && trouble.isUsable(leader) && !reachable.includes(leader)
+  if (reachable.length + Number(helps) < minIsr) return null
   // A replica that cannot follow the new leader would only delay commits. Keep it only if the ISR would otherwise be too small.
   const hasEnoughReachableInIsr = isr.filter((brokerId) => reachable.includes(brokerId)).length >= minIsr
   const stays = (brokerId: NodeId): boolean =>
-    reachable.includes(brokerId) || (!hasEnoughReachableInIsr && brokerId !== leader)
+    reachable.includes(brokerId) || (!hasEnoughReachableInIsr && (brokerId !== leader || leaderFollows))
   const others = reachable.filter((brokerId) => brokerId !== successor.brokerId)
-  const detail = isFull
-    ? `the disk of broker ${leader} takes no records`
-    : `broker ${leader} has lost its links to ${lost.join(', ')}, and broker ${successor.brokerId} reaches ${others.join(', ')}`
   // Run an ordinary election in which only the successor may lead, and the replicas that do not stay count as unavailable.
   const changed = changePartition({
     ...target,
@@ -103,26 +109,65 @@ function leaderHandoverRecord(context: DecisionContext, handover: HandoverContex
       mayLead: (brokerId) => brokerId === successor.brokerId,
     },
     handsOver: true,
-    cause: causeOf(context, 'leader-handed-over', detail),
+    cause: causeOf(context, 'leader-handed-over', trouble.describe(successor.brokerId, others)),
   })
   // The election may reject a successor whose log crash recovery truncated. The current leader is then better than none.
   return changed?.leader === successor.brokerId ? changed : null
 }
 
-/** The ISR or ELR member, other than the leader, that can replicate to the most replicas; null if none qualifies. */
-function bestSuccessor(
+/** A slow disk is better than one that is stalled or full, so such a leader hands over even if its successor needs a slow follower. */
+function diskTrouble(leader: NodeId, health: BrokerHealth): Trouble | null {
+  const isFull = health.isDiskFull(leader)
+  const sidelined = health.sidelined(leader)
+  if (!isFull && sidelined === null) return null
+  const isOnlySlow = !isFull && sidelined?.fault === 'slow'
+  const state = isFull ? 'takes no records' : `is ${sidelined?.fault}: ${sidelined?.evidence}`
+  return {
+    isUsable: (brokerId) => takesRecords(brokerId, health) && !(isOnlySlow && health.sidelined(brokerId)),
+    canFollow: () => !isFull,
+    describe: () => `the disk of broker ${leader} ${state}`,
+  }
+}
+
+function linkTrouble(
   alive: readonly NodeId[],
+  { target, health, minIsrOf }: HandoverContext,
+): Trouble | null {
+  const leader = target.partition.leader!
+  const lost = nonObserverReplicas(target.partition).filter((id) => health.isCutOffFrom(id, leader))
+  if (lost.length === 0) return null
+  const isShut = health.takesNoConnections(leader)
+  const usable = alive.filter((brokerId) => !health.isDiskFull(brokerId) && !lost.includes(brokerId))
+  // With min.insync.replicas=1, a leader could commit alone. But clients will hardly reach one that no follower reaches.
+  if (usable.length >= Math.max(minIsrOf(target.partition), isShut ? 2 : 1)) return null
+  return {
+    isUsable: (brokerId) => takesRecords(brokerId, health),
+    canFollow: (successor) => isShut && !health.cannotReach(leader, successor),
+    describe: (successor, others) =>
+      isShut
+        ? `broker ${leader} runs, but takes no connections from brokers ${health.witnessesAgainst(leader).join(', ') || lost.join(', ')}`
+        : `broker ${leader} has lost its links to ${lost.join(', ')}, and broker ${successor} reaches ${others.join(', ')}`,
+  }
+}
+
+function takesRecords(brokerId: NodeId, health: BrokerHealth): boolean {
+  return !health.isDiskFull(brokerId) && health.sidelined(brokerId)?.fault !== 'stalled'
+}
+
+/** The ISR or ELR member, other than the leader, that can replicate to the most of the usable replicas; null if none qualifies. */
+function bestSuccessor(
+  usable: readonly NodeId[],
   { target, health }: HandoverContext,
 ): SuccessorCandidate | null {
   const { partition } = target
   const leader = partition.leader!
-  const known = alive.filter((brokerId) => health.hasReported(brokerId) && !health.isDiskFull(brokerId))
+  const known = usable.filter((brokerId) => health.hasReported(brokerId))
   let best: SuccessorCandidate | null = null
   for (const brokerId of known) {
     if (brokerId === leader || !isInIsrOrElr(partition, brokerId)) continue
-    // If only one of the candidate and the leader reports the other as unreachable, the candidate may have stalled, so skip it.
-    if (health.eitherReportsUnreachable(brokerId, leader) && !health.bothReportUnreachable(brokerId, leader))
-      continue
+    if (health.sidelined(brokerId) !== null || health.takesNoConnections(brokerId)) continue
+    // If nobody confirms what one of the candidate and the leader says about the other, the candidate may have stalled, so skip it.
+    if (health.eitherReportsUnreachable(brokerId, leader) && !health.isCutOffFrom(brokerId, leader)) continue
     const reachable = known.filter((other) => !health.eitherReportsUnreachable(brokerId, other))
     if (reachable.length > (best?.reachable.length ?? 0)) best = { brokerId, reachable }
   }

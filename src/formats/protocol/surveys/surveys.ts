@@ -19,6 +19,7 @@ import {
   STATS_RESPONSE_ROWS_MAX,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../../model/limits.ts'
+import { diskFaultSchema } from '../../../model/vitals.ts'
 import { defineApi } from '../api.ts'
 import { groupIdSchema } from '../groups/group-schemas.ts'
 
@@ -86,6 +87,8 @@ export const surveyBroker = defineApi({
     storeProblem: optional(text(STORE_PROBLEM_MAX_CHARACTERS)),
     /** How much of the free space new replicas may take; absent if it is unknown. */
     roomBytes: optional(nonNegativeInteger),
+    /** Why the broker is sidelined, so that others do its work; absent if it is not. */
+    diskFault: optional(diskFaultSchema),
   }),
   errors: [],
 })

@@ -39,6 +39,7 @@ import { DAMAGE_APIS } from '../object-storage/damage-apis.ts'
 import { OBJECT_STORE_APIS } from '../object-storage/object-store.ts'
 import { RESTORE_APIS } from '../object-storage/restore-apis.ts'
 import { STORE_OWNERSHIP_APIS } from '../object-storage/store-ownership.ts'
+import { probeDisk } from '../probe-disk.ts'
 import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
 import { findQueues } from '../queues/find-queues.ts'
 import { jobsCancelled } from '../queues/jobs-cancelled.ts'
@@ -261,6 +262,7 @@ export const APIS: readonly AnyApi[] = [
   takeStandbyCut,
   moveCluster,
   describeCopy,
+  probeDisk,
   advanceStandbyPoint,
   removeErasedCopies,
 ]

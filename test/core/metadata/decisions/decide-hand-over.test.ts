@@ -13,7 +13,18 @@ import {
   withFencing,
   withTopic,
 } from '../cluster-fixture.ts'
-import { allSaid, FULL, misses, type Said, saying, WELL } from './conditions-fixture.ts'
+import {
+  allSaid,
+  FULL,
+  misses,
+  PAUSED,
+  PUNCTUAL,
+  type Said,
+  SLOW,
+  STALLED,
+  saying,
+  WELL,
+} from './conditions-fixture.ts'
 
 const minIsr2 = (isr?: readonly NodeId[], replicas: readonly NodeId[] = [1, 2, 3]): ClusterImage =>
   withTopic(clusterOf([1, 2, 3, 4, 5]), [{ replicas, ...(isr === undefined ? {} : { isr }) }], TOPIC, {
@@ -27,6 +38,7 @@ function outcome(image: ClusterImage, said: Said): string {
 }
 
 const UNCHANGED = 'leader 1 isr 1,2,3 epochs 0/0'
+const MOVED = 'leader 2 isr 2,3 epochs 1/1'
 
 describe('broker 1 leads, three replicas, min.insync.replicas 2', () => {
   it.each<[string, Said, string]>([
@@ -42,7 +54,28 @@ describe('broker 1 leads, three replicas, min.insync.replicas 2', () => {
       UNCHANGED,
     ],
     ['only the leader says so: the others may stand still', { 1: misses(2, 3), 2: WELL, 3: WELL }, UNCHANGED],
-    ['only the followers say so', { 1: WELL, 2: misses(1), 3: misses(1) }, UNCHANGED],
+    [
+      'only the followers say so, of a leader without vitals',
+      { 1: WELL, 2: misses(1), 3: misses(1) },
+      UNCHANGED,
+    ],
+    [
+      'only the followers say so, and the leader has stood still',
+      { 1: PAUSED, 2: misses(1), 3: misses(1) },
+      UNCHANGED,
+    ],
+    ['both followers miss a leader that is punctual', { 1: PUNCTUAL, 2: misses(1), 3: misses(1) }, MOVED],
+    ['one follower misses a leader that is punctual', { 1: PUNCTUAL, 2: misses(1), 3: WELL }, UNCHANGED],
+    ['the followers miss each other too', { 1: PUNCTUAL, 2: misses(1, 3), 3: misses(1) }, UNCHANGED],
+    ['a stalled disk', { 1: STALLED, 2: WELL, 3: WELL }, MOVED],
+    ['a slow disk', { 1: SLOW, 2: WELL, 3: WELL }, MOVED],
+    [
+      'a stalled disk, and a slow follower -> the quick one leads it',
+      { 1: STALLED, 2: SLOW, 3: WELL },
+      'leader 3 isr 2,3 epochs 1/1',
+    ],
+    ['a slow disk, and a slow follower', { 1: SLOW, 2: SLOW, 3: WELL }, UNCHANGED],
+    ['a stalled disk, and another one', { 1: STALLED, 2: STALLED, 3: WELL }, UNCHANGED],
     [
       'no link at all among the three -> no other leader could do better',
       { 1: misses(2, 3), 2: misses(1, 3), 3: misses(1, 2) },
@@ -70,6 +103,25 @@ describe('broker 1 leads, three replicas, min.insync.replicas 2', () => {
   it('the only follower in sync is out of its reach, and reaches the third replica -> leads; the old leader stays eligible', () => {
     const said = { 1: misses(2, 3), 2: misses(1), 3: misses(1) }
     expect(outcome(minIsr2([1, 2]), said)).toBe('leader 2 isr 2 elr 1 epochs 1/1')
+  })
+
+  it('a slow leader with one follower in sync -> it hands over, and stays in the ISR that needs it', () => {
+    expect(outcome(minIsr2([1, 2]), { 1: SLOW, 2: WELL, 3: WELL })).toBe('leader 2 isr 1,2 epochs 1/1')
+  })
+
+  it('two replicas, and a third broker confirms that the port is closed -> the old leader follows', () => {
+    const image = minIsr2([1, 2], [1, 2])
+    const said = { 1: PUNCTUAL, 2: misses(1), 3: WELL }
+    expect([outcome(image, said), saying(said).needsMoreWitnesses]).toEqual([
+      'leader 1 isr 1,2 epochs 0/0',
+      true,
+    ])
+    expect(outcome(image, { ...said, 3: misses(1) })).toBe('leader 2 isr 1,2 epochs 1/1')
+  })
+
+  it('the leader has sent only one heartbeat since the followers missed it -> their reports may be outdated', () => {
+    const health = saying({ 1: PUNCTUAL, 2: misses(1), 3: misses(1) }, 2)
+    expect(decideHandOvers(contextOf(minIsr2()), health).records).toEqual([])
   })
 
   it('the successor stops or is fenced -> the next one leads', () => {
@@ -140,15 +192,14 @@ it('many partitions of a topic that cannot go on -> its settings are worked out 
   expect(reads).toBe(1)
 })
 
-it('the cause tells what the leader has lost', () => {
-  const [record] = decideHandOvers(
-    contextOf(minIsr2()),
-    saying({ 1: misses(2, 3), 2: misses(1), 3: misses(1) }),
-  ).records
-  expect(record).toMatchObject({
-    cause: {
-      kind: 'leader-handed-over',
-      detail: 'broker 1 has lost its links to 2, 3, and broker 2 reaches 3',
-    },
-  })
+it.each<[Said, string]>([
+  [
+    { 1: misses(2, 3), 2: misses(1), 3: misses(1) },
+    'broker 1 has lost its links to 2, 3, and broker 2 reaches 3',
+  ],
+  [{ 1: PUNCTUAL, 2: misses(1), 3: misses(1) }, 'broker 1 runs, but takes no connections from brokers 2, 3'],
+  [{ 1: SLOW, 2: WELL, 3: WELL }, 'the disk of broker 1 is slow: an fsync takes 3 s'],
+])('the cause tells what is wrong with the leader: %#', (said, detail) => {
+  const [record] = decideHandOvers(contextOf(minIsr2()), saying(said)).records
+  expect(record).toMatchObject({ cause: { kind: 'leader-handed-over', detail } })
 })

@@ -6,6 +6,7 @@ import type { MsgpackReader } from '../msgpack-reader.ts'
 import type { MsgpackWriter } from '../msgpack-writer.ts'
 import { PATTERN_0 } from './patterns.ts'
 
+const NAMES_1 = ["slow","stalled"] as const
 export const CLUSTER_CODECS: readonly BodyCodec[] = [
   { schema: brokerHeartbeat.request, write: writeBrokerHeartbeatRequest, read: readBrokerHeartbeatRequest },
   { schema: brokerHeartbeat.response, write: writeBrokerHeartbeatResponse, read: readBrokerHeartbeatResponse },
@@ -331,6 +332,41 @@ function readBrokerHeartbeatRequestDisk(reader: MsgpackReader): BrokerHeartbeatR
   return value
 }
 
+type BrokerHeartbeatRequestVitalsSidelined = NonNullable<BrokerHeartbeatRequestVitals['sidelined']>
+function writeBrokerHeartbeatRequestVitalsSidelined(writer: MsgpackWriter, value: BrokerHeartbeatRequestVitalsSidelined): void {
+  writer.arrayLength(2)
+  writer.integer(NAMES_1.indexOf(value.fault))
+  writer.text(value.evidence)
+}
+function readBrokerHeartbeatRequestVitalsSidelined(reader: MsgpackReader): BrokerHeartbeatRequestVitalsSidelined {
+  const length = reader.arrayLength(2, Infinity)
+  const value: BrokerHeartbeatRequestVitalsSidelined = {
+    fault: NAMES_1[reader.integer<number>(0, 1)]!,
+    evidence: reader.text(200),
+  }
+  if (length > 2) reader.skip(length - 2)
+  return value
+}
+
+type BrokerHeartbeatRequestVitals = NonNullable<BrokerHeartbeatRequest['vitals']>
+function writeBrokerHeartbeatRequestVitals(writer: MsgpackWriter, value: BrokerHeartbeatRequestVitals): void {
+  writer.arrayLength(3)
+  if (value.sidelined === null) writer.nil()
+  else writeBrokerHeartbeatRequestVitalsSidelined(writer, value.sidelined)
+  writer.boolean(value.wasPaused)
+  writer.boolean(value.isStarved)
+}
+function readBrokerHeartbeatRequestVitals(reader: MsgpackReader): BrokerHeartbeatRequestVitals {
+  const length = reader.arrayLength(3, Infinity)
+  const value: BrokerHeartbeatRequestVitals = {
+    sidelined: reader.takeNil() ? null : readBrokerHeartbeatRequestVitalsSidelined(reader),
+    wasPaused: reader.boolean(),
+    isStarved: reader.boolean(),
+  }
+  if (length > 3) reader.skip(length - 3)
+  return value
+}
+
 type BrokerHeartbeatRequest = Infer<typeof brokerHeartbeat.request>
 function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbeatRequest): void {
   let length = 10
@@ -347,6 +383,7 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (value.host !== undefined) length = 21
   if (value.applied !== undefined) length = 22
   if (value.disk !== undefined) length = 23
+  if (value.vitals !== undefined) length = 24
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.metadataOffset)
@@ -395,6 +432,9 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (length === 22) return
   if (value.disk === undefined) writer.nil()
   else writeBrokerHeartbeatRequestDisk(writer, value.disk)
+  if (length === 23) return
+  if (value.vitals === undefined) writer.nil()
+  else writeBrokerHeartbeatRequestVitals(writer, value.vitals)
 }
 function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatRequest {
   const length = reader.arrayLength(7, Infinity)
@@ -422,8 +462,9 @@ function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatReque
     host: length <= 20 ? undefined : reader.takeNil() ? undefined : reader.text(253),
     applied: length <= 21 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestApplied(reader),
     disk: length <= 22 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestDisk(reader),
+    vitals: length <= 23 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestVitals(reader),
   }
-  if (length > 23) reader.skip(length - 23)
+  if (length > 24) reader.skip(length - 24)
   return value
 }
 
@@ -432,6 +473,7 @@ function writeBrokerHeartbeatResponse(writer: MsgpackWriter, value: BrokerHeartb
   let length = 2
   if (value.comparesLogs !== undefined) length = 3
   if (value.controllerTime !== undefined) length = 4
+  if (value.probesPeers !== undefined) length = 5
   writer.arrayLength(length)
   writer.boolean(value.fenced)
   writer.boolean(value.mayShutDown)
@@ -441,6 +483,9 @@ function writeBrokerHeartbeatResponse(writer: MsgpackWriter, value: BrokerHeartb
   if (length === 3) return
   if (value.controllerTime === undefined) writer.nil()
   else writeBrokerHeartbeatRequestSentAfter(writer, value.controllerTime)
+  if (length === 4) return
+  if (value.probesPeers === undefined) writer.nil()
+  else writer.boolean(value.probesPeers)
 }
 function readBrokerHeartbeatResponse(reader: MsgpackReader): BrokerHeartbeatResponse {
   const length = reader.arrayLength(2, Infinity)
@@ -449,7 +494,8 @@ function readBrokerHeartbeatResponse(reader: MsgpackReader): BrokerHeartbeatResp
     mayShutDown: reader.boolean(),
     comparesLogs: length <= 2 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
     controllerTime: length <= 3 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestSentAfter(reader),
+    probesPeers: length <= 4 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 4) reader.skip(length - 4)
+  if (length > 5) reader.skip(length - 5)
   return value
 }

@@ -6,6 +6,7 @@ import type { MsgpackReader } from '../msgpack-reader.ts'
 import type { MsgpackWriter } from '../msgpack-writer.ts'
 import { PATTERN_0 } from './patterns.ts'
 
+const NAMES_1 = ["slow","stalled"] as const
 export const REPLICA_CODECS: readonly BodyCodec[] = [
   { schema: replicaFetch.request, write: writeReplicaFetchRequest, read: readReplicaFetchRequest },
   { schema: replicaFetch.response, write: writeReplicaFetchResponse, read: readReplicaFetchResponse },
@@ -114,6 +115,7 @@ function writeReplicaFetchRequest(writer: MsgpackWriter, value: ReplicaFetchRequ
   if (value.windowBytes !== undefined) length = 9
   if (value.fetchesInFlight !== undefined) length = 10
   if (value.heldUs !== undefined) length = 11
+  if (value.diskFault !== undefined) length = 12
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.maxWaitMs)
@@ -134,6 +136,9 @@ function writeReplicaFetchRequest(writer: MsgpackWriter, value: ReplicaFetchRequ
   if (length === 10) return
   if (value.heldUs === undefined) writer.nil()
   else writer.integer(value.heldUs)
+  if (length === 11) return
+  if (value.diskFault === undefined) writer.nil()
+  else writer.integer(NAMES_1.indexOf(value.diskFault))
 }
 function readReplicaFetchRequest(reader: MsgpackReader): ReplicaFetchRequest {
   const length = reader.arrayLength(4, Infinity)
@@ -149,8 +154,9 @@ function readReplicaFetchRequest(reader: MsgpackReader): ReplicaFetchRequest {
     windowBytes: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 16777216),
     fetchesInFlight: length <= 9 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 1024),
     heldUs: length <= 10 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
+    diskFault: length <= 11 ? undefined : reader.takeNil() ? undefined : NAMES_1[reader.integer<number>(0, 1)]!,
   }
-  if (length > 11) reader.skip(length - 11)
+  if (length > 12) reader.skip(length - 12)
   return value
 }
 
@@ -349,10 +355,15 @@ function readFlushNotificationRequestPartitions(reader: MsgpackReader): FlushNot
 
 type FlushNotificationRequest = Infer<typeof flushNotification.request>
 function writeFlushNotificationRequest(writer: MsgpackWriter, value: FlushNotificationRequest): void {
-  writer.arrayLength(3)
+  let length = 3
+  if (value.diskFault !== undefined) length = 4
+  writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writeFlushNotificationRequestPartitions(writer, value.partitions)
   writer.boolean(value.diskFull)
+  if (length === 3) return
+  if (value.diskFault === undefined) writer.nil()
+  else writer.integer(NAMES_1.indexOf(value.diskFault))
 }
 function readFlushNotificationRequest(reader: MsgpackReader): FlushNotificationRequest {
   const length = reader.arrayLength(2, Infinity)
@@ -360,8 +371,9 @@ function readFlushNotificationRequest(reader: MsgpackReader): FlushNotificationR
     brokerEpoch: reader.integer(0, 9007199254740991),
     partitions: readFlushNotificationRequestPartitions(reader),
     diskFull: length <= 2 ? false : reader.boolean(),
+    diskFault: length <= 3 ? undefined : reader.takeNil() ? undefined : NAMES_1[reader.integer<number>(0, 1)]!,
   }
-  if (length > 3) reader.skip(length - 3)
+  if (length > 4) reader.skip(length - 4)
   return value
 }
 

@@ -1,0 +1,189 @@
+// Decides when a node sidelines itself because of its disk, and when it returns (ADR 121). The caller passes in a reading of the disk
+// several times a second. While `isSuspicious`, it also probes the disk, and collects the disk times of the peers, the *witnesses*.
+//
+// A time alone proves nothing, because shared storage or a heavy load slows every disk. So a verdict also needs most witnesses to be much
+// quicker at the same moment.
+import { duration } from '../../base/number-text.ts'
+import type { NodeId } from '../../model/ids.ts'
+import type { DiskTimes, Vitals } from '../../model/vitals.ts'
+
+const SLOW_MS = 500
+/** A disk is an outlier if its witnesses are this many times quicker. A stall is compared with their worst time, and so needs less. */
+const SLOW_FACTOR = 10
+const STALL_FACTOR = 5
+/** For how long a disk must be slow before health names it, and an outlier before its node is sidelined. */
+const NAMED_AFTER_MS = 2_000
+const SIDELINED_AFTER_MS = 8_000
+/** A node that cannot be sidelined reports a stall after this time. Until then, the disk may only be slow, and finish the call. */
+const STALL_NAMED_AFTER_MS = 10_000
+/** A sidelined disk counts as stalled for this long after a stall, so that one which stalls again and again does not change its fault. */
+const STALL_MEMORY_MS = 5_000
+/** A call gets the time that its bytes need at this rate before it counts as stalled. */
+const BYTES_PER_MS_MIN = 50_000
+/** A disk that transfers more than this may be slow because of its load, and is compared only with those that do half as much. */
+const BUSY_BYTES_PER_SECOND = 10_000_000
+/** A file call takes a few turns of the event loop, so each delay of the loop explains several times as much of the call's time. */
+const TURNS_PER_CALL = 4
+/** How long a sidelined disk must stay well before its node returns. The time doubles with each relapse. */
+const PROBATION_MIN_MS = 30_000
+const PROBATION_MAX_MS = 16 * 60_000
+const RELAPSE_WITHIN_MS = 60 * 60_000
+
+export interface DiskReading {
+  /** The time since the last reading, and how much later than planned this one is. */
+  readonly elapsedMs: number
+  readonly lateMs: number
+  /** The longest delay of the event loop in the last seconds. */
+  readonly loopDelayMs: number
+  /** The figures of the DiskMeter. */
+  readonly waitingMs: number
+  readonly pendingBytes: number
+  readonly usualSyncMs: number
+  readonly bytesPerSecond: number
+  /** The peers that have just responded. */
+  readonly witnesses: ReadonlyMap<NodeId, DiskTimes>
+}
+
+/** What is wrong with the disk, whether or not its node is sidelined. `recovering` is a sidelined disk that is well again. */
+export type DiskCondition =
+  | { readonly kind: 'stalled' | 'slow'; readonly evidence: string }
+  | { readonly kind: 'recovering'; readonly evidence: string; readonly returnsInMs: number }
+
+export class DiskJudge {
+  readonly #nodeId: NodeId
+  readonly #stallMs: number
+  /** For how long the disk has made no progress while this process was running. */
+  #waitedMs = 0
+  #usualMs = 0
+  /** These two grow while their condition holds and shrink while it does not, so that one quick fsync does not reset them. */
+  #slowForMs = 0
+  #outlierForMs = 0
+  #sinceStallMs = Number.POSITIVE_INFINITY
+  #wellForMs = 0
+  #sinceReturnMs = Number.POSITIVE_INFINITY
+  #probationMs = PROBATION_MIN_MS
+  #sidelined: Vitals['sidelined'] = null
+
+  /** @param stallMs for how long a disk may make no progress */
+  constructor(nodeId: NodeId, stallMs: number) {
+    this.#nodeId = nodeId
+    this.#stallMs = stallMs
+  }
+
+  /** The same object for as long as the fault stays the same. */
+  get sidelined(): Vitals['sidelined'] {
+    return this.#sidelined
+  }
+
+  get standing(): DiskTimes['standing'] {
+    if (this.#sidelined !== null) return 'sidelined'
+    return this.#outlierForMs > 0 ? 'suspect' : 'good'
+  }
+
+  get isSuspicious(): boolean {
+    return this.#sidelined !== null || this.#waitedMs >= SLOW_MS || this.#usualMs >= SLOW_MS
+  }
+
+  /** Whether a stall is about to reach its limit, so that the next reading should come early. */
+  get isStallNear(): boolean {
+    return (
+      this.#sidelined === null && this.#waitedMs < this.#stallMs && this.#waitedMs >= this.#stallMs - SLOW_MS
+    )
+  }
+
+  get condition(): DiskCondition | null {
+    const sidelined = this.#sidelined
+    if (
+      this.#waitedMs >= (sidelined === null ? Math.max(STALL_NAMED_AFTER_MS, this.#stallMs) : this.#stallMs)
+    )
+      return { kind: 'stalled', evidence: this.#stallEvidence }
+    if (this.#slowForMs >= NAMED_AFTER_MS && this.#usualMs >= SLOW_MS)
+      return { kind: 'slow', evidence: this.#slowEvidence }
+    if (sidelined === null)
+      return this.#waitedMs >= this.#stallMs ? { kind: 'slow', evidence: this.#stallEvidence } : null
+    const { fault: kind, evidence } = sidelined
+    return this.#wellForMs < STALL_MEMORY_MS
+      ? { kind, evidence }
+      : { kind: 'recovering', evidence, returnsInMs: this.#probationMs - this.#wellForMs }
+  }
+
+  onReading(reading: DiskReading): void {
+    const ranMs = Math.max(0, reading.elapsedMs - TURNS_PER_CALL * reading.lateMs)
+    const waitingMs = Math.max(0, reading.waitingMs - reading.pendingBytes / BYTES_PER_MS_MIN)
+    this.#waitedMs = Math.min(waitingMs, this.#waitedMs + ranMs)
+    this.#usualMs = Math.max(0, reading.usualSyncMs - TURNS_PER_CALL * reading.loopDelayMs)
+    const isSlow = this.#usualMs >= SLOW_MS
+    this.#slowForMs = accumulate(this.#slowForMs, isSlow ? ranMs : -ranMs, 2 * NAMED_AFTER_MS)
+    const isOutlier = isSlow && this.#isSlowerThanPeers(reading, SLOW_FACTOR) === true
+    this.#outlierForMs = accumulate(this.#outlierForMs, isOutlier ? ranMs : -ranMs, SIDELINED_AFTER_MS)
+    this.#sinceStallMs = this.#waitedMs >= this.#stallMs ? 0 : this.#sinceStallMs + ranMs
+    if (this.#sidelined !== null) {
+      this.#judgeRecovery(reading, ranMs)
+      return
+    }
+    this.#sinceReturnMs += ranMs
+    if (this.#waitedMs >= this.#stallMs && this.#waitsLongerThanPeers(reading, STALL_FACTOR) === true)
+      this.#sideline({ fault: 'stalled', evidence: this.#stallEvidence })
+    else if (isOutlier && this.#outlierForMs >= SIDELINED_AFTER_MS && this.#isNextInTurn(reading))
+      this.#sideline({ fault: 'slow', evidence: this.#slowEvidence })
+  }
+
+  #sideline(sidelined: NonNullable<Vitals['sidelined']>): void {
+    const isRelapse = this.#sinceReturnMs < RELAPSE_WITHIN_MS
+    this.#probationMs = isRelapse ? Math.min(2 * this.#probationMs, PROBATION_MAX_MS) : PROBATION_MIN_MS
+    this.#wellForMs = 0
+    this.#sidelined = sidelined
+  }
+
+  /** The limits are half of those for a verdict, so that a disk near a limit does not come and go. Without witnesses, its times decide. */
+  #judgeRecovery(reading: DiskReading, ranMs: number): void {
+    const isUnwell =
+      (this.#waitedMs >= this.#stallMs / 2 &&
+        this.#waitsLongerThanPeers(reading, STALL_FACTOR / 2) !== false) ||
+      (this.#usualMs >= SLOW_MS / 2 && this.#isSlowerThanPeers(reading, SLOW_FACTOR / 2) !== false)
+    this.#wellForMs = isUnwell ? 0 : this.#wellForMs + ranMs
+    const { fault, evidence } = this.#sidelined!
+    if (this.#wellForMs >= this.#probationMs) {
+      this.#sidelined = null
+      this.#sinceReturnMs = 0
+    } else if (fault === 'slow' && this.#sinceStallMs === 0)
+      this.#sidelined = { fault: 'stalled', evidence: this.#stallEvidence }
+    else if (fault === 'stalled' && this.#sinceStallMs >= STALL_MEMORY_MS)
+      this.#sidelined = { fault: 'slow', evidence: this.#usualMs >= SLOW_MS ? this.#slowEvidence : evidence }
+  }
+
+  #waitsLongerThanPeers({ witnesses }: DiskReading, factor: number): boolean | null {
+    return majority([...witnesses.values()], ({ longestMs }) => factor * longestMs <= this.#waitedMs)
+  }
+
+  #isSlowerThanPeers({ witnesses, bytesPerSecond }: DiskReading, factor: number): boolean | null {
+    const comparable = [...witnesses.values()].filter(
+      (peer) => bytesPerSecond < BUSY_BYTES_PER_SECOND || 2 * peer.bytesPerSecond >= bytesPerSecond,
+    )
+    return majority(comparable, ({ usualMs }) => factor * usualMs <= this.#usualMs)
+  }
+
+  /** One slow node is sidelined at a time, the lowest id first. Its load moves to the others, and must not push them out in turn. */
+  #isNextInTurn({ witnesses }: DiskReading): boolean {
+    return [...witnesses].every(
+      ([nodeId, { standing }]) => standing === 'good' || (standing === 'suspect' && nodeId > this.#nodeId),
+    )
+  }
+
+  get #stallEvidence(): string {
+    return `a call did not return for ${duration(Math.round(this.#waitedMs))}`
+  }
+
+  get #slowEvidence(): string {
+    return `an fsync takes ${duration(Math.round(this.#usualMs))}`
+  }
+}
+
+function accumulate(totalMs: number, changeMs: number, maxMs: number): number {
+  return Math.max(0, Math.min(totalMs + changeMs, maxMs))
+}
+
+/** null without witnesses. */
+function majority(witnesses: readonly DiskTimes[], isQuick: (times: DiskTimes) => boolean): boolean | null {
+  return witnesses.length === 0 ? null : 2 * witnesses.filter(isQuick).length > witnesses.length
+}

@@ -1,0 +1,42 @@
+// One disk of three stops returning calls, while its process and its network go on.
+import { expect, it } from 'vitest'
+import { VirtualCluster } from '../virtual-cluster.ts'
+
+async function leaderWithRecord() {
+  const virtual = new VirtualCluster({
+    seed: 1,
+    nodes: 3,
+    settings: { 'log.tail.cache.bytes': 0, 'log.journal.bytes': 0 },
+  })
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  const { client } = virtual.cluster.client()
+  const producer = client.producer()
+  const send = () => virtual.done(producer.send({ topic: 't', value: 'x' }), 5_000)
+  const partition = async () => (await virtual.done(client.admin.describeTopic('t'))).partitions[0]!
+  await virtual.done(client.admin.createTopic({ name: 't' }))
+  await send()
+  return { virtual, client, send, partition, leader: virtual.cluster.node((await partition()).leader!) }
+}
+
+it('an fsync of the leader hangs -> another broker leads, and health says why', async () => {
+  const { virtual, client, send, partition, leader } = await leaderWithRecord()
+  leader.disk.extraDelayMs = (kind) => (kind === 'sync' ? 3_600_000 : 0)
+  expect(await send()).toMatchObject({ offset: 1 })
+  expect((await partition()).isr).not.toContain(leader.id)
+  await virtual.pass(200)
+  const { status, problems } = await virtual.done(client.admin.cluster.health())
+  expect(status).toBe('degraded')
+  expect(problems).toContainEqual(
+    expect.objectContaining({ code: 'disk-stalled', subject: { nodeId: leader.id } }),
+  )
+  expect(virtual.failures).toEqual([])
+})
+
+it('a read hangs -> the client is sent to the next leader', async () => {
+  const { virtual, client, leader } = await leaderWithRecord()
+  leader.disk.extraDelayMs = (kind) => (kind === 'read' ? 3_600_000 : 0)
+  const { records } = await virtual.done(client.read({ topic: 't', from: 'beginning' }), 5_000)
+  expect(records).toHaveLength(1)
+  expect(virtual.events).toContain('node-sidelined')
+})
