@@ -13,6 +13,7 @@ const FIXED_SEEDS: Readonly<Record<LoadKind, number>> = {
   slow: 5,
   keys: 40,
   standby: 40,
+  gray: 25,
 }
 /** Of each kind. With --ci they run twice, to check determinism. */
 const FRESH_SEEDS = 5

@@ -1,6 +1,8 @@
 // Rare branches that a set of runs must have reached, or it has tested nothing there (SIM-25). Marks are the names of
 // faults that took effect, of events that nodes logged, of outcomes that clients saw, and of what became of messages.
+
 import { FAULT_NAMES } from '../../src/testing/simulation/nemesis.ts'
+import { GRAY_FAULT_NAMES } from './gray/gray-plan.ts'
 import type { RunReport } from './messages.ts'
 import { STORE_FAULTS } from './run/simulation-plan.ts'
 import { LOAD_KINDS, type LoadKind, loadKindOf } from './seed-ranges.ts'
@@ -285,6 +287,10 @@ export const COVERAGE: Readonly<
   slow: { runs: 100, marks: FEATURE_NAMES.map((name) => `slow ${name}`) },
   keys: { runs: 200, marks: KEY_MARKS },
   standby: { runs: 200, marks: STANDBY_MARKS },
+  gray: {
+    runs: 200,
+    marks: [...GRAY_FAULT_NAMES.map((name) => `gray ${name}`), 'log node-sidelined', 'log node-returned'],
+  },
 }
 
 export function missingMarks(

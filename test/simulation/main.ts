@@ -28,6 +28,7 @@ const USAGE = `npm run sim -- [options]
   --slow            take fresh seeds whose disks and links stay slow: those from ${FIRST_SEEDS.slow} on
   --keys            take fresh seeds that run conditional appends and reads by key: those from ${FIRST_SEEDS.keys} on
   --standby         take fresh seeds that lose a region and recover a standby: those from ${FIRST_SEEDS.standby} on
+  --gray            take fresh seeds in which a node is half broken: those from ${FIRST_SEEDS.gray} on
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
   --landing         what .ci/run runs: five fixed seeds of each kind, and five that follow from the commit
@@ -82,7 +83,16 @@ interface Flags {
   readonly shrink: boolean
 }
 
-const KIND_FLAGS = ['transactions', 'queues', 'tiering', 'operations', 'slow', 'keys', 'standby'] as const
+const KIND_FLAGS = [
+  'transactions',
+  'queues',
+  'tiering',
+  'operations',
+  'slow',
+  'keys',
+  'standby',
+  'gray',
+] as const
 const TEXT = { type: 'string' } as const
 const FLAG = { type: 'boolean', default: false } as const
 const OPTIONS = {
@@ -100,6 +110,7 @@ const OPTIONS = {
   slow: FLAG,
   keys: FLAG,
   standby: FLAG,
+  gray: FLAG,
   ci: FLAG,
   landing: FLAG,
   verbose: FLAG,

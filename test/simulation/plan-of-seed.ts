@@ -11,7 +11,7 @@ import { randomSlowness } from './slow/slowness.ts'
 import { withTransactions } from './transactions/transaction-plan.ts'
 
 const WITH_LOAD = { transactions: withTransactions, queues: withQueues, tiering: withTiering, keys: withKeys }
-/** On slow disks, faults are this much rarer and go on this much longer, so that writes complete between them. */
+/** On slow or hanging disks, faults are this much rarer and go on this much longer, so that writes complete between them. */
 const SLOW_TIME_FACTOR = 2
 
 export function planOfSeed(
@@ -19,19 +19,23 @@ export function planOfSeed(
   { seed, faults }: { readonly seed: number; readonly faults?: readonly FaultName[] },
 ): SimulationPlan {
   const range = loadKindOf(seed)
-  const kind = range === 'slow' ? faultedKindOf(seed) : range
+  const kind = range === 'slow' || range === 'gray' ? faultedKindOf(seed) : range
   if (kind === 'operations' || kind === 'standby' || kind === null)
     throw new Error(`Seed ${seed} needs runKindOfSeed.`)
   const base = planOf(streams, faults)
   const loaded = kind === 'plain' ? base : WITH_LOAD[kind](base, streams.stream(kind))
   const limited = isFinalizedSeed(seed) ? withBurst(withJobIds(loaded), streams.stream('burst')) : loaded
   const plan = withWaitingRetention(limited, streams.stream('waiting-retention'))
-  if (range !== 'slow') return plan
-  return {
+  if (range !== 'slow' && range !== 'gray') return plan
+  const stretched = {
     ...plan,
-    // The faults include slow links.
-    slowness: { ...randomSlowness(streams.stream('slow'), plan.nodes), linkMs: 0 },
     safetyMs: SLOW_TIME_FACTOR * plan.safetyMs,
     faultEveryMs: SLOW_TIME_FACTOR * plan.faultEveryMs,
+  }
+  if (range === 'gray') return { ...stretched, halfBreaks: true }
+  return {
+    ...stretched,
+    // The faults include slow links.
+    slowness: { ...randomSlowness(streams.stream('slow'), plan.nodes), linkMs: 0 },
   }
 }

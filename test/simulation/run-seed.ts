@@ -1,8 +1,10 @@
 // One seed inside of this process, with everything that is real out of its reach (SIM-2).
+
 import {
   NondeterministicApiGuard,
   type PoisonError,
 } from '../../src/io/platform/node/nondeterministic-api-guard.ts'
+import { runGray } from './gray/gray-run.ts'
 import type { RunReport } from './messages.ts'
 import { type OperationsResult, runOperations } from './operations/operations-run.ts'
 import { runFairness } from './queues/fairness/fairness-run.ts'
@@ -15,6 +17,7 @@ export function runKindOfSeed(options: SimulationOptions): Promise<OperationsRes
   const kind = loadKindOf(options.seed)
   if (isFairnessSeed(options.seed)) return runFairness(options)
   if (kind === 'slow' && faultedKindOf(options.seed) === null) return runSlow(options)
+  if (kind === 'gray' && faultedKindOf(options.seed) === null) return runGray(options)
   if (kind === 'standby') return runStandby(options)
   return kind === 'operations' ? runOperations(options) : runSimulation(options)
 }

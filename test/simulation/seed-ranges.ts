@@ -9,6 +9,7 @@ export const LOAD_KINDS = [
   'slow',
   'keys',
   'standby',
+  'gray',
 ] as const
 
 export type LoadKind = (typeof LOAD_KINDS)[number]
@@ -22,20 +23,21 @@ export const FIRST_SEEDS: Readonly<Record<LoadKind, number>> = {
   slow: 8_000_000_000,
   keys: 9_000_000_000,
   standby: 10_000_000_000,
+  gray: 11_000_000_000,
 }
 
-export const SEED_MAX = 10_999_999_999
+export const SEED_MAX = 11_999_999_999
 
 export function loadKindOf(seed: number): LoadKind {
   return LOAD_KINDS.findLast((kind) => seed >= FIRST_SEEDS[kind]) ?? 'plain'
 }
 
-/** Every fifth slow seed runs the load and the faults of another kind. null for the others, which check progress. */
+/** Every fifth slow or gray seed runs the load and the faults of another kind. null for the others, which check progress. */
 export function faultedKindOf(
-  slowSeed: number,
-): Exclude<LoadKind, 'operations' | 'slow' | 'keys' | 'standby'> | null {
+  seed: number,
+): Exclude<LoadKind, 'operations' | 'slow' | 'keys' | 'standby' | 'gray'> | null {
   const kinds = ['queues', 'transactions', 'tiering', 'plain'] as const
-  return slowSeed % 5 === 4 ? kinds[Math.floor(slowSeed / 5) % kinds.length]! : null
+  return seed % 5 === 4 ? kinds[Math.floor(seed / 5) % kinds.length]! : null
 }
 
 /** Every fifth queue seed has no faults, and checks how workers share the limits. */

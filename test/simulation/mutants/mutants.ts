@@ -1,7 +1,7 @@
 // All mutants of the catalogue (7.1), those beside it, and the canaries (SIM-5).
 import { CANARIES } from './canaries.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
-import { GRAY_MUTANTS } from './gray-mutants.ts'
+import { GRAY_MUTANTS, HALF_BROKEN_MUTANTS } from './gray-mutants.ts'
 import { GROUP_MUTANTS } from './group-mutants.ts'
 import { KEY_MUTANTS } from './keys/key-mutants.ts'
 import type { Mutant } from './mutant.ts'
@@ -31,6 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...GROUP_MUTANTS,
   ...PLACEMENT_MUTANTS,
   ...GRAY_MUTANTS,
+  ...HALF_BROKEN_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...QUEUE_MUTANTS,
   ...TIERING_MUTANTS,

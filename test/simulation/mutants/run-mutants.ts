@@ -1,9 +1,11 @@
 // npm run mutants: proves that the mutants are noticed.
+
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { FIRST_SEEDS, SEED_MAX } from '../seed-ranges.ts'
 import { seedsFrom } from '../seeds.ts'
 import { orUsageError, reportUsageError, UsageError } from '../usage.ts'
+import { HALF_BROKEN_MUTANTS } from './gray-mutants.ts'
 import { type Attempts, Judge, type Verdict } from './judge.ts'
 import { KEY_MUTANTS } from './keys/key-mutants.ts'
 import type { Mutant } from './mutant.ts'
@@ -140,6 +142,7 @@ function attemptsFor(mutant: Mutant, options: Options, recorded: RecordedSeeds):
 }
 
 function firstSeedFor(mutant: Mutant): number {
+  if (HALF_BROKEN_MUTANTS.includes(mutant)) return FIRST_SEEDS.gray
   if (STANDBY_MUTANTS.includes(mutant)) return FIRST_SEEDS.standby
   if (KEY_MUTANTS.includes(mutant)) return FIRST_SEEDS.keys
   if (SLOW_MUTANTS.includes(mutant)) return FIRST_SEEDS.slow

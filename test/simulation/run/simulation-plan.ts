@@ -169,6 +169,8 @@ export interface SimulationPlan extends EnvironmentConfig {
   readonly tiering?: TieringPlan
   /** Lasts as long as the faults. */
   readonly slowness?: Slowness
+  /** Whether disks also hang or turn slow, and ports close, during the faults. */
+  readonly halfBreaks?: true
 }
 
 /**

@@ -21,6 +21,7 @@ import type {
   SimulationKernelOptions,
   StopReason,
 } from '../../../src/testing/simulation/simulation-kernel.ts'
+import { keepHalfBreaking } from '../gray/gray-faults.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { StaleLeaders } from '../invariants/stale-leaders.ts'
 import { storeSettings } from '../object-storage/tiering-plan.ts'
@@ -233,6 +234,7 @@ class SimulationRun {
       this.#inTurn(() =>
         this.#kernel.schedule(this.#kernel.nowMs + safetyMs, slowDown(this.#world, slowness)),
       )
+    if (this.#plan.halfBreaks === true) this.#inTurn(() => keepHalfBreaking(this.#world, safetyMs))
     await this.#advance(safetyMs)
   }
 
