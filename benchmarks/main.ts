@@ -6,7 +6,9 @@ import type { Benchmark } from './benchmark.js'
 import { benchmarkCompaction } from './compaction.js'
 import { benchmarkCompression } from './compression.js'
 import { benchmarkConsole } from './console/console.js'
-import { benchmarkFailover } from './failover.js'
+import { benchmarkOverload, benchmarkSlowDisks } from './failover/calm.js'
+import { benchmarkFailover } from './failover/failover.js'
+import { benchmarkHalfBroken } from './failover/half-broken.js'
 import { benchmarkCommits } from './groups/commits.js'
 import { benchmarkCoordinator } from './groups/coordinator.js'
 import { benchmarkIdle } from './groups/idle.js'
@@ -58,6 +60,9 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   compression: benchmarkCompression,
   console: benchmarkConsole,
   failover: benchmarkFailover,
+  'failover-half-broken': benchmarkHalfBroken,
+  'calm-overload': benchmarkOverload,
+  'calm-slow-disks': benchmarkSlowDisks,
   'groups-commits': benchmarkCommits,
   'groups-coordinator': benchmarkCoordinator,
   'groups-idle': benchmarkIdle,

@@ -10,16 +10,21 @@ const V2_ROOT = '/sys/fs/cgroup'
 export class CpuLimit {
   readonly #directory: string
   readonly #isV1: boolean
+  readonly #periodUs: number
 
-  private constructor(directory: string, isV1: boolean) {
+  private constructor(directory: string, isV1: boolean, periodUs: number) {
+    this.#periodUs = periodUs
     this.#directory = directory
     this.#isV1 = isV1
   }
 
-  /** Moves the process into a new cgroup, without a limit yet. Returns null if this user may not, or the system has no cgroups. */
-  static create(pid: number): CpuLimit | null {
+  /**
+   * Moves the process into a new cgroup, without a limit yet. Returns null if this user may not, or the system has no cgroups.
+   * @param periodUs the kernel allows no quota below 1,000 us, so a small share needs a long period
+   */
+  static create(pid: number, periodUs = PERIOD_US): CpuLimit | null {
     const isV1 = existsSync(join(V1_ROOT, 'cpu.cfs_quota_us'))
-    const limit = new CpuLimit(join(isV1 ? V1_ROOT : V2_ROOT, `vltava-bench-${pid}`), isV1)
+    const limit = new CpuLimit(join(isV1 ? V1_ROOT : V2_ROOT, `vltava-bench-${pid}`), isV1, periodUs)
     try {
       mkdirSync(limit.#directory)
     } catch {
@@ -37,11 +42,11 @@ export class CpuLimit {
 
   /** @param share of one core; null lifts the limit */
   set(share: number | null): void {
-    const quotaUs = share === null ? null : Math.round(share * PERIOD_US)
+    const quotaUs = share === null ? null : Math.round(share * this.#periodUs)
     if (this.#isV1) {
-      this.#write('cpu.cfs_period_us', PERIOD_US)
+      this.#write('cpu.cfs_period_us', this.#periodUs)
       this.#write('cpu.cfs_quota_us', quotaUs ?? -1)
-    } else this.#write('cpu.max', `${quotaUs ?? 'max'} ${PERIOD_US}`)
+    } else this.#write('cpu.max', `${quotaUs ?? 'max'} ${this.#periodUs}`)
   }
 
   /** Only an empty cgroup can be removed, so its process first moves to the parent. */

@@ -36,7 +36,7 @@ describe('the saved results', () => {
     expect(table).toHaveLength(6)
     for (const row of table) {
       const figures = row.match(/[\d,.]+(?:\/s| m?s) \([\d,.]+ to [\d,.]+\)/g) ?? []
-      expect(figures, row).toHaveLength(2)
+      expect(figures, row).toHaveLength(row.startsWith('| Pause') ? 3 : 2)
       for (const figure of figures) expect(published).toContain(` ${figure}`)
     }
   })

@@ -1,10 +1,10 @@
 // Measures producer unavailability during failover: the longest gap between two acknowledgements on a partition. Three broker
 // processes, default configs, acks=all, one record in flight. Scenarios: SIGKILL of the leader (as the active controller or not),
-// SIGSTOP of the leader, a rolling restart, and a planned leadership transfer.
+// SIGSTOP of the leader, a rolling restart, and a planned leadership transfer. half-broken.ts has the nodes that go on running.
 import { setTimeout as delay } from 'node:timers/promises'
-import { createClient } from '../dist/client/node.js'
-import type { BenchmarkOptions } from './benchmark.js'
-import { median, withReadyCluster } from './cluster.js'
+import { createClient } from '../../dist/client/node.js'
+import type { BenchmarkOptions } from '../benchmark.js'
+import { median, withReadyCluster } from '../cluster.js'
 
 type Client = ReturnType<typeof createClient>
 type Cluster = Parameters<Parameters<typeof withReadyCluster<void>>[1]>[0]
