@@ -144,9 +144,9 @@ describe('any sequence of commands', () => {
             if (before === null || before.replicas === after.replicas) continue
             const gone = before.replicas.filter((id) => !after.replicas.includes(id))
             if (gone.length === 0) continue
-            expect(after.reassignment).toBe(null)
-            if (after.replicas === before.reassignment?.original) {
-              ends.cancelled++
+            // A move that gets another target drops added replicas under the same rules as one that is cancelled.
+            if ((after.reassignment?.original ?? after.replicas) === before.reassignment?.original) {
+              if (after.reassignment === null) ends.cancelled++
               expect(gone.every((id) => addingReplicas(before).includes(id))).toBe(true)
               expect(after.isr.length + after.elr.length).toBeGreaterThan(0)
               expect(after.isr.length).toBeGreaterThanOrEqual(
@@ -154,6 +154,7 @@ describe('any sequence of commands', () => {
               )
             } else {
               ends.completed++
+              expect(after.reassignment).toBe(null)
               expect(new Set(after.isr)).toEqual(new Set(nonObserverReplicas(after)))
               expect(after.isr.length).toBeGreaterThanOrEqual(minIsrOf(topic, after))
             }
