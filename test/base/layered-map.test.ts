@@ -28,7 +28,9 @@ it.each([1, 2, 3])(
     for (const [i, { map, expected }] of versions.entries()) {
       expect([map.size, [...map]]).toEqual([expected.size, [...expected]])
       expect(keys.map((key) => map.get(key))).toEqual(keys.map((key) => expected.get(key)))
-      expect(valuesWhere(map, isEven).sort()).toEqual([...expected.values()].filter(isEven).sort())
+      expect(valuesWhere(map, isEven).sort((a, b) => a - b)).toEqual(
+        [...expected.values()].filter(isEven).sort((a, b) => a - b),
+      )
       const digits = new Map<string, number>()
       for (const digit of [...expected.values()].join('')) digits.set(digit, (digits.get(digit) ?? 0) + 1)
       expect(tally(map, digitsOf)).toEqual(digits)
