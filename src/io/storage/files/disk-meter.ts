@@ -37,7 +37,7 @@ export class DiskMeter {
     this.#clock = clock
     this.#syncedAtMs = clock.monotonicMs()
     this.#period = { startMs: this.#syncedAtMs, longestMs: 0, bytes: 0 }
-    this.#previousPeriod = this.#period
+    this.#previousPeriod = { ...this.#period }
   }
 
   /** For how long the oldest unfinished call has been the oldest; 0 without one. */
