@@ -1,28 +1,36 @@
 // Preloaded into a node's process, to break its disk or its port while the rest of it goes on. On SIGWINCH it reads the fault from the
 // file that BENCH_FAULT_FILE names. It is CommonJS, because loading an ES module would fix the size of the thread pool too early.
 type FileCall = (...args: unknown[]) => void
+type Listener = InstanceType<typeof Server>
 
 interface Fault {
   /** Added to each fsync and each write with O_DSYNC. */
   readonly syncMs?: number
   /** No read, write or fsync returns until the fault ends. */
   readonly hangs?: boolean
-  /** Connections to the node's ports are reset. */
+  /** The node's ports refuse connections, and those that they have accepted are reset. */
   readonly isClosed?: boolean
 }
 
 const fs = process.getBuiltinModule('node:fs')
 const { Server } = process.getBuiltinModule('node:net')
+const listen = Reflect.get(Server.prototype, 'listen')
 const faultFile = process.env['BENCH_FAULT_FILE']!
 const writeThroughDescriptors = new Set<unknown>()
 const acceptedSockets = new Set<{ destroy(): void }>()
+const ports = new Map<Listener, { readonly port: number; readonly address: string }>()
 const heldCalls: (() => void)[] = []
 let fault: Fault = {}
 
 process.on('SIGWINCH', () => {
+  const wasClosed = fault.isClosed === true
   fault = JSON.parse(fs.readFileSync(faultFile, 'utf8'))
   if (!fault.hangs) for (const call of heldCalls.splice(0)) call()
-  if (fault.isClosed) for (const socket of acceptedSockets) socket.destroy()
+  if (fault.isClosed) {
+    for (const server of ports.keys()) Server.prototype.close.call(server)
+    for (const socket of acceptedSockets) socket.destroy()
+  } else if (wasClosed)
+    for (const [server, { port, address }] of ports) Reflect.apply(listen, server, [port, address])
 })
 
 function intercept(name: string, around: (call: FileCall, args: unknown[]) => void): void {
@@ -49,10 +57,13 @@ for (const name of ['read', 'write', 'writev', 'fsync', 'fdatasync']) {
 }
 process.getBuiltinModule('node:module').syncBuiltinESMExports()
 
-Server.prototype.listen = new Proxy(Reflect.get(Server.prototype, 'listen'), {
-  apply(listen, server: InstanceType<typeof Server>, args) {
+Server.prototype.listen = new Proxy(listen, {
+  apply(_listen, server: Listener, args) {
+    server.once('listening', () => {
+      const address = server.address()
+      if (typeof address === 'object' && address !== null) ports.set(server, address)
+    })
     server.prependListener('connection', (socket) => {
-      if (fault.isClosed) setImmediate(() => socket.destroy())
       acceptedSockets.add(socket)
       socket.once('close', () => acceptedSockets.delete(socket))
     })
