@@ -213,13 +213,12 @@ export class AdminHandlers {
     const { controller, replicaAdjuster, replicaRemovals } = this.#options
     await replicaAdjuster.stepIfDue()
     const body = await controller.run(({ image }) => {
-      const { isDiskFull } = replicaAdjuster.facts(image)
+      const facts = replicaAdjuster.facts(image)
       const all = [...partitionsOf(image)].filter(({ partition }) => partition.reassignment !== null)
       const partitions = all.slice(0, PARTITIONS_PER_REQUEST_MAX).map(({ topic, partition: one }) => {
         const { partition, leader, isr, observers, reassignment } = one
         const reason =
-          whyMoveWaits(image, one, isDiskFull) ??
-          replicaRemovals.obstacleOf({ topicId: topic.topicId, partition })
+          whyMoveWaits(image, one, facts) ?? replicaRemovals.obstacleOf({ topicId: topic.topicId, partition })
         const obstacle = reason?.slice(0, OBSTACLE_MAX_CHARACTERS)
         return { topic: topic.name, partition, leader, isr, observers, ...reassignment!, obstacle }
       })

@@ -32,7 +32,7 @@ export interface DiskSurveyOptions {
   readonly clock: Clock
   readonly controller: {
     readonly image: ClusterImage
-    readonly sessions: Pick<BrokerSessions, 'connectionOf'> | null
+    readonly sessions: Pick<BrokerSessions, 'connectionOf' | 'health'> | null
   }
 }
 
@@ -50,7 +50,9 @@ export class DiskSurvey implements DiskFacts {
   }
 
   reportOf(brokerId: NodeId): DiskReport | undefined {
-    return this.#reports.get(brokerId)
+    const report = this.#reports.get(brokerId)
+    const isSidelined = Boolean(this.#options.controller.sessions?.health.sidelined(brokerId))
+    return report && { ...report, isSidelined }
   }
 
   sizesOf({ topicId, partition }: TopicPartition): ReadonlyMap<NodeId, number> | undefined {

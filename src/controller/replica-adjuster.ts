@@ -11,9 +11,9 @@ import { type ClusterImage, ordinaryBrokers, topicNamed } from '../core/metadata
 import {
   type AdjustmentFacts,
   decideAdjustReplicas,
-  needsAdjustment,
   obstacleTo,
   partitionsToGrow,
+  topicsToAdjust,
 } from '../core/metadata/decisions/decide-adjust-replicas.ts'
 import {
   decideReplicationFactor,
@@ -194,7 +194,7 @@ export class ReplicaAdjuster {
     const { image, activeTerm } = controller
     if (activeTerm === null) return
     const facts = this.facts(image)
-    const topics = [...image.topics.values()].filter((topic) => needsAdjustment(image, topic, facts))
+    const topics = topicsToAdjust(image, facts)
     this.#hasWork = topics.length > 0
     if (!this.#hasWork) return
     this.#measuring = controller.disks.measure(partitionsToGrow(image, topics, facts), SIZES_MAX_AGE_MS)
@@ -204,7 +204,7 @@ export class ReplicaAdjuster {
     await controller.runForTask(run, (context) => decideAdjustReplicas(context, this.facts(context.image)))
   }
 
-  /** What a step needs to know beyond the metadata: the reports of the brokers, their full disks, and the paused topics. */
+  /** What a step needs to know beyond the metadata: the reports of the brokers, their bad disks, and the paused topics. */
   facts(image: ClusterImage): AdjustmentFacts {
     const { controller } = this.#options
     for (const brokerId of this.#reports.keys())
@@ -217,6 +217,7 @@ export class ReplicaAdjuster {
       ),
       pausedTopics: new Set(this.#pausedUntilMs.keys()),
       isDiskFull: (brokerId) => controller.sessions?.health.isDiskFull(brokerId) ?? false,
+      isSidelined: (brokerId) => Boolean(controller.sessions?.health.sidelined(brokerId)),
       isKnownIntact: (brokerId, { topicId, partition }) =>
         this.#reportOf(image, brokerId)?.damagedLogs.has(partitionKey(topicId, partition)) === false,
     }

@@ -5,17 +5,20 @@
 // 3. If there are none, the controller commits the end of the reassignment. Otherwise it repeats the check after a pause.
 //
 // Nothing about a check is stored, so the next active controller checks again.
+
 import { type Deferred, deferred } from '../base/async/deferred.ts'
 import { settledWithin } from '../base/async/settled-within.ts'
 import type { TaskRun } from '../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../base/backoff.ts'
+import { valuesWhere } from '../base/layered-map.ts'
 import { RateLimitedLog } from '../base/rate-limited-log.ts'
 import {
   type ClusterImage,
   isBrokerUnfenced,
   type PartitionImage,
   partitionOf,
+  type TopicImage,
 } from '../core/metadata/cluster-image.ts'
 import {
   awaitsRemovalCheck,
@@ -113,7 +116,8 @@ export class ReplicaRemovals {
     const { image, activeTerm } = this.#options.controller
     const before = this.#removals
     this.#removals = new Map()
-    for (const { topicId, name: topic, partitions } of activeTerm === null ? [] : image.topics.values())
+    const moving = activeTerm === null ? [] : valuesWhere(image.topics, hasReassignment)
+    for (const { topicId, name: topic, partitions } of moving)
       for (const each of partitions) {
         if (!awaitsRemovalCheck(image, each)) continue
         const target = { topicId, partition: each.partition }
@@ -242,4 +246,8 @@ function knownLacks({ remoteLog }: PartitionImage, { localStartOffset, damaged }
 function reasonOf(error: unknown): string {
   if (error instanceof VltavaError) return error.message
   throw error
+}
+
+function hasReassignment({ partitions }: TopicImage): boolean {
+  return partitions.some(({ reassignment }) => reassignment !== null)
 }

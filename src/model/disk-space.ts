@@ -12,6 +12,8 @@ export interface DiskReport {
   readonly roomBytes: number
   readonly isLow: boolean
   readonly isFull: boolean
+  /** Whether the broker is sidelined. Its vitals say so, not the report on the wire. */
+  readonly isSidelined?: boolean
 }
 
 export const diskReportSchema = /* @__PURE__ */ struct({
@@ -53,13 +55,13 @@ export class DiskRoom {
   }
 
   /**
-   * 2 for a full disk, 1 for one that is short of space, and otherwise 0. Partitions grow, so even an empty one goes to a broker with a
-   * shortage only if no other spreads it as well.
+   * 2 for a full or sidelined disk, 1 for one that is short of space, and otherwise 0. Partitions grow, so even an empty one goes
+   * to a broker with a shortage only if no other spreads it as well.
    */
   shortage(brokerId: NodeId): number {
     const report = this.#reports.get(brokerId)
     if (report === undefined) return 0
-    if (report.isFull) return 2
+    if (report.isFull || report.isSidelined) return 2
     return Number(report.isLow || report.roomBytes * SHORT_OF_SPACE_FACTOR < this.#medianBytes)
   }
 

@@ -17,7 +17,7 @@ function countMapSteps(): () => number {
   return () => steps
 }
 
-it('eight times the topics -> only the placement visits the other topics when one is created, written to and deleted', async () => {
+it('eight times the topics -> nothing visits the other topics when one is created, written to and deleted', async () => {
   const virtual = new VirtualCluster({ seed: 1, nodes: 1 })
   for (const node of virtual.cluster.nodes) node.start()
   await virtual.untilAllReady()
@@ -49,9 +49,9 @@ it('eight times the topics -> only the placement visits the other topics when on
     return medians
   }
   const [few, many] = [await stepsAt(150), await stepsAt(1_200)]
-  // A scan takes a step for each of the 1,050 added topics. The placement of a new topic makes one, to count the replicas of each broker.
+  // A scan takes a step for each of the 1,050 added topics.
   const scans = Object.keys(operations).map((title) =>
     Math.abs(Math.round((many[title]! - few[title]!) / 1_050)),
   )
-  expect(scans).toEqual([1, 0, 0])
+  expect(scans).toEqual([0, 0, 0])
 })

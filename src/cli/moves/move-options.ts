@@ -36,7 +36,7 @@ export function parseThrottle(text: string | undefined): number | null {
   return parseQuantity(plainRate(text, 'bytes'), { option: '--throttle', unit: 'bytes', ...THROTTLE_RANGE })
 }
 
-/** Names the lowest throttle in the brokers' settings, which one of Kafka's tools may have left behind. A user who may not read it learns nothing. */
+/** Names the lowest throttle in the brokers' settings, which one of Kafka's tools may have left behind, if the user may read them. */
 export async function noteBrokerThrottle(admin: Admin, terminal: Terminal): Promise<void> {
   const quick = { timeoutMs: NOTE_TIMEOUT_MS }
   const brokers = await admin.describeCluster(quick).then(

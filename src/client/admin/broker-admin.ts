@@ -148,8 +148,7 @@ export class BrokerAdmin {
   /**
    * Starts moving all replicas off a broker, to decommission it. The broker is cordoned first, and stays so until `uncordon`.
    * Each replica goes to a live broker that has room for it, spreads its partition best over racks and hosts, and then has the
-   * fewest replicas of its topic and in total. New
-   * replicas are synchronous replicas, even if they replace an observer.
+   * fewest replicas of its topic and in total. New replicas are synchronous replicas, even if they replace an observer.
    *
    * Returns once the reassignments have started; call it again to start more. The broker is empty when `moves` and `stuck` are
    * empty and `underWay` is 0. Then stop it and call `unregister`. An aborted call may leave the broker cordoned and

@@ -63,9 +63,9 @@ export class ClusterAdmin {
   }
 
   /**
-   * Spreads the replicas evenly over the brokers by size and count, for each topic and in total, and the replicas of each partition over racks and hosts. Then it
-   * spreads the preferred leaders, and elects them. It first waits for reassignments in progress, and resolves when all its own have
-   * ended. An interrupted call can be repeated.
+   * Spreads the replicas evenly over the brokers by size and count, for each topic and in total, and the replicas of each partition over
+   * racks and hosts. Then it spreads the preferred leaders, and elects them. It first waits for reassignments in progress, and resolves
+   * when all its own have ended. An interrupted call can be repeated.
    * @throws VltavaError the errors of `planBalance`; REASSIGNMENT_IN_PROGRESS if the moves wait a minute for a broker that is down
    */
   balance(options: BalanceOptions = {}): Promise<BalanceResult> {

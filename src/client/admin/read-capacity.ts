@@ -43,8 +43,9 @@ export async function readCapacity(
     }),
   )
   const reports = new Map<NodeId, DiskReport>()
-  for (const [id, { roomBytes, isRoomScarce: isLow, isDiskFull: isFull }] of stats)
-    if (roomBytes !== undefined) reports.set(id, { roomBytes, isLow, isFull })
+  for (const [id, { roomBytes, isRoomScarce: isLow, isDiskFull: isFull, diskFault }] of stats)
+    if (roomBytes !== undefined)
+      reports.set(id, { roomBytes, isLow, isFull, isSidelined: diskFault !== undefined })
   const room = new DiskRoom(reports)
   const bytesOf = sizeLookup([...logs.values()].flat())
   for (const [id, rows] of logs) {

@@ -45,17 +45,27 @@ export function combinedReplicas(original: readonly NodeId[], target: readonly N
   return [...original, ...target.filter((brokerId) => !original.includes(brokerId))]
 }
 
+/** What heartbeats say about the disks of the brokers. */
+export interface DiskTroubles {
+  readonly isDiskFull: (brokerId: NodeId) => boolean
+  readonly isSidelined: (brokerId: NodeId) => boolean
+}
+
 /** Why the partition's reassignment cannot go on for now, with the remedy; null if it can. The text follows the partition's name. */
 export function whyMoveWaits(
   image: ClusterImage,
   { leader, reassignment, observers, isr }: PartitionImage,
-  isDiskFull: (brokerId: NodeId) => boolean,
+  { isDiskFull, isSidelined }: DiskTroubles,
 ): string | null {
   if (leader === null) return NO_LEADER_OBSTACLE
   const synchronous = nonObserverReplicas({ replicas: reassignment!.target, observers })
   const down = synchronous.filter((brokerId) => !isBrokerActive(image.brokers.get(brokerId)))
   if (down.length > 0) return `waits for brokers that are down: ${down.join(', ')}; start or drain them`
-  const full = synchronous.find((brokerId) => !isr.includes(brokerId) && isDiskFull(brokerId))
+  const behind = synchronous.filter((brokerId) => !isr.includes(brokerId))
+  const sidelined = behind.find(isSidelined)
+  if (sidelined !== undefined)
+    return `waits for broker ${sidelined}, which is sidelined because of its disk; repair the disk, or cancel the move`
+  const full = behind.find(isDiskFull)
   return full === undefined
     ? null
     : `waits for disk space on broker ${full}, whose disk is full; free some space, or cancel the move`

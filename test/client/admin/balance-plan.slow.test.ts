@@ -309,6 +309,7 @@ describe('the input of a balance', () => {
     [stats, { restriction: null, spareBytes: 25 * GIB, replicasMax: 500 }],
     [{ ...stats, diskBytes: 1_000 * GIB }, { spareBytes: 10 * GIB }],
     [{ ...stats, isRoomScarce: true }, { restriction: 'full' }],
+    [{ ...stats, diskFault: 'slow' as const }, { restriction: 'sidelined' }],
     [null, { restriction: null, spareBytes: Infinity, replicasMax: 10_000 }],
   ])('a broker with %o -> %o', (given, expected) => {
     expect(toBalanceBroker(view, given)).toMatchObject(expected)

@@ -2,7 +2,7 @@
 // brokers, and then the preferred leaders. It does no I/O, and the same cluster always gives the same plan.
 //
 // A partition's `weight` is its size relative to the mean partition. Its first synchronous replica is its preferred leader. `mayGiveUp`
-// selects the brokers that replicas may leave: those that are neither fenced nor cordoned.
+// selects the brokers that replicas may leave: those that are not fenced, cordoned or sidelined.
 
 import { evenOut, type Shares, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'

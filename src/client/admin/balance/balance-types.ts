@@ -21,7 +21,7 @@ export interface BrokerBalance {
   /** The broker's `broker.host`; absent if it is unknown. */
   readonly host?: string | undefined
   /** Why it gets no replicas; null if it may. Replicas move off a `full` broker, but stay on the others. */
-  readonly restriction: 'fenced' | 'cordoned' | 'full' | null
+  readonly restriction: 'fenced' | 'cordoned' | 'sidelined' | 'full' | null
   /** Its load once the reassignments in progress have ended. */
   readonly before: BrokerLoad
   /** Its load after the planned moves. */

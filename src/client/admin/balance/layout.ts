@@ -76,7 +76,7 @@ export function partitionWeigher({ topics }: BalanceInput): (bytes: number) => n
   return (bytes) => (bytes < WEIGHT_MIN * unitBytes ? 0 : bytes / unitBytes)
 }
 
-/** Whether the plan may move replicas off the broker. Fenced and cordoned brokers keep theirs. */
+/** Whether the plan may move replicas off the broker. Fenced, cordoned and sidelined brokers keep theirs. */
 export function mayGiveUp({ restriction }: BalanceBroker): boolean {
   return restriction === null || restriction === 'full'
 }

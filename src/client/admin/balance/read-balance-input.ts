@@ -62,13 +62,14 @@ export function toBalanceBroker(
   }: Pick<BrokerView, 'brokerId' | 'rack' | 'host' | 'fenced' | 'cordoned'>,
   stats: Pick<
     BrokerStats,
-    'diskBytes' | 'diskFreeBytes' | 'isDiskFull' | 'isRoomScarce' | 'replicasMax'
+    'diskBytes' | 'diskFreeBytes' | 'diskFault' | 'isDiskFull' | 'isRoomScarce' | 'replicasMax'
   > | null,
 ): BalanceBroker {
   const { diskBytes = null, diskFreeBytes = null, replicasMax = null } = stats ?? {}
   let restriction: BalanceBroker['restriction'] = null
   if (fenced) restriction = 'fenced'
   else if (cordoned) restriction = 'cordoned'
+  else if (stats?.diskFault) restriction = 'sidelined'
   else if (stats?.isDiskFull || stats?.isRoomScarce) restriction = 'full'
   return {
     id,

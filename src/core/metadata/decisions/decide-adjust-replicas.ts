@@ -4,6 +4,7 @@
 // A step only starts ordinary reassignments, called moves here, so it is as safe as they are (ADR 17). It depends only on the metadata and
 // on heartbeats, so any active controller can take the next step.
 
+import { valuesWhere } from '../../../base/layered-map.ts'
 import type { DiskRoom } from '../../../model/disk-space.ts'
 import type { Tally } from '../../../model/even-shares.ts'
 import type { NodeId, TopicId, TopicPartition } from '../../../model/ids.ts'
@@ -29,7 +30,7 @@ import {
 import { neededBytes, roomAfterMoves } from '../placement/disk-facts.ts'
 import { replicaLimit, sharesOf } from '../placement/replica-limit.ts'
 import { withFewerReplicas, withMoreReplicas } from '../placement/resize-replicas.ts'
-import { combinedReplicas, NO_LEADER_OBSTACLE, whyMoveWaits } from '../reassignment.ts'
+import { combinedReplicas, type DiskTroubles, NO_LEADER_OBSTACLE, whyMoveWaits } from '../reassignment.ts'
 import {
   expectedReplicationFactor,
   growsAutomatically,
@@ -47,26 +48,27 @@ export const CONCURRENT_COPIES_MAX = 10
 export const RECORDS_PER_STEP_MAX = 500
 
 /** What the active controller knows besides the metadata. */
-export interface AdjustmentFacts {
+export interface AdjustmentFacts extends DiskTroubles {
   readonly internalFactors: InternalTopicFactors
   /** Topics that do not grow by themselves for now, because an operator has just cancelled one of their moves. */
   readonly pausedTopics: ReadonlySet<TopicId>
-  readonly isDiskFull: (brokerId: NodeId) => boolean
   /** Whether the broker's current run has sent a heartbeat, and the last one reported no damage in this log. */
   readonly isKnownIntact: (brokerId: NodeId, partition: TopicPartition) => boolean
 }
 
-/** Whether a step could change anything for the topic. It takes constant time for most topics. */
-export function needsAdjustment(image: ClusterImage, topic: TopicImage, facts: AdjustmentFacts): boolean {
-  if (isBeingChanged(topic)) return true
-  return (
-    growsAutomatically(topic) &&
-    topic.partitions.some(
-      (partition) =>
-        isOnlyGrowing(partition) ||
-        goalOf(image, { topic, partition }, facts) > settledReplicationFactor(partition),
+/** The topics for which a step could change anything, by name. It does not visit the other topics. */
+export function topicsToAdjust(image: ClusterImage, facts: AdjustmentFacts): readonly TopicImage[] {
+  return valuesWhere(image.topics, isAdjustable)
+    .filter(
+      (topic) =>
+        isBeingChanged(topic) ||
+        topic.partitions.some(
+          (partition) =>
+            isOnlyGrowing(partition) ||
+            goalOf(image, { topic, partition }, facts) > settledReplicationFactor(partition),
+        ),
     )
-  )
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
 /** The partitions to which a step may add replicas, and whose sizes it therefore needs. */
@@ -83,8 +85,7 @@ export function partitionsToGrow(
 }
 
 export function decideAdjustReplicas(context: DecisionContext, facts: AdjustmentFacts): Decision<null> {
-  const { image } = context
-  const topics = [...image.topics.values()].filter((topic) => needsAdjustment(image, topic, facts))
+  const topics = topicsToAdjust(context.image, facts)
   if (topics.length === 0) return { records: [], response: null }
   const step = new Step(context, facts)
   // Separate budgets keep a change that takes hours from delaying the copies of the committed offsets.
@@ -108,10 +109,14 @@ export function obstacleTo(
     if (isSettled && settledReplicationFactor(partition) === replicationFactor) continue
     const outcome = isSettled
       ? step.candidates({ topic, partition }, replicationFactor)
-      : whyMoveWaits(context.image, partition, facts.isDiskFull)
+      : whyMoveWaits(context.image, partition, facts)
     if (typeof outcome === 'string') return `${topic.name}/${partition.partition} ${outcome}`
   }
   return null
+}
+
+function isAdjustable(topic: TopicImage): boolean {
+  return isBeingChanged(topic) || growsAutomatically(topic)
 }
 
 function isBeingChanged({ replication }: TopicImage): boolean {
@@ -155,22 +160,21 @@ class Step {
     this.#facts = facts
     this.#loads = sharesOf(
       context.image,
-      (topic) => isBeingChanged(topic) || growsAutomatically(topic),
+      valuesWhere(context.image.topics, isAdjustable).map(({ name }) => name),
     ).replicas
     this.#room = roomAfterMoves(context)
     this.#topology = topologyOf([...context.image.brokers.values()])
     this.#usableBrokers = [...context.image.brokers.values()]
-      .filter(
-        (broker) => isBrokerActive(broker) && mayTakeReplicas(broker) && !facts.isDiskFull(broker.brokerId),
-      )
+      .filter((broker) => isBrokerActive(broker) && mayTakeReplicas(broker))
       .map(({ brokerId }) => brokerId)
+      .filter((id) => !facts.isDiskFull(id) && !facts.isSidelined(id))
   }
 
   /** Starts the moves that these topics need, within one budget of copies. A move that waits for a broker does not count against it. */
   adjust(topics: readonly TopicImage[]): void {
     const { image } = this.#context
     const isCopying = (partition: PartitionImage): boolean =>
-      isOnlyGrowing(partition) && whyMoveWaits(image, partition, this.#facts.isDiskFull) === null
+      isOnlyGrowing(partition) && whyMoveWaits(image, partition, this.#facts) === null
     let copies = topics.reduce((sum, { partitions }) => sum + partitions.filter(isCopying).length, 0)
     for (const topic of topics) {
       // The largest go first, while there is most room.
@@ -236,7 +240,7 @@ class Step {
     // All new replicas are added at once: two replicas need both for a write, so stopping at two would make the topic less available.
     const missing = replicationFactor - synchronous.length
     if (free.length < missing)
-      return 'needs more brokers that are up, not cordoned, and neither out of disk space nor at their limit of replicas'
+      return 'needs more brokers that are up, not cordoned or sidelined, and neither out of disk space nor at their limit of replicas'
     const bytes = neededBytes(this.#context, { topic, partition })
     const small = free.filter((id) => !this.#room.fits(id, bytes))
     return free.length - small.length < missing

@@ -1,5 +1,5 @@
-// The controller's decision to start, replace or cancel partition reassignments. It rejects any that could lose records or leave too few replicas. A
-// cordoned broker takes no new replicas, and a drain is the set of reassignments that moves its replicas away.
+// The controller's decision to start, replace or cancel partition reassignments. It rejects any that could lose records or leave too few
+// replicas. A cordoned broker takes no new replicas, and a drain is the set of reassignments that moves its replicas away.
 import type { DiskRoom } from '../../../model/disk-space.ts'
 import type { Tally } from '../../../model/even-shares.ts'
 import type { MetadataOffset, NodeId, PartitionIndex, TopicId, TopicPartition } from '../../../model/ids.ts'

@@ -83,8 +83,8 @@ export function restoreStepRecords(
       const replicasMax = step.topics.every(({ name }) => isCoordinatorTopic(name))
         ? undefined
         : context.replicasMax
-      const names = new Set(step.topics.map(({ name }) => name))
-      const shares = sharesOf(image, ({ name }) => names.has(name))
+      const names = step.topics.map(({ name }) => name)
+      const shares = sharesOf(image, names)
       const placing = { ...context, replicasMax, shares }
       const records = step.topics.flatMap((part) => topicRecords(placing, restore, part))
       const placed = records.flatMap((record) =>

@@ -54,7 +54,12 @@ export function placeOnTargets(input: MoveInput): readonly MovedPartition[] {
       .filter(({ brokerId }) => input.targets.includes(brokerId))
       .map(({ brokerId, rack, host }) => ({ brokerId, rack, host })),
   )
-  const placement = { ...input, isFirstStep, topology, loads: sharesOf(image, () => true).replicas }
+  const placement = {
+    ...input,
+    isFirstStep,
+    topology,
+    loads: sharesOf(image, image.topicIds.keys()).replicas,
+  }
   // Partitions with few replicas have few possible leaders, so they choose first.
   const sized = [...partitionsOf(image)]
     .map((target) => ({ ...target, factor: factorAfterMove(placement, target) }))

@@ -2,7 +2,7 @@
 // 1. It is below its limit of replicas.
 // 2. It spreads the partition best over racks and hosts (ADR 114). As in Kafka, that holds even for a broker that is down, which catches up
 //    later. But the partition starts with enough replicas in sync for a write, if that many brokers are up (*active*).
-// 3. It is active, and not short of disk space.
+// 3. It is active, not sidelined, and not short of disk space.
 // 4. It is in one lane with the partition's other replicas (ADR 119).
 // 5. It has the fewest replicas of the topic, and then the fewest of all topics.
 // 6. It shares the fewest of the new partitions with the other replicas. So the load of a broker that fails or leaves goes to many.
@@ -65,7 +65,7 @@ export function chooseReplicas(
 ): Assignments {
   const { image, replicasMax } = context
   if (!assignments) {
-    const shares = sharesOf(image, ({ name }) => name === wanted.topic)
+    const shares = sharesOf(image, [wanted.topic])
     const placed = placeNewPartitions(context, wanted, shares)
     checkReplicaCounts({ replicas: shares.replicas, replicasMax }, placed)
     return placed

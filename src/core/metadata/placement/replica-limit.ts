@@ -1,5 +1,6 @@
 // The most replicas that a broker may host. Every decision that gives a broker a replica checks it here.
 
+import { tally } from '../../../base/layered-map.ts'
 import type { ErrorName } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Shares, Tally } from '../../../model/even-shares.ts'
@@ -34,22 +35,35 @@ export { replicaLimit }
 
 /**
  * Counts the replicas and the preferred leaders of each broker. A partition that is being reassigned counts on its old and its new brokers.
- * @param isCounted selects the topics that need counts of their own
+ * @param topicNames the topics that need counts of their own
  */
-export function sharesOf(
-  image: ClusterImage,
-  isCounted: (topic: TopicImage) => boolean = () => false,
-): Shares {
-  const shares = { replicas: new Tally(), leaders: new Tally() }
-  for (const topic of image.topics.values()) {
-    const name = isCounted(topic) ? topic.name : null
-    for (const { replicas, reassignment, observers } of topic.partitions) {
-      for (const brokerId of replicas) shares.replicas.add(name, brokerId)
-      const preferred = (reassignment?.target ?? replicas).find((id) => !observers.includes(id))
-      if (preferred !== undefined) shares.leaders.add(name, preferred)
-    }
+export function sharesOf(image: ClusterImage, topicNames: Iterable<string> = []): Shares {
+  const topics = [...new Set(topicNames)].flatMap(
+    (name) => image.topics.get(image.topicIds.get(name) ?? '') ?? [],
+  )
+  const count = (brokersOf: (topic: TopicImage) => readonly NodeId[]): Tally => {
+    const counts = new Tally()
+    for (const [brokerId, total] of tally(image.topics, brokersOf)) counts.add(null, brokerId, total)
+    for (const topic of topics)
+      for (const brokerId of brokersOf(topic)) {
+        // The total includes it already.
+        counts.add(null, brokerId, -1)
+        counts.add(topic.name, brokerId)
+      }
+    return counts
   }
-  return shares
+  return { replicas: count(replicasOf), leaders: count(preferredLeadersOf) }
+}
+
+function replicasOf({ partitions }: TopicImage): readonly NodeId[] {
+  return partitions.flatMap(({ replicas }) => replicas)
+}
+
+function preferredLeadersOf({ partitions }: TopicImage): readonly NodeId[] {
+  return partitions.flatMap(
+    ({ replicas, reassignment, observers }) =>
+      (reassignment?.target ?? replicas).find((id) => !observers.includes(id)) ?? [],
+  )
 }
 
 /**

@@ -38,6 +38,7 @@ const FACTS: AdjustmentFacts = {
   internalFactors: UNSET,
   pausedTopics: new Set(),
   isDiskFull: () => false,
+  isSidelined: () => false,
   isKnownIntact: () => true,
 }
 const THREE = clusterOf([1, 2, 3])
@@ -99,6 +100,7 @@ describe('automatic growth', () => {
     ['its own broker is being drained', cordon(THREE, 1), {}, {}, [1, 2]],
     ['a broker that is down', withFencing(THREE, 3, { fenced: true }), {}, {}, [1]],
     ['a full disk', THREE, {}, { isDiskFull: (id) => id === 3 }, [1]],
+    ['a sidelined broker', THREE, {}, { isSidelined: (id) => id === 3 }, [1]],
     ['a replica out of sync', THREE, { replicas: [1, 2], isr: [1] }, {}, [1, 2]],
     ['a setting of 2', THREE, {}, { internalFactors: { ...UNSET, offsets: 2 } }, [1, 2]],
     ['no broker has reported its setting', THREE, {}, { internalFactors: highestInternalFactors([]) }, [1]],

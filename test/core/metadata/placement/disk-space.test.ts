@@ -24,6 +24,7 @@ const facts = {
   internalFactors,
   pausedTopics: new Set<string>(),
   isDiskFull: () => false,
+  isSidelined: () => false,
   isKnownIntact: () => true,
 }
 
@@ -64,6 +65,14 @@ describe('new partitions', () => {
     expect(
       [1, 2, 3].map((id) => partitionsIn(image).filter(({ replicas }) => replicas.includes(id)).length),
     ).toEqual(expected)
+  })
+
+  it('a sidelined broker -> is avoided', () => {
+    const context = withRooms(clusterOf([1, 2, 3]), [100, 100, 100])
+    const reportOf = (id: number) => ({ ...context.disks.reportOf(id), isSidelined: id === 2 })
+    const request = { name: 't', partitions: 6, replicationFactor: 2, configs: [] }
+    const created = decideCreateTopic({ ...context, disks: { ...context.disks, reportOf } }, request)
+    expect(partitionsIn(decided(context.image, created)).flatMap(({ replicas }) => replicas)).not.toContain(2)
   })
 })
 
@@ -115,6 +124,15 @@ describe('a higher replication factor', () => {
     const sizesOf = ({ partition }: { partition: number }) => new Map([[1, [10, 20, 0][partition]! * GIB]])
     const step = decideAdjustReplicas({ ...context, disks: { ...context.disks, sizesOf } }, facts)
     expect(targetsOf(decided(context.image, step)).slice(0, 2)).toEqual(['1,3', '1,2'])
+  })
+
+  it('a new replica is on a broker that gets sidelined -> it waits, and says for what', () => {
+    const image = accepted([0, 30, 0])
+    const moving = decided(image, decideAdjustReplicas(withRooms(image, [0, 30, 0]), facts))
+    const change = { topic: moving.topics.get(TOPIC)!, replicationFactor: 2 }
+    expect(obstacleTo(contextOf(moving), change, { ...facts, isSidelined: (id) => id === 2 })).toMatch(
+      /waits for broker 2, which is sidelined/,
+    )
   })
 
   it('the disks fill up afterwards -> it waits, and says for what', () => {
