@@ -21,7 +21,6 @@ import { unerased } from '../key-filter/unerased-log.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import { HIDDEN_SCAN_MAX_BYTES, offsetOfLastRecords } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { ReadableReplica } from '../partition/readable-replica.ts'
 import {
   consumerBound,
   hasOnlyRemoteFrom,
@@ -136,7 +135,8 @@ async function readNow(
     if (!replica.hasEnded && replica.truncations === truncations) return
     throw new VltavaError('NOT_LEADER_OR_FOLLOWER', 'The leader changed during the read.', { definite: true })
   }
-  const located = resolveStartOffset(replica, request, endOffset)
+  const source = unerased({ replica, partition, cpu, lookup: erasures })
+  const located = resolveStartOffset(request.from.type === 'timestamp' ? source : replica, request, endOffset)
   const firstOffset = typeof located === 'number' ? located : await located
   try {
     if (request.keys !== undefined && request.limit > 0) {
@@ -153,7 +153,6 @@ async function readNow(
       const payload = await filteredReads.read({ ...range, partition, replica, filter, waitsForStore })
       return { body: { ...body, firstOffset }, payload, scannedBytes: filter.scannedBytes }
     }
-    const source = unerased({ replica, partition, cpu, lookup: erasures })
     const page = await readBatches(source, { ...request, firstOffset, endOffset, requireSameLog, cpu })
     requireSameLog()
     return { body: { ...body, firstOffset: page.firstOffset }, payload: page.payload }
@@ -166,7 +165,7 @@ async function readNow(
 
 /** The offset at which the read begins. `place` is an explicit offset. A search in the log may return a promise. */
 function resolveStartOffset(
-  replica: ReadableReplica,
+  replica: Replica,
   { from: start, isolation, limit, waitsForStore }: Request,
   endOffset: Offset,
 ): Offset | Promise<Offset> {

@@ -31,6 +31,7 @@ export function unerased(options: Required<UnerasedLogOptions>): Replica {
 }
 
 export class UnerasedLog implements Replica {
+  readonly hidesErased = true
   readonly #options: UnerasedLogOptions
   readonly #lookup: ErasureLookup
 
@@ -41,6 +42,10 @@ export class UnerasedLog implements Replica {
 
   get log(): Replica['log'] {
     return this.#options.replica.log
+  }
+
+  get remoteReads(): Replica['remoteReads'] {
+    return this.#options.replica.remoteReads
   }
 
   get bounds(): Replica['bounds'] {

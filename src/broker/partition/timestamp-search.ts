@@ -1,9 +1,11 @@
 // Finds records by time in a log whose older part may be in the object store. That part is searched first, and then the local disk.
 
-import type { TimestampAndOffset } from '../../io/storage/append/timestamp-lookup.ts'
+import { batchSizeOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
+import { firstMatchingRecord, type TimestampAndOffset } from '../../io/storage/append/timestamp-lookup.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
 import type { RemoteSearch } from '../object-storage/reads/remote-reads.ts'
-import { HIDDEN_SCAN_MAX_BYTES, scanHiddenOffsets } from './hidden-offsets.ts'
+import { HIDDEN_READ_MAX_BYTES, HIDDEN_SCAN_MAX_BYTES, scanHiddenOffsets } from './hidden-offsets.ts'
 import {
   type ConsumerBound,
   hasOnlyRemoteFrom,
@@ -15,11 +17,55 @@ import {
 /** A search begins again if retention has overtaken it. */
 export const SEARCH_ATTEMPTS_MAX = 3
 
-/** The first record at or after the time. */
-export async function findTimestamp(
+type Search = RemoteSearch & { readonly timestampMs: number }
+
+/** The first record at or after the time. It passes over erased records if the replica hides them. */
+export async function findTimestamp(replica: Replica, search: Search): Promise<TimestampAndOffset | null> {
+  let found = await findStoredTimestamp(replica, search)
+  while (found !== null && replica.hidesErased === true) {
+    const startOffset = await firstUnerasedMatch(replica, search.timestampMs, found.offset).catch(
+      overtakenIfDeleted(replica, found.offset),
+    )
+    if (startOffset === found.offset) break
+    found =
+      startOffset < search.endOffset ? await findStoredTimestamp(replica, { ...search, startOffset }) : null
+  }
+  return found
+}
+
+/** Reads once from the offset. Returns the offset of the first record at or after the time, or else that at which the read has ended. */
+async function firstUnerasedMatch(
   replica: Replica,
-  search: RemoteSearch & { readonly timestampMs: number },
-): Promise<TimestampAndOffset | null> {
+  timestampMs: number,
+  startOffset: Offset,
+): Promise<Offset> {
+  const { batches } = await replica.read({
+    offset: startOffset,
+    isolation: 'highWatermark',
+    maxBytes: HIDDEN_READ_MAX_BYTES,
+    atLeastOneBatch: true,
+    waitsForStore: true,
+  })
+  const { cpu } = replica.log.files.segments.context
+  let endOffset = startOffset
+  for (const part of batches)
+    for (let at = 0; at < part.length; at += batchSizeOf(part, at)) {
+      endOffset = nextOffsetOf(part, at)
+      const batch = part.subarray(at, at + batchSizeOf(part, at))
+      const match = firstMatchingRecord(batch, { timestampMs, startOffset, endOffset }, cpu)
+      if (match !== null) return match.offset
+    }
+  if (endOffset === startOffset) throw searchOvertakenError()
+  return endOffset
+}
+
+function overtakenIfDeleted({ log }: Replica, offset: Offset): (thrown: unknown) => never {
+  return (thrown) => {
+    throw thrown instanceof VltavaError && log.logStartOffset > offset ? searchOvertakenError() : thrown
+  }
+}
+
+async function findStoredTimestamp(replica: Replica, search: Search): Promise<TimestampAndOffset | null> {
   const { log } = replica
   for (let attempt = 0; attempt < SEARCH_ATTEMPTS_MAX; attempt++) {
     const { firstReadableOffset } = log
@@ -54,10 +100,7 @@ export async function findTimestamp(
  * Like `findTimestamp`, but passes over aborted records. A reader that began at one would next get records from before the time. The search
  * may go beyond the last stable offset, where the records of open transactions count.
  */
-async function findCommittedTimestamp(
-  replica: Replica,
-  search: RemoteSearch & { readonly timestampMs: number },
-): Promise<TimestampAndOffset | null> {
+async function findCommittedTimestamp(replica: Replica, search: Search): Promise<TimestampAndOffset | null> {
   const { endOffset } = search
   const scan = {
     isolation: 'lastStableOffset',
@@ -72,11 +115,7 @@ async function findCommittedTimestamp(
     const { runEndOffset } = await scanHiddenOffsets(withoutOpenTransactions(replica), {
       ...scan,
       fromOffset: found.offset,
-    }).catch((thrown: unknown) => {
-      throw thrown instanceof VltavaError && replica.log.logStartOffset > found.offset
-        ? searchOvertakenError()
-        : thrown
-    })
+    }).catch(overtakenIfDeleted(replica, found.offset))
     if (runEndOffset === found.offset) return found
     startOffset = runEndOffset
   }

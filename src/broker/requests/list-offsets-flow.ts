@@ -1,5 +1,6 @@
 // Serves the lookups of offsets: `handle` for the native protocol, and `findOffset` and `endOfEpoch` for Kafka's protocol and for queues.
 // The types with `local`, `tiered` and `upload` in their names ask for the bounds between the replica's disk and the object store.
+
 import type { Clock } from '../../base/clock.ts'
 import { type EpochEnd, startOfLaterEpochs } from '../../core/log/epoch-history.ts'
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
@@ -10,6 +11,8 @@ import { VltavaError } from '../../model/errors.ts'
 import { type LeaderEpoch, type Offset, partitionKey } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import { ErasureLookup } from '../key-filter/erasure-lookup.ts'
+import { unerased } from '../key-filter/unerased-log.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import {
   HIDDEN_READ_MAX_BYTES,
@@ -21,7 +24,12 @@ import {
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { recoveredEndOffset } from '../partition/recovered-end.ts'
-import { blockingTransaction, type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
+import {
+  blockingTransaction,
+  type ConsumerBound,
+  consumerBound,
+  type Replica,
+} from '../partition/replica-read.ts'
 import {
   findMaxTimestamp,
   SEARCH_ATTEMPTS_MAX,
@@ -34,6 +42,12 @@ type PartitionRequest = Request['partitions'][number]
 type Response = ResponseOf<typeof listOffsets>
 type PartitionResponse = Response['partitions'][number]
 type TargetPartition = Omit<PartitionRequest, 'spec'>
+
+interface SearchedLog {
+  readonly role: LeaderRole
+  /** The leader's log as consumers read it. */
+  readonly readable: Replica
+}
 
 /** Kafka's lookup by time ends at the last stable offset. This one goes on, so that a reader gets no record from before the time. */
 interface StartByTime {
@@ -56,6 +70,7 @@ export class ListOffsetsHandler {
   readonly #registry: PartitionRegistry
   readonly #clock: Clock
   readonly #scans = new ScanQueue()
+  readonly #erasures = new ErasureLookup()
 
   constructor(options: { readonly registry: PartitionRegistry; readonly clock: Clock }) {
     this.#clock = options.clock
@@ -85,7 +100,7 @@ export class ListOffsetsHandler {
     const key = partitionKey(target.topicId, target.partition)
     await this.#registry.whenLogCreated(key, LOG_CREATION_WAIT_MS, 'read')
     const role = this.#requireLeader(target)
-    const found = await this.#lookUp(role, spec, consumerBound(isolation), timeoutMs)
+    const found = await this.#lookUp(this.#searched(target, role), spec, consumerBound(isolation), timeoutMs)
     if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     return found === null ? null : { ...found, leaderEpoch: role.log.epochs.epochAt(found.offset) }
   }
@@ -102,13 +117,19 @@ export class ListOffsetsHandler {
     return role
   }
 
+  #searched({ topicId, partition: index }: TargetPartition, role: LeaderRole): SearchedLog {
+    const partition = this.#registry.require(partitionKey(topicId, index))
+    const { cpu } = role.log.files.segments.context
+    return { role, readable: unerased({ replica: role, partition, cpu, lookup: this.#erasures }) }
+  }
+
   /**
    * Like `lookUpOffset`, but it also serves the flag `atRecovery` of a lookup of the latest offset. That flag asks where the log ended
    * right after the last forced recovery, so that a reader who starts there skips no record that was written since. The result is still no
    * higher than the ordinary latest offset. In a cluster without a forced recovery, the flag has no effect.
    */
   #lookUp(...args: Parameters<typeof lookUpOffset>): ReturnType<typeof lookUpOffset> {
-    const [role, spec] = args
+    const [{ role }, spec] = args
     const { recovery } = this.#registry.appliedImage
     const lookup = lookUpOffset(...args)
     if (spec.type !== 'latest' || spec.atRecovery !== true || recovery === undefined) return lookup
@@ -148,7 +169,7 @@ export class ListOffsetsHandler {
       const searched = role.bounds
       const searchedEndOffset = searched[bound]
       const lookup: OffsetSpec = spec.type === 'timestamp' ? { ...spec, type: 'start-by-time' } : spec
-      let offset = (await this.#lookUp(role, lookup, bound))?.offset ?? null
+      let offset = (await this.#lookUp(this.#searched(request, role), lookup, bound))?.offset ?? null
       // Without an offset, the consumer would start at the last stable offset, before records that are too old.
       if (offset === null && searchedEndOffset < searched.highWatermark)
         offset = Math.max(searched.highWatermark, role.log.logStartOffset)
@@ -195,7 +216,7 @@ export class ListOffsetsHandler {
  * start of the new leader epoch, "latest" and timestamp lookups may be unavailable (REP-32).
  */
 async function lookUpOffset(
-  role: LeaderRole,
+  { role, readable }: SearchedLog,
   spec: OffsetSpec,
   bound: ConsumerBound,
   timeoutMs?: number,
@@ -217,8 +238,8 @@ async function lookUpOffset(
     const { logStartOffset } = log
     const search = { endOffset: role.bounds[searchBound], timeoutMs }
     const found = await (isByTime
-      ? find(role, { ...search, timestampMs: spec.timestampMs })
-      : findMaxTimestamp(role, search))
+      ? find(readable, { ...search, timestampMs: spec.timestampMs })
+      : findMaxTimestamp(readable, search))
     if (found === null && !isCertain) throw offsetNotAvailableError(role)
     // If retention deleted the match during the search, a record beyond the searched range may have taken its place.
     if (found !== null || log.logStartOffset === logStartOffset) return found

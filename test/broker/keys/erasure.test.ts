@@ -47,4 +47,17 @@ describe('erase', () => {
       expect(await topic.erasureStatus('ada')).toMatchObject({ complete: true })
     },
   )
+
+  it('a lookup by time -> passes over the erased records, in one batch with others or in many reads', async () => {
+    const { client, topic } = await start()
+    const record = (key: string, timestamp: number, value = key) => ({ key, value, timestamp })
+    await topic.sendAll([record('a', 10), record('ada', 50), record('b', 20)])
+    for (let i = 0; i < 3; i++) await topic.sendAll([record('ada', 50, 'x'.repeat(40_000))])
+    await topic.sendAll([record('c', 30), record('ada', 50), record('d', 60)])
+    await topic.erase('ada')
+    const offsets = await client.admin.listOffsets({ topic: 't', at: { timestampMs: 40 } })
+    expect(offsets.get(0)!.offset).toBe(8)
+    const page = await client.read({ topic: 't', partition: 0, from: { timestampMs: 40 }, limit: 1 })
+    expect(page.records.map(({ offset }) => offset)).toEqual([8])
+  })
 })
