@@ -10,6 +10,7 @@ import type { Client } from '../client/client.ts'
 import {
   AT_ONCE_OPTION,
   noteBrokerThrottle,
+  noteOtherThrottles,
   obstaclePrinter,
   parseAtOnce,
   parseThrottle,
@@ -168,6 +169,10 @@ async function drain(id: string, options: DrainOptions, terminal: Terminal): Pro
 async function drainAll(client: Client, wanted: Wanted, terminal: Terminal): Promise<number> {
   const { broker } = wanted
   await noteBrokerThrottle(client.admin, terminal)
+  const leaving = (await client.admin.listReassignments()).filter(
+    ({ original, target }) => original.includes(broker) && !target.includes(broker),
+  )
+  noteOtherThrottles(leaving, wanted.throttleBytesPerSecond ?? null, terminal)
   let left = 0
   let total = 1
   const progress = new ProgressLine(

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { obstaclePrinter, parseThrottle } from '../../src/cli/moves/move-options.ts'
+import { noteOtherThrottles, obstaclePrinter, parseThrottle } from '../../src/cli/moves/move-options.ts'
 import { parseReassignments, parseThrottleOption, reassignmentRow } from '../../src/cli/reassign.ts'
 
 describe('the moves that partition reassign asks for', () => {
@@ -86,6 +86,22 @@ describe('the throttle of moves', () => {
   ])('%j -> a usage error', (options, message) => {
     expect(() => parseThrottleOption(options)).toThrow(message)
   })
+})
+
+it('moves in progress -> those with another throttle than the command are named, with the way to change it', () => {
+  let text = ''
+  const terminal = { stderr: { write: (line: string) => (text += line) } } as never
+  const move = { topic: 't', leader: 1, original: [1], target: [3, 2], isr: [1], observers: [] }
+  const moves = [2_048, 4_096].map((rate, partition) => ({
+    ...move,
+    partition,
+    throttleBytesPerSecond: rate,
+  }))
+  noteOtherThrottles(moves, 4_096, terminal)
+  expect(text).toBe(
+    't/0 is being moved already, and keeps its throttle of 2.0 KiB a second. To change that: ' +
+      'vltava partition reassign t/0 --replicas 3,2 --throttle <bytes>\n',
+  )
 })
 
 it('obstacles of moves -> each is printed once, if it lasts for two rounds, and again after it has ended', () => {

@@ -7,6 +7,7 @@ import type { Client } from '../../client/client.ts'
 import {
   AT_ONCE_OPTION,
   noteBrokerThrottle,
+  noteOtherThrottles,
   obstaclePrinter,
   parseAtOnce,
   parseThrottle,
@@ -102,6 +103,7 @@ async function runBalance(
 ): Promise<BalanceResult> {
   const { isJson, ...limits } = wanted
   await noteBrokerThrottle(admin, terminal)
+  noteOtherThrottles(await admin.listReassignments(), limits.throttleBytesPerSecond, terminal)
   let latest: BalanceProgress | null = null
   const line = new ProgressLine(terminal, () => (latest === null ? '' : progressText(latest)))
   const printObstacles = obstaclePrinter((text) => line.printLine(text))

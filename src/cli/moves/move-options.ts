@@ -1,10 +1,11 @@
 // The options and messages that `broker drain`, `cluster balance`, `partition reassign` and `topic alter` share.
 
+import { operand } from '../../base/printable.ts'
 import { plainRate } from '../../base/units.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
 import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../../client/admin/follow-moves.ts'
-import { partitionName } from '../../client/admin/reassign-calls.ts'
+import { type OngoingReassignment, partitionName } from '../../client/admin/reassign-calls.ts'
 import { isNoLimit } from '../../client/common/config-text.ts'
 import { THROTTLE_RANGE, THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
 import { formatByteSize } from '../terminal/output.ts'
@@ -55,10 +56,32 @@ export async function noteBrokerThrottle(admin: Admin, terminal: Terminal): Prom
   const [lowest] = limits.flat().sort((a, b) => a.rate - b.rate)
   if (lowest === undefined) return
   const { id, name, rate } = lowest
+  const isShared = limits.every((own) => own.some((one) => one.name === name && one.rate === rate))
   printToStderr(
     terminal,
-    `The brokers' settings throttle all moves: on broker ${id}, ${name} is ${formatByteSize(rate)} a second.`,
+    `The brokers' settings throttle all moves: on ${isShared ? 'every broker' : `broker ${id}`}, ${name} is ${formatByteSize(rate)} a second.`,
   )
+}
+
+/** Names the moves in progress for which a command waits, and whose throttles differ from its own. It leaves those alone. */
+export function noteOtherThrottles(
+  awaited: readonly OngoingReassignment[],
+  ownRate: number | null,
+  terminal: Terminal,
+): void {
+  const others = awaited.filter(({ throttleBytesPerSecond = null }) => throttleBytesPerSecond !== ownRate)
+  for (const move of others.slice(0, OBSTACLE_LINES_MAX)) {
+    const rate = move.throttleBytesPerSecond
+    const throttle =
+      rate === undefined ? 'has no throttle' : `keeps its throttle of ${formatByteSize(rate)} a second`
+    printToStderr(
+      terminal,
+      `${partitionName(move)} is being moved already, and ${throttle}. To change that: vltava partition reassign ` +
+        `${operand(partitionName(move))} --replicas ${move.target.join(',')} --throttle <bytes>`,
+    )
+  }
+  if (others.length > OBSTACLE_LINES_MAX)
+    printToStderr(terminal, `And ${others.length - OBSTACLE_LINES_MAX} more.`)
 }
 
 export function reportUnmovablePartitions(partitions: readonly StuckPartition[], terminal: Terminal): void {

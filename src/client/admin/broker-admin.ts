@@ -193,7 +193,7 @@ export class BrokerAdmin {
       if (hidesTopics) {
         throw new VltavaError(
           'TOPIC_AUTHORIZATION_FAILED',
-          `A drain needs the right "describe" on all topics, and rules hide some (vltava acl add --topic '*').${movesMax > 0 ? ` Broker ${drainedBrokerId} stays cordoned.` : ''}`,
+          `A drain needs the permission "describe" on all topics, and ACLs hide some (vltava acl add --topic '*').${movesMax > 0 ? ` Broker ${drainedBrokerId} stays cordoned.` : ''}`,
         )
       }
       const plan = await planDrain(call, {
