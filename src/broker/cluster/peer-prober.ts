@@ -12,7 +12,7 @@ import type { Peers } from './peers.ts'
 const PROBE_PAUSE_MS = 250
 
 /** The errors which mean that the peer did not respond. Any other error came from the peer, which is therefore reachable. */
-const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([
+export const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([
   'CONNECTION_FAILED',
   'CONNECTION_LOST',
   'REQUEST_TIMED_OUT',

@@ -3,9 +3,15 @@
 //
 // `PointGuard` stores the point, and keeps the records that it needs on the disk. An obstacle is the reason why the point does not advance,
 // which operators see in the standby's status.
+
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
-import { choreBrokerOf, isStandbyNode, partitionOf } from '../../core/metadata/cluster-image.ts'
+import {
+  isBrokerActive,
+  isStandbyNode,
+  ordinaryBrokers,
+  partitionOf,
+} from '../../core/metadata/cluster-image.ts'
 import { isHeldByPoint } from '../../core/replication/deletion-limits.ts'
 import { checkPoint, type PointCheck } from '../../core/replication/point-check.ts'
 import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
@@ -16,6 +22,7 @@ import type { MetadataOffset, PartitionKey } from '../../model/ids.ts'
 import { newBackupToken } from '../../model/object-storage/backup-state.ts'
 import type { PartitionPoint, StandbyCut } from '../../model/standby/standby-point.ts'
 import { STANDBY_OBSTACLE_MAX_CHARACTERS, type StandbyReport } from '../../model/standby/standby-status.ts'
+import { NO_RESPONSE_ERRORS } from '../cluster/peer-prober.ts'
 import { PEER_TIMEOUT } from '../cut/partition-cut.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -54,6 +61,8 @@ export class PointKeeper {
   /** The latest attempt to advance the point. Attempts are numbered from 1. */
   #attempt = { number: 0, startedAtMs: Number.NEGATIVE_INFINITY }
   #storedAttempt = 0
+  /** Selects the broker that is asked for cuts. A broker can run, and yet take no connections. */
+  #unansweredCount = 0
 
   constructor(options: PointKeeperOptions) {
     const { pointGuard, tasks, environment } = options
@@ -165,17 +174,19 @@ export class PointKeeper {
     onChange()
   }
 
-  /** Polls the active ordinary broker with the lowest id for a cut. The cut began at least `delayMs` after the first request. */
+  /** Polls an active ordinary broker for a cut. The cut began at least `delayMs` after the first request. */
   async #requestCut(): Promise<{ readonly cut: StandbyCut; readonly delayMs: number }> {
     const { peers, image, environment } = this.#options
-    const brokerId = choreBrokerOf(image())
-    if (brokerId === null) throw obstacle("The standby's metadata shows no running ordinary broker.")
+    const ids = ordinaryBrokers(image()).flatMap((one) => (isBrokerActive(one) ? one.brokerId : []))
+    const brokerId = ids.sort((a, b) => a - b)[this.#unansweredCount % ids.length]
+    if (brokerId === undefined) throw obstacle("The standby's metadata shows no running ordinary broker.")
     const request = { cutId: newBackupToken(environment.random) }
     for (;;) {
       const { body } = await peers
         .toBroker(brokerId, takeStandbyCut, request, PEER_TIMEOUT)
         .catch((error: unknown) => {
           if (!(error instanceof VltavaError)) throw error
+          if (NO_RESPONSE_ERRORS.has(error.code)) this.#unansweredCount++
           throw obstacle(`Broker ${brokerId} gave no cut: ${error.message}`)
         })
       if (body.delayMs !== null) return { cut: body, delayMs: body.delayMs }

@@ -17,4 +17,16 @@ describe('the point of a standby', () => {
     await regions.virtual.until(() => regions.logOn(4, 'done')!.logEndOffset >= names.length)
     expect((await regions.values('done')).map(String).sort()).toEqual(names)
   })
+
+  it('the broker that gives the cuts takes no connections -> another one gives them', async () => {
+    const regions = await Regions.start()
+    await regions.topic('t', { partitions: 3 })
+    await regions.untilPoint()
+    for (const id of [2, 3, 4]) {
+      regions.virtual.network.setLink(`node-${id}`, 'node-1', { refuseDials: true })
+      regions.virtual.network.breakChannels(`node-${id}`, 'node-1')
+    }
+    await regions.untilPoint(4, 10_000)
+    expect(regions.report()!.obstacle).toBeNull()
+  })
 })
