@@ -25,13 +25,16 @@ export interface HealthOptions {
    * another broker may lead by now.
    */
   readonly isCutOff?: () => boolean
+  /** Whether the node is sidelined because its disk has stalled. */
+  readonly isStalled?: () => boolean
   readonly warnings?: (() => readonly string[]) | undefined
 }
 
 /**
  * Serves these paths:
  * - /healthz: liveness.
- * - /readyz: the readiness of each role as JSON; 503 until the node is ready, and while the broker is cut off and leads no partition.
+ * - /readyz: the readiness of each role as JSON; 503 until the node is ready, while the broker is cut off and leads no partition, and
+ *   while the node is sidelined with a stalled disk.
  * - /readyz/in-sync: the same, but also 503 until the node has its vote and is in its ISRs.
  * - /metrics: Prometheus.
  *
@@ -54,7 +57,9 @@ export function healthHandler(options: HealthOptions): HttpHandler {
     const serving = options.readiness()
     const cutOff =
       options.isCutOff?.() === true ? 'the broker is cut off, and cannot confirm who leads' : null
-    const reason = serving.reason ?? cutOff ?? (path === '/readyz' ? null : options.outOfSyncReason())
+    const stalled = options.isStalled?.() === true ? 'the disk has stalled' : null
+    const reason =
+      serving.reason ?? cutOff ?? stalled ?? (path === '/readyz' ? null : options.outOfSyncReason())
     const readiness = { ...serving, ready: reason === null, reason }
     const report = {
       ...(isStale && { stale: STALE_METADATA_WARNING }),

@@ -553,6 +553,7 @@ function listen(
     outOfSyncReason: () => inSync.outOfSyncReason(roles),
     metrics: metricsWithAccessControl(roles.guard, config, () => metrics.scrape()),
     warnings,
+    isStalled: () => roles.vitals?.sidelined?.fault === 'stalled',
     isCutOff: () => roles.broker?.cutOffCheck.isOutOfService ?? false,
     isMetadataStale: () => roles.broker?.isMetadataStale ?? false,
     readOnlyReason: () => directory.readOnlyReason,

@@ -57,6 +57,11 @@ describe('health', () => {
       `503 ${READY_BODY.replace('true,"reason":null', 'false,"reason":"it lags"')}`,
     ],
     ['/readyz', { outOfSyncReason }, `200 ${READY_BODY}`],
+    [
+      '/readyz',
+      { isStalled: () => true },
+      `503 ${READY_BODY.replace('true,"reason":null', 'false,"reason":"the disk has stalled"')}`,
+    ],
     ['/metrics', {}, '200 metrics'],
     ['/other', {}, null],
   ] as const)('%s with %j -> what it says', async (path, options, expected) => {

@@ -205,7 +205,7 @@ export class TimerErasure {
       return body.remaining.map((isRemaining) => (isRemaining ? body.endOffset : null))
     } catch (cause) {
       if (!(cause instanceof VltavaError)) throw cause
-      const detail = `The key was not erased: partition ${partition} of ${TIMERS_TOPIC} may hold its delayed records, and is not available. ${cause.message}`
+      const detail = `This attempt did not erase the key: partition ${partition} of ${TIMERS_TOPIC} may hold its delayed records, and is not available. ${cause.message}`
       const error = new VltavaError('REQUEST_TIMED_OUT', detail, { cause })
       return queries.map(() => error)
     }
@@ -216,6 +216,6 @@ function remainingError(open: Erasure['open']): VltavaError {
   const [partition] = open.keys()
   return new VltavaError(
     'REQUEST_TIMED_OUT',
-    `The key was not erased: partition ${partition} of ${TIMERS_TOPIC} has not confirmed in time that the key's delayed records have ended. Its leader may be slow, one of them may be on its way to the topic, or an open transaction may replace one. Try again, and check "vltava cluster health" if this lasts.`,
+    `This attempt did not erase the key: partition ${partition} of ${TIMERS_TOPIC} has not confirmed in time that the key's delayed records have ended. Its leader may be slow, one of them may be on its way to the topic, or an open transaction may replace one. Try again, and check "vltava cluster health" if this lasts.`,
   )
 }

@@ -8,6 +8,8 @@ import type { NodeFinding } from '../../model/problems.ts'
 import { starvedFinding, type Vitals } from '../../model/vitals.ts'
 
 const CHECK_THE_DISK = 'Check the device, its I/O limits, and what else uses it.'
+const TAKEN_OVER = 'The other nodes have taken over.'
+const NEEDED = 'Those partitions have too few other replicas in sync. Start their brokers that are down.'
 const RETURNS = 'The node returns by itself once the disk is well. If it stays bad, replace the disk.'
 
 /** @param image null on a node that is no broker */
@@ -30,22 +32,23 @@ export function* vitalsProblems(
   }
   const { kind, evidence } = diskCondition
   const isSidelined = report.sidelined !== null
-  const led = image === null ? 0 : countLed(image, nodeId)
+  const held = image === null ? 0 : countHeldUp(image, nodeId)
   const what = `${disk} is ${kind}: ${evidence}`
-  const waiting = led === 0 ? '' : `, but still leads ${plural(led, 'partition')}`
-  const stalledSeverity = led > 0 ? 'unavailable' : 'degraded'
+  const waiting = held === 0 ? '' : `, but writes to ${plural(held, 'partition')} still wait for it`
+  const stalledSeverity = held > 0 ? 'unavailable' : 'degraded'
   yield {
     code: kind === 'stalled' ? 'disk-stalled' : 'disk-slow',
     severity: kind === 'stalled' ? stalledSeverity : isSidelined ? 'degraded' : 'warning',
     message: isSidelined ? `${what}. The node is sidelined${waiting}` : what,
     advice: isSidelined
-      ? `The other nodes have taken over wherever enough replicas are left. ${CHECK_THE_DISK} ${RETURNS}`
+      ? `${held === 0 ? TAKEN_OVER : NEEDED} ${CHECK_THE_DISK} ${RETURNS}`
       : `Whatever needs this disk waits for it. Others take over only from a node whose disk stays much slower than most of theirs. ${CHECK_THE_DISK}`,
   }
 }
 
-function countLed(image: ClusterImage, nodeId: NodeId): number {
+/** The partitions that have the node in their ISR, whether it leads them or follows. */
+function countHeldUp(image: ClusterImage, nodeId: NodeId): number {
   let count = 0
-  for (const { partition } of partitionsOf(image)) if (partition.leader === nodeId) count++
+  for (const { partition } of partitionsOf(image)) if (partition.isr.includes(nodeId)) count++
   return count
 }

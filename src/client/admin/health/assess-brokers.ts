@@ -57,10 +57,10 @@ function* stateProblems(broker: ObservedBroker, cluster: ObservedCluster): Itera
     yield {
       code: 'broker-unreachable',
       message: `${name} does not respond: ${contact.reason}`,
-      advice: `Check that it runs and gets CPU time, and that this machine reaches ${url}. If that address is wrong, change the broker's advertised.url or advertised.listeners.`,
+      advice: `Check that it runs and gets CPU time, and that no firewall keeps this machine from ${url}. If that address is wrong, change the broker's advertised.url or advertised.listeners.`,
     }
   } else if (state === 'starting' || state === 'stopping') {
-    const advice = `Wait until it ${state === 'starting' ? 'is ready' : 'has stopped, and start it again'}. Its log shows the progress.`
+    const advice = `Wait until it ${state === 'starting' ? 'is ready' : 'has stopped, and start it again'}. Its log shows the progress.${state === 'stopping' ? ' If its disk has stalled, kill it.' : ''}`
     yield { code: 'broker-not-ready', message: `${name} is ${state}`, advice }
   } else if (state === 'cut off' && cluster.quorum !== 'no leader') {
     yield {

@@ -6,7 +6,7 @@ import type { TopicHealth } from '../cluster-summary-admin.ts'
 
 export const NO_CONTROLLER_ADVICE = `No leader can be elected and no topic changed. Start a majority of the controllers. ${RECOVERY_LAST_RESORT}`
 export const SILENT_VOTER_ADVICE =
-  'Elections need a majority of the controllers. Start it again, on an empty disk if its own is lost.'
+  'Elections need a majority of the controllers. If it has stopped, start it again, on an empty disk if its own is lost. If it runs, check its disk and its network.'
 export const INCOMPATIBLE_VERSION_ADVICE = 'Upgrade as the message says.'
 export const DISK_SPACE_ADVICE =
   'Enlarge the disk, or move replicas to other brokers. Never delete files in the data directory. A lower retention.ms also frees space, but deletes the older records for good.'
