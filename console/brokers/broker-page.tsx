@@ -133,7 +133,7 @@ function Storage(props: { readonly broker: Broker; readonly replicas: readonly R
       {answer?.isDiskFull && <p class="notice bad">The disk is full, so the broker refuses records.</p>}
       {answer?.diskFault && (
         <p class="notice bad">
-          The disk is or was {answer.diskFault}, so other brokers do this one’s work until it has stayed well.
+          The disk is {answer.diskFault}, so other brokers do this one’s work until it has stayed well.
         </p>
       )}
       {offlineLogs > 0 && (

@@ -6,10 +6,20 @@ import { boolean, type Infer, integer, nullable, oneOf, struct, text } from '../
 import type { NodeId } from './ids.ts'
 import type { Finding } from './problems.ts'
 
-/** Why a node is sidelined. A `stalled` disk does not complete a call, and a `slow` one completes them late. */
-export const diskFaultSchema = oneOf(['slow', 'stalled'])
+const DISK_FAULTS = ['recovering', 'slow', 'stalled'] as const
+
+/**
+ * Why a node is sidelined. A `stalled` disk does not complete a call, a `slow` one completes them late, and a `recovering` one is well
+ * again, but not yet for long enough.
+ */
+export const diskFaultSchema = oneOf(DISK_FAULTS)
 
 export type DiskFault = Infer<typeof diskFaultSchema>
+
+/** 0 without a fault. A sidelined node takes the place of one with a higher rank, where no good node is left for it. */
+export function faultRank(fault: DiskFault | undefined): number {
+  return fault === undefined ? 0 : DISK_FAULTS.indexOf(fault) + 1
+}
 
 export const vitalsSchema = struct({
   /** Null unless the node is sidelined. */
@@ -38,7 +48,7 @@ export const diskTimesSchema = struct({
   /** The bytes read and written. */
   bytesPerSecond: figureSchema,
   /** `suspect`: the node finds its disk slower than those of its peers, but has not found that for long enough. */
-  standing: oneOf(['good', 'suspect', 'sidelined']),
+  standing: oneOf(['good', 'suspect', 'sidelined', 'recovering']),
 })
 
 export type DiskTimes = Infer<typeof diskTimesSchema>

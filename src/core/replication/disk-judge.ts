@@ -16,8 +16,8 @@ const NAMED_AFTER_MS = 2_000
 const SIDELINED_AFTER_MS = 8_000
 /** A node that cannot be sidelined reports a stall after this time. Until then, the disk may only be slow, and finish the call. */
 const STALL_NAMED_AFTER_MS = 10_000
-/** A sidelined disk counts as stalled for this long after a stall, so that one which stalls again and again does not change its fault. */
-const STALL_MEMORY_MS = 5_000
+/** A sidelined disk keeps its fault for this long after it has ended, so that one which fails again and again does not change it. */
+const FAULT_MEMORY_MS = 5_000
 /** A call gets the time that its bytes need at this rate before it counts as stalled. */
 const BYTES_PER_MS_MIN = 50_000
 /** A disk that transfers more than this may be slow because of its load, and is compared only with those that do half as much. */
@@ -76,7 +76,7 @@ export class DiskJudge {
   }
 
   get standing(): DiskTimes['standing'] {
-    if (this.#sidelined !== null) return 'sidelined'
+    if (this.#sidelined !== null) return this.#sidelined.fault === 'recovering' ? 'recovering' : 'sidelined'
     return this.#outlierForMs > 0 ? 'suspect' : 'good'
   }
 
@@ -102,9 +102,9 @@ export class DiskJudge {
     if (sidelined === null)
       return this.#waitedMs >= this.#stallMs ? { kind: 'slow', evidence: this.#stallEvidence } : null
     const { fault: kind, evidence } = sidelined
-    return this.#wellForMs < STALL_MEMORY_MS
-      ? { kind, evidence }
-      : { kind: 'recovering', evidence, returnsInMs: this.#probationMs - this.#wellForMs }
+    return kind === 'recovering'
+      ? { kind, evidence, returnsInMs: this.#probationMs - this.#wellForMs }
+      : { kind, evidence }
   }
 
   onReading(reading: DiskReading): void {
@@ -146,18 +146,21 @@ export class DiskJudge {
     if (this.#wellForMs >= this.#probationMs) {
       this.#sidelined = null
       this.#sinceReturnMs = 0
-    } else if (fault === 'slow' && this.#sinceStallMs === 0)
-      this.#sidelined = { fault: 'stalled', evidence: this.#stallEvidence }
-    else if (fault === 'stalled' && this.#sinceStallMs >= STALL_MEMORY_MS)
-      this.#sidelined = { fault: 'slow', evidence: this.#usualMs >= SLOW_MS ? this.#slowEvidence : evidence }
+    } else if (this.#sinceStallMs < FAULT_MEMORY_MS) {
+      if (fault !== 'stalled') this.#sidelined = { fault: 'stalled', evidence: this.#stallEvidence }
+    } else if (isUnwell && fault !== 'slow') {
+      const isWaiting = this.#waitedMs > this.#usualMs
+      this.#sidelined = { fault: 'slow', evidence: isWaiting ? this.#stallEvidence : this.#slowEvidence }
+    } else if (this.#wellForMs >= FAULT_MEMORY_MS && fault !== 'recovering')
+      this.#sidelined = { fault: 'recovering', evidence }
   }
 
   #waitsLongerThanPeers({ witnesses }: DiskReading, factor: number): boolean | null {
-    return majority([...witnesses.values()], ({ longestMs }) => factor * longestMs <= this.#waitedMs)
+    return majority(soundAmong(witnesses), ({ longestMs }) => factor * longestMs <= this.#waitedMs)
   }
 
   #isSlowerThanPeers({ witnesses, bytesPerSecond }: DiskReading, factor: number): boolean | null {
-    const comparable = [...witnesses.values()].filter(
+    const comparable = soundAmong(witnesses).filter(
       (peer) => bytesPerSecond < BUSY_BYTES_PER_SECOND || 2 * peer.bytesPerSecond >= bytesPerSecond,
     )
     return majority(comparable, ({ usualMs }) => factor * usualMs <= this.#usualMs)
@@ -166,7 +169,8 @@ export class DiskJudge {
   /** One slow node is sidelined at a time, the lowest id first. Its load moves to the others, and must not push them out in turn. */
   #isNextInTurn({ witnesses }: DiskReading): boolean {
     return [...witnesses].every(
-      ([nodeId, { standing }]) => standing === 'good' || (standing === 'suspect' && nodeId > this.#nodeId),
+      ([nodeId, { standing }]) =>
+        standing !== 'sidelined' && (standing !== 'suspect' || nodeId > this.#nodeId),
     )
   }
 
@@ -181,6 +185,11 @@ export class DiskJudge {
 
 function accumulate(totalMs: number, changeMs: number, maxMs: number): number {
   return Math.max(0, Math.min(totalMs + changeMs, maxMs))
+}
+
+/** The times of a sidelined peer are known to be bad, and must not shield the next disk that fails. */
+function soundAmong(witnesses: DiskReading['witnesses']): readonly DiskTimes[] {
+  return [...witnesses.values()].filter(({ standing }) => standing === 'good' || standing === 'suspect')
 }
 
 /** null without witnesses. */

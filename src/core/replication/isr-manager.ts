@@ -6,7 +6,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { BrokerEpoch, NodeId, Offset } from '../../model/ids.ts'
-import type { DiskFault } from '../../model/vitals.ts'
+import { faultRank } from '../../model/vitals.ts'
 import {
   ALL_FOLLOWERS_HEALTHY,
   type FollowerHealth,
@@ -53,6 +53,7 @@ export interface LeaderLogSnapshot extends LeaderLogEnd {
   readonly highWatermark: Offset
   readonly leaderEpochStartOffset: Offset
   readonly logStartOffset: Offset
+  readonly minIsr: number
   readonly isBelowMinIsr: boolean
 }
 
@@ -198,7 +199,8 @@ export class IsrManager {
    * full disk is removed immediately if at least `minIsr` members remain. So is a sidelined member, even if it is caught up: the next
    * write would wait for it, and the next election could choose it.
    */
-  proposeShrink(leader: LeaderLogSnapshot, minIsr: number): IsrProposal | null {
+  proposeShrink(leader: LeaderLogSnapshot): IsrProposal | null {
+    const { minIsr } = leader
     if (this.#state.kind !== 'committed' || leader.nowMs < this.#shrinkBackoffUntilMs) return null
     const { isr } = this.#state
     const behind = this.membersBehind(leader)
@@ -215,7 +217,7 @@ export class IsrManager {
     const details = late.map((follower) => {
       const lagMs = leader.nowMs - follower.caughtUpAtMs
       const outage = this.#outageReason(follower, leader)
-      const since = `for ${lagMs} ms${outage === null ? '' : `, ${outage}`}`
+      const since = `for ${Math.round(lagMs)} ms${outage === null ? '' : `, ${outage}`}`
       return `replica ${follower.replicaId} (holds all below ${follower.replicatedOffset}) ${since}`
     })
     const reasons = sidelined.map(
@@ -250,13 +252,26 @@ export class IsrManager {
     })
   }
 
-  /** Those with a stalled disk come first. */
+  /** Those with the worst disk come first. */
   #sidelinedMembers(except: readonly FollowerProgress[]): readonly FollowerProgress[] {
-    const faultOf = ({ replicaId }: FollowerProgress): DiskFault | undefined =>
-      this.#followerHealth.diskFault(replicaId)
     return this.#followers
-      .filter((one) => faultOf(one) && this.#state.isr.includes(one.replicaId) && !except.includes(one))
-      .sort((a, b) => Number(faultOf(b) === 'stalled') - Number(faultOf(a) === 'stalled'))
+      .filter(
+        (one) => this.#faultRank(one) > 0 && this.#state.isr.includes(one.replicaId) && !except.includes(one),
+      )
+      .sort((a, b) => this.#faultRank(b) - this.#faultRank(a))
+  }
+
+  #faultRank({ replicaId }: FollowerProgress): number {
+    return faultRank(this.#followerHealth.diskFault(replicaId))
+  }
+
+  /** Whether the ISR would be too small without the members that cannot replicate, or whose disks are worse than this follower's. */
+  #needs(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
+    const worse = new Set([
+      ...this.#sidelinedMembers([]).filter((one) => this.#faultRank(one) > this.#faultRank(follower)),
+      ...this.membersBehind(leader).filter((one) => this.#outageReason(one, leader) !== null),
+    ])
+    return this.#state.isr.length - worse.size < leader.minIsr
   }
 
   #isLagging(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
@@ -276,12 +291,11 @@ export class IsrManager {
   /**
    * Whether the follower may join the ISR. One with a full disk would be removed again immediately, unless the ISR needs it. It
    * then joins if it has the whole log, so that the writes which may use the disk reserve can be committed (JOB-04). A sidelined follower
-   * also joins only an ISR that needs it, since slow commits are better than none.
+   * also joins only an ISR that needs it, if only to replace a worse member, since slow commits are better than none.
    */
   #mayJoin(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
     if (!this.#joinEligibility.mayJoin(follower, leader)) return false
-    if (!leader.isBelowMinIsr && this.#followerHealth.diskFault(follower.replicaId) !== undefined)
-      return false
+    if (this.#faultRank(follower) > 0 && !this.#needs(follower, leader)) return false
     if (!this.#followerHealth.isDiskFull(follower.replicaId)) return true
     return leader.isBelowMinIsr && follower.replicatedOffset >= leader.logEndOffset
   }

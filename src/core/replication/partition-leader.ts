@@ -49,7 +49,7 @@ export class PartitionLeader {
   #brokers: BrokerStates
   readonly #isrManager: IsrManager
   readonly #discardableBelowEpochOf: PartitionLeaderOptions['discardableBelowEpochOf']
-  /** As configured; `#minIsr` is the effective value. */
+  /** As configured; `minIsr` is the effective value. */
   #minInsyncReplicas: number
   /** The number of synchronous replicas, which are all but the observers. It includes the leader. */
   #synchronousCount = 1
@@ -259,7 +259,7 @@ export class PartitionLeader {
   tick(nowMs: number): LeaderUpdate {
     this.#advanceTime(nowMs)
     return this.#advanceHighWatermark(
-      this.#isrManager.proposeShrink(this, this.#minIsr) ??
+      this.#isrManager.proposeShrink(this) ??
         this.#isrManager.proposeExpandForAnyFollower(this) ??
         this.#proposeMarkIsrFsynced(),
     )
@@ -447,7 +447,7 @@ export class PartitionLeader {
 
   /** Whether the ISR is too small to commit records. Replicas that leave it then remain eligible leaders (KIP-966). */
   get isBelowMinIsr(): boolean {
-    return this.#isrManager.state.isr.length < this.#minIsr
+    return this.#isrManager.state.isr.length < this.minIsr
   }
 
   /** Whether the leader's own fsync is all that a written record needs to be committed. */
@@ -457,11 +457,11 @@ export class PartitionLeader {
 
   /** Whether the ISR could still commit without this leader, so that a successor would soon reach this high watermark by itself. */
   get canCommitAfterFailover(): boolean {
-    return this.#isrManager.state.isr.length > this.#minIsr
+    return this.#isrManager.state.isr.length > this.minIsr
   }
 
   /** min.insync.replicas, capped at the number of synchronous replicas. */
-  get #minIsr(): number {
+  get minIsr(): number {
     return Math.min(this.#minInsyncReplicas, this.#synchronousCount)
   }
 

@@ -45,6 +45,11 @@ describe('the judge of a disk', () => {
       (ms) => among(hangs, QUICK, QUICK, { ...QUICK, longestMs: ms })(ms),
       2_500,
     ],
+    [
+      'a call hangs, and a sidelined peer is slow',
+      among(hangs, QUICK, { ...SLOW, standing: 'sidelined' }),
+      2_500,
+    ],
     ['a call hangs, and no peer responds', among(hangs), null],
     ['an fsync of 500 MB hangs', (waitingMs) => ({ waitingMs, pendingBytes: 500_000_000 }), 12_500],
     ['a call hangs while the process stands still', (waitingMs) => ({ waitingMs, lateMs: 400 }), null],
@@ -65,6 +70,7 @@ describe('the judge of a disk', () => {
       8_000,
     ],
     ['another node is sidelined', among(slow, QUICK, QUICK, { ...SLOW, standing: 'sidelined' }), null],
+    ['another node is recovering', among(slow, QUICK, { ...SLOW, standing: 'recovering' }), 8_000],
     [
       'a node with a lower id is about to be',
       among(slow, { ...SLOW, standing: 'suspect' }, QUICK, QUICK),

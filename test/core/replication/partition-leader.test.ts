@@ -353,12 +353,14 @@ describe('shrinking', () => {
   })
 
   it.each([
-    ['enough members', [1, 2], null],
-    ['too few members', [1], 'expand'],
+    ['enough members', [1, 2], undefined, null],
+    ['too few members', [1], undefined, 'expand'],
+    ['enough members, of which one is as bad', [1, 2], 'slow', null],
+    ['enough members, of which one is worse', [1, 2], 'stalled', 'expand'],
   ])(
     'a sidelined follower has caught up with an ISR of %s -> it joins only if it is needed',
-    (_, isr, change) => {
-      const diskFault = (id: number) => (id === 3 ? ('slow' as const) : undefined)
+    (_, isr, other, change) => {
+      const diskFault = (id: number) => (id === 3 ? 'slow' : other) as 'slow' | 'stalled' | undefined
       const leader = leaderWith({
         health: { ...ALL_FOLLOWERS_HEALTHY, diskFault },
         isr,
@@ -367,6 +369,18 @@ describe('shrinking', () => {
       expect(fetch(leader, 3, { offset: 0 })).toMatchObject({ isrProposal: change && { change } })
     },
   )
+
+  it('a member that the ISR needs is gone -> a sidelined follower takes its place', () => {
+    const health = {
+      ...ALL_FOLLOWERS_HEALTHY,
+      silenceUntilDownMs: 2_000,
+      silentMs: (id: number) => (id === 2 ? 3_000 : 0),
+      diskFault: (id: number) => (id === 3 ? ('recovering' as const) : undefined),
+    }
+    const leader = leaderWith({ health, isr: [1, 2], minInsyncReplicas: 2 })
+    append(leader, 5)
+    expect(fetch(leader, 3, { offset: 5, nowMs: 3_000 })).toMatchObject({ isrProposal: { change: 'expand' } })
+  })
 
   it('fetches all but never flushes -> removed', () => {
     const leader = leaderWith({ isr: [1, 2] })

@@ -40,3 +40,31 @@ it('a read hangs -> the client is sent to the next leader', async () => {
   expect(records).toHaveLength(1)
   expect(virtual.events).toContain('node-sidelined')
 })
+
+it.each(['leader', 'follower'])(
+  'the disk of the %s hangs while another node waits to return -> that node takes its place',
+  async (role) => {
+    const { virtual, send, partition, leader: first } = await leaderWithRecord()
+    let syncs = 0
+    first.disk.extraDelayMs = (kind) => (kind === 'sync' && syncs++ === 0 ? 4_000 : 0)
+    await send()
+    await virtual.pass(8_000)
+    const { leader, isr } = await partition()
+    expect(isr).not.toContain(first.id)
+    const second = virtual.cluster.node(isr.find((id) => (id === leader) === (role === 'leader'))!)
+    second.disk.extraDelayMs = (kind) => (kind === 'sync' ? 3_600_000 : 0)
+    await send()
+    expect((await partition()).isr).toContain(first.id)
+  },
+)
+
+it('a hung follower that the ISR needs -> health says that writes wait for it', async () => {
+  const { virtual, client, send, partition, leader } = await leaderWithRecord()
+  const [down, hung] = (await partition()).isr.filter((id) => id !== leader.id)
+  virtual.cluster.node(down!).kill()
+  await send()
+  virtual.cluster.node(hung!).disk.extraDelayMs = (kind) => (kind === 'sync' ? 3_600_000 : 0)
+  await expect(send()).rejects.toThrow()
+  const { problems } = await virtual.done(client.admin.cluster.health())
+  expect(problems).toContainEqual(expect.objectContaining({ code: 'disk-stalled', severity: 'unavailable' }))
+})

@@ -1,6 +1,8 @@
 // Replaces a live leader whose disk is full, stalled or slow, or which too few followers can reach. Leadership moves only to an eligible
 // replica that can do better, so it does not flap while conditions stay the same.
+
 import type { NodeId } from '../../../model/ids.ts'
+import { faultRank } from '../../../model/vitals.ts'
 import type { BrokerHealth } from '../broker-health.ts'
 import {
   type ClusterImage,
@@ -120,11 +122,12 @@ function diskTrouble(leader: NodeId, health: BrokerHealth): Trouble | null {
   const isFull = health.isDiskFull(leader)
   const sidelined = health.sidelined(leader)
   if (!isFull && sidelined === null) return null
-  const isOnlySlow = !isFull && sidelined?.fault === 'slow'
+  const rank = faultRank(isFull ? 'stalled' : sidelined?.fault)
   const state = isFull ? 'takes no records' : `is ${sidelined?.fault}: ${sidelined?.evidence}`
   return {
-    isUsable: (brokerId) => takesRecords(brokerId, health) && !(isOnlySlow && health.sidelined(brokerId)),
-    canFollow: () => !isFull,
+    isUsable: (brokerId) =>
+      !health.isDiskFull(brokerId) && faultRank(health.sidelined(brokerId)?.fault) < rank,
+    canFollow: () => takesRecords(leader, health),
     describe: () => `the disk of broker ${leader} ${state}`,
   }
 }

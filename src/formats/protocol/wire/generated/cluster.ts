@@ -6,7 +6,7 @@ import type { MsgpackReader } from '../msgpack-reader.ts'
 import type { MsgpackWriter } from '../msgpack-writer.ts'
 import { PATTERN_0 } from './patterns.ts'
 
-const NAMES_1 = ["slow","stalled"] as const
+const NAMES_1 = ["recovering","slow","stalled"] as const
 export const CLUSTER_CODECS: readonly BodyCodec[] = [
   { schema: brokerHeartbeat.request, write: writeBrokerHeartbeatRequest, read: readBrokerHeartbeatRequest },
   { schema: brokerHeartbeat.response, write: writeBrokerHeartbeatResponse, read: readBrokerHeartbeatResponse },
@@ -341,7 +341,7 @@ function writeBrokerHeartbeatRequestVitalsSidelined(writer: MsgpackWriter, value
 function readBrokerHeartbeatRequestVitalsSidelined(reader: MsgpackReader): BrokerHeartbeatRequestVitalsSidelined {
   const length = reader.arrayLength(2, Infinity)
   const value: BrokerHeartbeatRequestVitalsSidelined = {
-    fault: NAMES_1[reader.integer<number>(0, 1)]!,
+    fault: NAMES_1[reader.integer<number>(0, 2)]!,
     evidence: reader.text(200),
   }
   if (length > 2) reader.skip(length - 2)

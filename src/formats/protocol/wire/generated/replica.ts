@@ -6,7 +6,7 @@ import type { MsgpackReader } from '../msgpack-reader.ts'
 import type { MsgpackWriter } from '../msgpack-writer.ts'
 import { PATTERN_0 } from './patterns.ts'
 
-const NAMES_1 = ["slow","stalled"] as const
+const NAMES_1 = ["recovering","slow","stalled"] as const
 export const REPLICA_CODECS: readonly BodyCodec[] = [
   { schema: replicaFetch.request, write: writeReplicaFetchRequest, read: readReplicaFetchRequest },
   { schema: replicaFetch.response, write: writeReplicaFetchResponse, read: readReplicaFetchResponse },
@@ -154,7 +154,7 @@ function readReplicaFetchRequest(reader: MsgpackReader): ReplicaFetchRequest {
     windowBytes: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 16777216),
     fetchesInFlight: length <= 9 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 1024),
     heldUs: length <= 10 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
-    diskFault: length <= 11 ? undefined : reader.takeNil() ? undefined : NAMES_1[reader.integer<number>(0, 1)]!,
+    diskFault: length <= 11 ? undefined : reader.takeNil() ? undefined : NAMES_1[reader.integer<number>(0, 2)]!,
   }
   if (length > 12) reader.skip(length - 12)
   return value
@@ -371,7 +371,7 @@ function readFlushNotificationRequest(reader: MsgpackReader): FlushNotificationR
     brokerEpoch: reader.integer(0, 9007199254740991),
     partitions: readFlushNotificationRequestPartitions(reader),
     diskFull: length <= 2 ? false : reader.boolean(),
-    diskFault: length <= 3 ? undefined : reader.takeNil() ? undefined : NAMES_1[reader.integer<number>(0, 1)]!,
+    diskFault: length <= 3 ? undefined : reader.takeNil() ? undefined : NAMES_1[reader.integer<number>(0, 2)]!,
   }
   if (length > 4) reader.skip(length - 4)
   return value
