@@ -49,6 +49,18 @@ export const GRAY_FAULTS = {
     // The second probation outlasts every interval.
     return { lastsMs: 2 * everyMs + 4_000, progress: 'pause', sidelinedMax: 2, named: [] }
   },
+  'disks hang in turn': (world, victim, random) => {
+    const { kernel, cluster } = world
+    // The second begins while the first waits to return. Node 1 may be the only voter.
+    const second = randomElement(
+      random,
+      cluster.nodes.filter(({ id }) => id !== victim.id && id !== 1),
+    )
+    const afterMs = randomIntBetween(random, 10_000, 30_000)
+    hangDisk(world, victim, { calls: 'all', lastsMs: 4_000 })
+    kernel.schedule(kernel.nowMs + afterMs, () => hangDisk(world, second, { calls: 'all', lastsMs: 10_000 }))
+    return { lastsMs: afterMs + 10_000, progress: 'pause', sidelinedMax: 2, named: [] }
+  },
   'closed port': (world, victim) => {
     closePort(world, victim, { hosts: world.cluster.hostNames, lastsMs: LASTS_MS })
     return { lastsMs: LASTS_MS, progress: 'pause', sidelinedMax: 0, named: ['broker-unreachable'] }
