@@ -4,6 +4,7 @@
 // verification of its transaction, and for a turn to decompress. The methods from `#appendOnceHosted` to `#append` are those steps.
 // Usually none of them waits, and the whole request is appended synchronously. An AppendedPartition then waits for the write, or with
 // acks=all for the commit. The response is sent when every partition has a result.
+
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -30,6 +31,7 @@ import type { BatchConverter, ConverterAppend } from './batch-converter.ts'
 import { BatchRecompressor, type Recompression, recompressionFor } from './batch-recompressor.ts'
 import { DecompressionScheduler } from './decompression-scheduler.ts'
 import type { IndexBackpressure } from './index-backpressure.ts'
+import { requireSameRecords } from './reused-sequence.ts'
 import {
   guardAppend,
   isTransactionalAppend,
@@ -63,6 +65,8 @@ export interface PartitionAppend extends Omit<Request['partitions'][number], 'ba
   readonly batches: Uint8Array
   /** Whether more batches are likely to follow at once, and should share a write, fetch and fsync with these. */
   readonly expectsMore?: boolean
+  /** Whether the client may reuse sequence numbers. `batches` must then be one batch, and a duplicate is compared with the stored one. */
+  readonly mayReuseSequences?: boolean
 }
 
 export interface ProduceHandlerOptions {
@@ -329,7 +333,11 @@ class ProduceOperation {
     const appended = role.appendValidated(batches, this.acks, target.pipelined, transaction?.version)
     if (recompressed !== null)
       this.#options.recompressor.holdGrowth(batches.length - target.batches.length, appended.written)
-    this.#onAppended(append, role, appended)
+    if (appended.isDuplicate && target.mayReuseSequences === true)
+      requireSameRecords(role, batches, appended, this.#options.environment.cpu)
+        .then(this.#onAppended.bind(this, append, role, appended))
+        .catch(this.#reject.bind(this, append))
+    else this.#onAppended(append, role, appended)
   }
 
   #converterOf({ limits }: LeaderRole): BatchConverter | null {

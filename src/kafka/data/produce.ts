@@ -166,6 +166,7 @@ function prepareAppend(
       pipelined,
       // Tell the leader that more batches are likely to follow: Java's producer pipelines up to five small requests.
       expectsMore: true,
+      mayReuseSequences: true,
     }
   } catch (thrown) {
     return toKafkaError(thrown, 'produce')

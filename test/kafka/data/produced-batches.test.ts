@@ -176,3 +176,17 @@ describe('record_errors', () => {
     expect(results.flatMap(({ recordErrors }) => recordErrors)).toHaveLength(RECORD_ERRORS_MAX)
   })
 })
+
+it.each([
+  ['a later timestamp', record('b', { timestampMs: TIME_MS + 1 }), 0],
+  ['another value', record('c'), 45],
+  ['another key', record('b', { key: utf8('k') }), 45],
+  ['another header', record('b', { headers: [{ key: 'h', value: null }] }), 45],
+])(
+  'the sequence numbers of a stored batch come again with %s -> only a retry is acknowledged',
+  async (_, second, errorCode) => {
+    const topic = await topicWith({ 'compression.type': 'gzip' })
+    await produce(kafka, topic, batchOf([record('a'), record('b')], PRODUCER))
+    expect(await produce(kafka, topic, batchOf([record('a'), second], PRODUCER))).toMatchObject({ errorCode })
+  },
+)
