@@ -89,7 +89,11 @@ export class KafkaService {
     })
     const entryPoint = new SaslAuthenticator(broker.services, connection, this.#dispatcher)
     connection.start()
-    if (limits.add(connection, ip, () => stream.close()) !== null) stream.close()
+    // A client that is still logging in waits for no disk, and kafkajs would take the lost connection for a refusal.
+    const disconnect = (): void => {
+      if (entryPoint.isAdmitted) stream.close()
+    }
+    if (limits.add(connection, ip, disconnect) !== null) stream.close()
   }
 
   stop(): void {

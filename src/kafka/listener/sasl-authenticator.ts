@@ -54,6 +54,11 @@ export class SaslAuthenticator {
     if (authenticator.mode === 'required' && !connection.tls?.subject) this.#restrictUntilLogin()
   }
 
+  /** Whether the client has logged in, or has begun to work without a login. */
+  get isAdmitted(): boolean {
+    return this.#isAdmitted
+  }
+
   /** A SASL request never runs concurrently with another on its connection. */
   serve(frame: Uint8Array): Promise<readonly Uint8Array[]> {
     if (this.#exchange?.isRaw) return this.#handleRawSaslFrame(frame)
