@@ -445,7 +445,7 @@ async function assembleNodeComponents(
     connectPeer: (id, advertisedUrl) => peers.connect(id, advertisedUrl),
     image: () => newestImageOf(roles),
     onChange: () => roles.broker?.onVitalsChanged(),
-    whileSidelined: () => roles.controller?.voter?.driver.resignIfDispensable(),
+    whileBad: () => roles.controller?.voter?.driver.resignIfDispensable(),
   })
   try {
     await kafka.open(native)

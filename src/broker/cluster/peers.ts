@@ -100,7 +100,7 @@ export class Peers {
       // If the connection is already open, the request is sent before this microtask runs, and no timer is needed.
       queueMicrotask(() => {
         if (!isConnecting) return
-        const detail = `Broker ${brokerId} did not accept a connection within ${timeoutMs} ms.`
+        const detail = `Broker ${brokerId} did not accept a connection within ${Math.round(timeoutMs)} ms.`
         connectTimer = clock.setTimer(timeoutMs, () => fail(new VltavaError('CONNECTION_FAILED', detail)))
       })
     })

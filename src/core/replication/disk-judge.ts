@@ -156,11 +156,11 @@ export class DiskJudge {
   }
 
   #waitsLongerThanPeers({ witnesses }: DiskReading, factor: number): boolean | null {
-    return majority(soundAmong(witnesses), ({ longestMs }) => factor * longestMs <= this.#waitedMs)
+    return majority([...witnesses.values()], ({ longestMs }) => factor * longestMs <= this.#waitedMs)
   }
 
   #isSlowerThanPeers({ witnesses, bytesPerSecond }: DiskReading, factor: number): boolean | null {
-    const comparable = soundAmong(witnesses).filter(
+    const comparable = [...witnesses.values()].filter(
       (peer) => bytesPerSecond < BUSY_BYTES_PER_SECOND || 2 * peer.bytesPerSecond >= bytesPerSecond,
     )
     return majority(comparable, ({ usualMs }) => factor * usualMs <= this.#usualMs)
@@ -187,12 +187,10 @@ function accumulate(totalMs: number, changeMs: number, maxMs: number): number {
   return Math.max(0, Math.min(totalMs + changeMs, maxMs))
 }
 
-/** The times of a sidelined peer are known to be bad, and must not shield the next disk that fails. */
-function soundAmong(witnesses: DiskReading['witnesses']): readonly DiskTimes[] {
-  return [...witnesses.values()].filter(({ standing }) => standing === 'good' || standing === 'suspect')
-}
-
-/** null without witnesses. */
+/** null without witnesses. A sidelined peer counts only if it is quick: its bad times must not shield the next disk that fails. */
 function majority(witnesses: readonly DiskTimes[], isQuick: (times: DiskTimes) => boolean): boolean | null {
-  return witnesses.length === 0 ? null : 2 * witnesses.filter(isQuick).length > witnesses.length
+  const counted = witnesses.filter(
+    (peer) => peer.standing === 'good' || peer.standing === 'suspect' || isQuick(peer),
+  )
+  return counted.length === 0 ? null : 2 * counted.filter(isQuick).length > counted.length
 }

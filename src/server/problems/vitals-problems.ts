@@ -8,7 +8,7 @@ import type { NodeFinding } from '../../model/problems.ts'
 import { starvedFinding, type Vitals } from '../../model/vitals.ts'
 
 const CHECK_THE_DISK = 'Check the device, its I/O limits, and what else uses it.'
-const TAKEN_OVER = 'The other nodes have taken over.'
+const TAKEN_OVER = 'The other nodes have taken over wherever enough replicas are left.'
 const NEEDED = 'Those partitions have too few other replicas in sync. Start their brokers that are down.'
 const RETURNS = 'The node returns by itself once the disk is well. If it stays bad, replace the disk.'
 

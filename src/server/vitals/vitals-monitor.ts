@@ -35,8 +35,8 @@ export interface VitalsMonitorOptions {
   readonly image: () => ClusterImage | null
   /** Called when the node is sidelined or returns, and when its fault changes. */
   readonly onChange: () => void
-  /** Called at every tick while the node is sidelined. */
-  readonly whileSidelined: () => void
+  /** Called at every tick while the node is sidelined, unless it is recovering. */
+  readonly whileBad: () => void
 }
 
 export class VitalsMonitor {
@@ -105,7 +105,7 @@ export class VitalsMonitor {
   }
 
   #tick(lastTickAtMs: number): void {
-    const { tasks, log, onChange, whileSidelined } = this.#options
+    const { tasks, log, onChange, whileBad } = this.#options
     const nowMs = tasks.clock.monotonicMs()
     const lateMs = Math.max(0, nowMs - this.#dueAtMs)
     this.#loopDelays.record(lateMs, nowMs)
@@ -126,7 +126,7 @@ export class VitalsMonitor {
     const { sidelined } = this.#judge
     if (before === null && sidelined !== null) log.warn('node-sidelined', { ...sidelined })
     if (before !== null && sidelined === null) log.info('node-returned', {})
-    if (sidelined !== null) whileSidelined()
+    if (sidelined !== null && sidelined.fault !== 'recovering') whileBad()
     if (sidelined !== before) onChange()
   }
 

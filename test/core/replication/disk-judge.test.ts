@@ -50,6 +50,11 @@ describe('the judge of a disk', () => {
       among(hangs, QUICK, { ...SLOW, standing: 'sidelined' }),
       2_500,
     ],
+    [
+      'a call hangs, and the only peer is recovering',
+      among(hangs, { ...QUICK, standing: 'recovering' }),
+      2_500,
+    ],
     ['a call hangs, and no peer responds', among(hangs), null],
     ['an fsync of 500 MB hangs', (waitingMs) => ({ waitingMs, pendingBytes: 500_000_000 }), 12_500],
     ['a call hangs while the process stands still', (waitingMs) => ({ waitingMs, lateMs: 400 }), null],

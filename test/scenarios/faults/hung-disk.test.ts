@@ -58,6 +58,20 @@ it.each(['leader', 'follower'])(
   },
 )
 
+it('the disks of three leaders hang in turn -> writes go on with the two nodes that wait to return', async () => {
+  const { virtual, send, partition } = await leaderWithRecord()
+  for (const lastsMs of [4_000, 4_000, 3_600_000]) {
+    const { disk } = virtual.cluster.node((await partition()).leader!)
+    const endMs = virtual.kernel.nowMs + lastsMs
+    disk.extraDelayMs = (kind) => (kind === 'sync' ? Math.max(0, endMs - virtual.kernel.nowMs) : 0)
+    await send()
+    if (lastsMs < 10_000) await virtual.pass(10_000)
+  }
+  expect(virtual.events.filter((event) => /^node-(sidelined|returned)/.test(event))).toEqual(
+    Array(3).fill('node-sidelined'),
+  )
+})
+
 it('a hung follower that the ISR needs -> health says that writes wait for it', async () => {
   const { virtual, client, send, partition, leader } = await leaderWithRecord()
   const [down, hung] = (await partition()).isr.filter((id) => id !== leader.id)

@@ -82,14 +82,24 @@ interface SuccessorCandidate {
 
 /** The record that moves the leadership; null if the leader is well, or no successor can reach enough replicas to commit. */
 function leaderHandoverRecord(context: DecisionContext, handover: HandoverContext): MetadataRecord | null {
-  const { target, health, minIsrOf } = handover
+  const { partition } = handover.target
+  if (partition.leader === null) return null
+  const alive = nonObserverReplicas(partition).filter(brokerEligibility(context.image).mayLead)
+  const recordFor = (trouble: Trouble | null): MetadataRecord | null =>
+    trouble && recordOfHandover(context, handover, { alive, trouble })
+  return recordFor(diskTrouble(partition.leader, handover.health)) ?? recordFor(linkTrouble(alive, handover))
+}
+
+function recordOfHandover(
+  context: DecisionContext,
+  handover: HandoverContext,
+  { alive, trouble }: { readonly alive: readonly NodeId[]; readonly trouble: Trouble },
+): MetadataRecord | null {
+  const { target, minIsrOf } = handover
   const { partition } = target
-  const { leader, isr } = partition
-  if (leader === null) return null
+  const { isr } = partition
+  const leader = partition.leader!
   const brokers = brokerEligibility(context.image)
-  const alive = nonObserverReplicas(partition).filter(brokers.mayLead)
-  const trouble = diskTrouble(leader, health) ?? linkTrouble(alive, handover)
-  if (trouble === null) return null
   const minIsr = minIsrOf(partition)
   const successor = bestSuccessor(alive.filter(trouble.isUsable), handover)
   if (successor === null) return null
@@ -145,7 +155,8 @@ function linkTrouble(
   if (usable.length >= Math.max(minIsrOf(target.partition), isShut ? 2 : 1)) return null
   return {
     isUsable: (brokerId) => takesRecords(brokerId, health),
-    canFollow: (successor) => isShut && !health.cannotReach(leader, successor),
+    canFollow: (successor) =>
+      isShut && takesRecords(leader, health) && !health.cannotReach(leader, successor),
     describe: (successor, others) =>
       isShut
         ? `broker ${leader} runs, but takes no connections from brokers ${health.witnessesAgainst(leader).join(', ') || lost.join(', ')}`
@@ -157,7 +168,7 @@ function takesRecords(brokerId: NodeId, health: BrokerHealth): boolean {
   return !health.isDiskFull(brokerId) && health.sidelined(brokerId)?.fault !== 'stalled'
 }
 
-/** The ISR or ELR member, other than the leader, that can replicate to the most of the usable replicas; null if none qualifies. */
+/** The ISR or ELR member, other than the leader, that can replicate to the most of the usable replicas, and then has the best disk. */
 function bestSuccessor(
   usable: readonly NodeId[],
   { target, health }: HandoverContext,
@@ -166,9 +177,10 @@ function bestSuccessor(
   const leader = partition.leader!
   const known = usable.filter((brokerId) => health.hasReported(brokerId))
   let best: SuccessorCandidate | null = null
-  for (const brokerId of known) {
+  const rankOf = (brokerId: NodeId): number => faultRank(health.sidelined(brokerId)?.fault)
+  for (const brokerId of known.toSorted((a, b) => rankOf(a) - rankOf(b))) {
     if (brokerId === leader || !isInIsrOrElr(partition, brokerId)) continue
-    if (health.sidelined(brokerId) !== null || health.takesNoConnections(brokerId)) continue
+    if (health.takesNoConnections(brokerId)) continue
     // If nobody confirms what one of the candidate and the leader says about the other, the candidate may have stalled, so skip it.
     if (health.eitherReportsUnreachable(brokerId, leader) && !health.isCutOffFrom(brokerId, leader)) continue
     const reachable = known.filter((other) => !health.eitherReportsUnreachable(brokerId, other))
