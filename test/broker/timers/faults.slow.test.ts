@@ -196,6 +196,9 @@ describe('a target', () => {
       await stage.send(...timers)
       await virtual.pass(fault === 'is cut off' ? 12_000 : 8_000)
       expect((await stage.values()).map(String).sort()).toEqual(idsOf(8))
+      // The timers do not count as blocked during a retry, which a silent leader prolongs.
+      for (let i = 0; i < 200 && (await blockedOf(stage, 'lonely'))?.blocked === 0; i++)
+        await virtual.pass(100)
       expect(await blockedOf(stage, 'lonely')).toMatchObject({
         blockedReason: expect.stringContaining('Partition 0 of lonely'),
       })

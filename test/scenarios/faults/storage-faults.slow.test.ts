@@ -214,7 +214,7 @@ describe('a full disk', () => {
 })
 
 describe('a slow disk', () => {
-  it('STO-18: the fsyncs of a leader take minutes -> its session lasts, reads are answered, the others are not slower', async () => {
+  it('STO-18: the fsyncs of a leader take minutes -> its session lasts, another broker takes the write, and reads are answered', async () => {
     const cluster = await running({ seed: 4, nodes: 3, minIsr: 1 })
     const { virtual, wait } = cluster
     await wait(send(cluster, 'a'))
@@ -227,8 +227,7 @@ describe('a slow disk', () => {
     })
     const epoch = leader.server!.broker!.brokerEpoch
     await passes(cluster, 4_000)
-    expect(isSent).toBe(false)
-    // From memory: the disk does not answer reads either.
+    expect(isSent).toBe(true)
     const startMs = virtual.kernel.nowMs
     expect(await read(cluster, 1)).toEqual(['a'])
     expect(virtual.kernel.nowMs - startMs).toBeLessThan(2_000)

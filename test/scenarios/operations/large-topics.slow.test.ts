@@ -161,10 +161,11 @@ describe('the logs of a new topic are being created', () => {
     const at = await stage(5)
     const { virtual } = at
     slowDown(at)
-    const large = await createLarge(at)
+    // With this minimum, the broker is still eligible when it returns, in whichever order the brokers are fenced.
+    await virtual.done(at.admin.createTopic({ ...LARGE, configs: { 'min.insync.replicas': '3' } }))
+    const large = await VirtualTopic.find(virtual, LARGE.name)
     expect((await large.send(['a'])).acknowledged).toEqual(['a'])
     const node = large.leaders[0]!
-    // All at once, so that the broker is still eligible when it returns.
     for (const one of at.nodes) one.kill()
     slowDown(at, 1)
     for (const one of at.nodes) one.start()

@@ -101,13 +101,15 @@ function recordOfHandover(
   const leader = partition.leader!
   const brokers = brokerEligibility(context.image)
   const minIsr = minIsrOf(partition)
-  const successor = bestSuccessor(alive.filter(trouble.isUsable), handover)
-  if (successor === null) return null
+  const successor = successors(alive.filter(trouble.isUsable), handover).find((one) => {
+    // A leader that is cut off still has a good disk, so it counts. One with a bad disk does not, or the hand-over would gain nothing.
+    const helps =
+      trouble.canFollow(one.brokerId) && trouble.isUsable(leader) && !one.reachable.includes(leader)
+    return one.reachable.length + Number(helps) >= minIsr
+  })
+  if (successor === undefined) return null
   const { reachable } = successor
   const leaderFollows = trouble.canFollow(successor.brokerId)
-  // A leader that is cut off still has a good disk, so it counts. One with a bad disk does not, or the hand-over would gain nothing.
-  const helps = leaderFollows && trouble.isUsable(leader) && !reachable.includes(leader)
-  if (reachable.length + Number(helps) < minIsr) return null
   // A replica that cannot follow the new leader would only delay commits. Keep it only if the ISR would otherwise be too small.
   const hasEnoughReachableInIsr = isr.filter((brokerId) => reachable.includes(brokerId)).length >= minIsr
   const stays = (brokerId: NodeId): boolean =>
@@ -168,23 +170,25 @@ function takesRecords(brokerId: NodeId, health: BrokerHealth): boolean {
   return !health.isDiskFull(brokerId) && health.sidelined(brokerId)?.fault !== 'stalled'
 }
 
-/** The ISR or ELR member, other than the leader, that can replicate to the most of the usable replicas, and then has the best disk. */
-function bestSuccessor(
+/** The ISR and ELR members other than the leader. The best disks come first, and then those that reach most of the usable replicas. */
+function successors(
   usable: readonly NodeId[],
   { target, health }: HandoverContext,
-): SuccessorCandidate | null {
+): readonly SuccessorCandidate[] {
   const { partition } = target
   const leader = partition.leader!
   const known = usable.filter((brokerId) => health.hasReported(brokerId))
-  let best: SuccessorCandidate | null = null
-  const rankOf = (brokerId: NodeId): number => faultRank(health.sidelined(brokerId)?.fault)
-  for (const brokerId of known.toSorted((a, b) => rankOf(a) - rankOf(b))) {
-    if (brokerId === leader || !isInIsrOrElr(partition, brokerId)) continue
-    if (health.takesNoConnections(brokerId)) continue
+  const candidates: SuccessorCandidate[] = []
+  for (const brokerId of known) {
+    if (brokerId === leader || !isInIsrOrElr(partition, brokerId) || health.takesNoConnections(brokerId))
+      continue
     // If nobody confirms what one of the candidate and the leader says about the other, the candidate may have stalled, so skip it.
     if (health.eitherReportsUnreachable(brokerId, leader) && !health.isCutOffFrom(brokerId, leader)) continue
-    const reachable = known.filter((other) => !health.eitherReportsUnreachable(brokerId, other))
-    if (reachable.length > (best?.reachable.length ?? 0)) best = { brokerId, reachable }
+    candidates.push({
+      brokerId,
+      reachable: known.filter((other) => !health.eitherReportsUnreachable(brokerId, other)),
+    })
   }
-  return best
+  const rankOf = ({ brokerId }: SuccessorCandidate): number => faultRank(health.sidelined(brokerId)?.fault)
+  return candidates.sort((a, b) => rankOf(a) - rankOf(b) || b.reachable.length - a.reachable.length)
 }

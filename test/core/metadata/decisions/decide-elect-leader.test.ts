@@ -259,7 +259,9 @@ describe('the balance of leaderships', () => {
     (min) => {
       for (const said of allSaid()) {
         const health = saying(said)
-        const handedOver = decided(led(min), decideHandOvers(contextOf(led(min)), health))
+        // A leadership may go from a full disk to a slow one, and from there to a good one.
+        const first = decided(led(min), decideHandOvers(contextOf(led(min)), health))
+        const handedOver = decided(first, decideHandOvers(contextOf(first), health))
         const balanced = decided(handedOver, decidePreferredLeaders(contextOf(handedOver), health))
         expect(decideHandOvers(contextOf(balanced), health).records, JSON.stringify(said)).toEqual([])
       }
