@@ -88,6 +88,7 @@ describe('REP-39: five nodes, a leader without its followers', () => {
     const { topic, leader, followers } = story
     await topic.send(lines('before', 5))
     separate(virtual, leader, followers)
+    separate(virtual, followers[0]!, [followers[1]!])
     // The first waits until the others have lagged for long enough.
     const alone = await topic.send(lines('alone', 3), { requestTimeoutMs: 15_000 })
     expect(alone.acknowledged).toEqual(lines('alone', 3))
@@ -124,15 +125,16 @@ describe('REP-40: a leader without controllers', () => {
       const before = (await topic.send(lines('before', 5))).acknowledged
       // A client that reaches only the old leader, and so does not hear of another one either.
       const { client: captive, name } = virtual.cluster.client({ name: 'captive' })
-      await topic.send(['captive'], { client: captive })
+      const producer = captive.producer()
+      const send = (value: string) =>
+        virtual.done(producer.send({ topic: 't', partition: topic.partition, value }))
+      await send('captive')
       virtual.network.partition([[name], [...voters, ...followers].map((node) => node.name)])
 
       if (how === 'both ways') separate(virtual, leader, voters)
       else for (const voter of voters) virtual.network.blockOneWay(leader.name, voter.name)
-      // No node has noticed yet: the followers hold the record, so this counts. With other draws the client may first ask brokers for
-      // metadata that it cannot reach, and be late.
-      const during = await topic.send(['during'], { client: captive })
-      expect(during.acknowledged).toEqual(['during'])
+      // No node has noticed yet: the followers hold the record, so this counts.
+      await send('during')
 
       await virtual.until(() => topic.leaders[0] !== leader && topic.leaders.length > 0)
       const replica = topic.replicaOn(leader)!
