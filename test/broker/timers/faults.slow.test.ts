@@ -13,7 +13,7 @@ const DAY_MS = 24 * HOUR_MS
 const idsOf = (count: number, prefix = 't'): string[] =>
   Array.from({ length: count }, (_, i) => `${prefix}${i}`)
 
-async function blockedOf(stage: TimerStage, topic: string): Promise<unknown> {
+async function blockedOf(stage: TimerStage, topic: string) {
   const { targets } = await stage.virtual.done(stage.timers.count({ partition: 0 }))
   return targets.find((target) => target.topic === topic)
 }

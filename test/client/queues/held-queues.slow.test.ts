@@ -37,7 +37,8 @@ describe.each([[['orders']], [['refunds', 'orders']]])('a worker of %j', (names)
       const fetch = vi.spyOn(MemberSession.prototype, 'fetch')
       onTestFinished(() => fetch.mockRestore())
       await sim.sleep(20_000)
-      expect(fetch).toHaveBeenCalledTimes(4 * names.length)
+      // The broker itself fetches again for what is left of a push window.
+      expect(fetch.mock.calls.filter(([request]) => !request.isPush)).toHaveLength(4 * names.length)
       expect(onStalled).not.toHaveBeenCalled()
       expect(worker.health()).toMatchObject({ lastError: null, runningRecords: isPaused ? 0 : 1 })
     })(),

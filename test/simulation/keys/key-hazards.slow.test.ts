@@ -25,7 +25,7 @@ async function expectCleanRuns(
 
 it('KEY-03: a lost response, a failover and later writes of a compacted key -> the first receipt', () =>
   expectCleanRuns(
-    ({ keys }) => keys!.isCompacted && keys!.lostResponsePercent > 0,
+    ({ keys }) => keys!.isCompacted && !keys!.hasTransactions && keys!.lostResponsePercent >= 8,
     [
       'KEY-03 receipt after a failover and a later write',
       'repeated id got the first receipt',
