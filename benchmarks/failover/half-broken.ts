@@ -28,6 +28,7 @@ interface Scenario {
 
 const LEADER = { leads: true, isController: false }
 const HANGS = writesUnder({ hangs: true })
+const CLOSED = writesUnder({ isClosed: true })
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   leaderDiskHangs: { what: "the leader's disk hangs", ...LEADER, measure: HANGS },
@@ -44,7 +45,13 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     isController: true,
     measure: HANGS,
   },
-  portClosed: { what: "the leader's port is closed", ...LEADER, measure: writesUnder({ isClosed: true }) },
+  portClosed: { what: "the leader's port is closed", ...LEADER, measure: CLOSED },
+  leaderAndControllerPortClosed: {
+    what: 'the port of a leader that is the active controller is closed',
+    leads: true,
+    isController: true,
+    measure: CLOSED,
+  },
   fsync1s: { what: 'an fsync of the leader takes 1 s', ...LEADER, measure: writesUnder({ syncMs: 1_000 }) },
   fsync5s: { what: 'an fsync of the leader takes 5 s', ...LEADER, measure: writesUnder({ syncMs: 5_000 }) },
   starved: { what: 'the leader gets 1 % of a core', ...LEADER, measure: starve },
