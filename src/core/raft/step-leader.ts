@@ -8,8 +8,7 @@ import type { Progress } from './progress.ts'
 import { majorityValue } from './quorum.ts'
 import type { RaftState } from './raft-state.ts'
 import { sendEmptyAppend, sendHeartbeats } from './replicate.ts'
-import { abortExpiredLeaderTransfer, resignLeadership } from './transfer.ts'
-import { becomeFollower } from './transitions.ts'
+import { abortExpiredLeaderTransfer, resignLeadership, stepDownInFavourOf } from './transfer.ts'
 
 /** The leader steps down after this many election timeouts without responses from a majority (CheckQuorum). */
 const CHECK_QUORUM_ELECTION_TIMEOUTS = 1.5
@@ -95,7 +94,8 @@ export function tickLeader(raft: RaftState): void {
   })
   const silentMs = nowMs - majorityValue(lastContactMs)
   if (silentMs >= config.electionTimeoutMs * CHECK_QUORUM_ELECTION_TIMEOUTS) {
-    becomeFollower(raft, { term: raft.term, leader: null })
+    // The voters may have heard this node until now, as when only its port is closed. They would then wait for another election timeout.
+    stepDownInFavourOf(raft, raft.peers)
     return
   }
   abortExpiredLeaderTransfer(raft)

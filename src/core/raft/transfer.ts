@@ -39,9 +39,16 @@ export function abortExpiredLeaderTransfer(raft: RaftState): void {
 
 /** Steps down and tells the most up-to-date voter to campaign. If none is caught up, a normal election follows. */
 export function resignLeadership(raft: RaftState): void {
-  const candidates = raft.peers.filter((id) => matchIndexOf(raft, id) > 0 && isCaughtUpVoter(raft, id))
-  const [successor] = candidates.toSorted((a, b) => matchIndexOf(raft, b) - matchIndexOf(raft, a))
-  if (successor !== undefined) sendTimeoutNow(raft, successor)
+  stepDownInFavourOf(
+    raft,
+    raft.peers.filter((id) => isCaughtUpVoter(raft, id)),
+  )
+}
+
+/** Steps down and tells the one of these voters to campaign that has acknowledged the most. */
+export function stepDownInFavourOf(raft: RaftState, voters: readonly number[]): void {
+  const [successor] = voters.toSorted((a, b) => matchIndexOf(raft, b) - matchIndexOf(raft, a))
+  if (successor !== undefined && matchIndexOf(raft, successor) > 0) sendTimeoutNow(raft, successor)
   becomeFollower(raft, { term: raft.term, leader: null })
 }
 
