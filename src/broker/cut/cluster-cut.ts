@@ -39,6 +39,7 @@ import { PEER_TIMEOUT } from './partition-cut.ts'
 const FIRST_LEASE_MS = 1_000
 /** After a hold, the next attempt waits for this multiple of the hold's duration, so that transactions can make progress. */
 const PAUSE_PER_HOLD = 10
+const PAUSE_CHECK_INTERVAL_MS = 500
 
 export interface AssignedPartition extends TopicPartition {
   readonly key: PartitionKey
@@ -80,7 +81,8 @@ export class ClusterCutter {
   readonly #outages: OutagePolicy
   readonly #sleep: (delayMs: number) => Promise<void>
   #leaseMs = FIRST_LEASE_MS
-  #nextHoldAtMs = Number.NEGATIVE_INFINITY
+  /** `image` is the metadata at the start of the latest hold. */
+  #lastHold: { readonly image: ClusterImage; readonly pausesUntilMs: number } | null = null
 
   constructor(context: BrokerContext, outages: OutagePolicy, sleep: (delayMs: number) => Promise<void>) {
     this.#context = context
@@ -92,8 +94,7 @@ export class ClusterCutter {
   async cut(): Promise<ClusterCut> {
     const { environment, freshImage } = this.#context
     const { clock } = environment
-    const pauseMs = Math.ceil(this.#nextHoldAtMs - clock.monotonicMs())
-    if (pauseMs > 0) await this.#sleep(pauseMs)
+    await this.#pauseAfterHold()
     const before = await freshImage()
     requireNoRestoreInProgress(before)
     const omitted = await this.#findUnavailable(before)
@@ -132,6 +133,17 @@ export class ClusterCutter {
       beganAtMs,
       partitions: partitions.filter(exists),
       unavailable: [...omitted.values()].filter(exists),
+    }
+  }
+
+  /** A hold also lasts long if its markers wait for a replica that has failed. Once that replica is out, the pause has no purpose. */
+  async #pauseAfterHold(): Promise<void> {
+    const { environment, image } = this.#context
+    const hold = this.#lastHold
+    while (hold !== null) {
+      const leftMs = Math.ceil(hold.pausesUntilMs - environment.clock.monotonicMs())
+      if (leftMs <= 0 || hasIsrLostReplica(hold.image, image())) return
+      await this.#sleep(Math.min(leftMs, PAUSE_CHECK_INTERVAL_MS))
     }
   }
 
@@ -177,6 +189,7 @@ export class ClusterCutter {
     const brokers = [...groupBy(coordinators, ({ leader }) => leader)]
     const holdId = newBackupToken(random)
     const leaseMs = this.#leaseMs
+    const image = context.image()
     const startedMs = clock.monotonicMs()
     const lease = { holdId, leaseMs: Math.min(leaseMs, MARKER_LEASE_MAX_MS), longLeaseMs: leaseMs }
     const timeoutMs = PEER_TIMEOUT.timeoutMs + leaseMs - lease.leaseMs
@@ -189,7 +202,7 @@ export class ClusterCutter {
       brokers.map(([brokerId]) => context.peers.toBroker(brokerId, releaseMarkers, { holdId }, PEER_TIMEOUT)),
     )
     const heldMs = brokers.length === 0 ? 0 : Math.min(leaseMs, clock.monotonicMs() - startedMs)
-    this.#nextHoldAtMs = clock.monotonicMs() + PAUSE_PER_HOLD * heldMs
+    this.#lastHold = { image, pausesUntilMs: clock.monotonicMs() + PAUSE_PER_HOLD * heldMs }
     if (heldMs === leaseMs) this.#leaseMs = Math.min(2 * leaseMs, MARKER_LONG_LEASE_MAX_MS)
     if (outcome.status === 'rejected') throw outcome.reason
     for (const release of releases) {
@@ -244,6 +257,16 @@ function assignedPartitions({ topics }: ClusterImage): AssignedPartition[] {
       leaderEpoch,
     })),
   )
+}
+
+function hasIsrLostReplica(before: ClusterImage, now: ClusterImage): boolean {
+  return [...before.topics].some(([topicId, topic]) => {
+    const later = now.topics.get(topicId) ?? topic
+    return (
+      later !== topic &&
+      topic.partitions.some(({ isr }, i) => isr.some((id) => !later.partitions[i]!.isr.includes(id)))
+    )
+  })
 }
 
 function hasLeader(partition: AssignedPartition): partition is Leadership {
