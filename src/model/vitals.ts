@@ -26,7 +26,7 @@ export const vitalsSchema = struct({
   sidelined: nullable(
     struct({
       fault: diskFaultSchema,
-      /** What the node has measured, such as "a call did not return for 2.5 s". */
+      /** What the node has measured, such as "a call did not return within 2.5 s". */
       evidence: text(200),
     }),
   ),

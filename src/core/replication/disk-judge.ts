@@ -175,7 +175,7 @@ export class DiskJudge {
   }
 
   get #stallEvidence(): string {
-    return `a call did not return for ${duration(Math.round(this.#waitedMs))}`
+    return `a call did not return within ${duration(Math.round(this.#waitedMs))}`
   }
 
   get #slowEvidence(): string {

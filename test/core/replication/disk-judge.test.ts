@@ -115,19 +115,19 @@ describe('the judge of a disk', () => {
   it.each<[string, Disk, number, string | undefined]>([
     ['one slow fsync', slow, 1_500, undefined],
     ['slow fsyncs', among(slow), 2_000, 'slow: an fsync takes 1 s'],
-    ['a short stall', among(hangs), 3_000, 'slow: a call did not return for 3 s'],
-    ['a long stall', among(hangs), 10_000, 'stalled: a call did not return for 10 s'],
+    ['a short stall', among(hangs), 3_000, 'slow: a call did not return within 3 s'],
+    ['a long stall', among(hangs), 10_000, 'stalled: a call did not return within 10 s'],
     [
       'a stall that has just ended',
       (ms) => hangs(ms <= 3_000 ? ms : 0),
       4_000,
-      'stalled: a call did not return for 2.5 s',
+      'stalled: a call did not return within 2.5 s',
     ],
     [
       'a stall that is over',
       (ms) => hangs(ms <= 3_000 ? ms : 0),
       9_000,
-      'recovering: a call did not return for 2.5 s',
+      'recovering: a call did not return within 2.5 s',
     ],
   ])('%s -> what health says, also without peers', (_, disk, forMs, expected) => {
     const judge = new DiskJudge(2, 2_500)
