@@ -14,7 +14,8 @@ const STALL_FACTOR = 5
 /** For how long a disk must be slow before health names it, and an outlier before its node is sidelined. */
 const NAMED_AFTER_MS = 2_000
 const SIDELINED_AFTER_MS = 8_000
-/** A node that cannot be sidelined reports a stall after this time. Until then, the disk may only be slow, and finish the call. */
+/** On a node that is not sidelined, a late call on a slow disk counts as a stall after this many usual fsyncs, or this time. */
+const STALL_NAMED_AFTER_SYNCS = 4
 const STALL_NAMED_AFTER_MS = 10_000
 /** A sidelined disk keeps its fault for this long after it has ended, so that one which fails again and again does not change it. */
 const FAULT_MEMORY_MS = 5_000
@@ -93,9 +94,9 @@ export class DiskJudge {
 
   get condition(): DiskCondition | null {
     const sidelined = this.#sidelined
-    if (
-      this.#waitedMs >= (sidelined === null ? Math.max(STALL_NAMED_AFTER_MS, this.#stallMs) : this.#stallMs)
-    )
+    const patienceMs =
+      sidelined === null ? Math.min(STALL_NAMED_AFTER_SYNCS * this.#usualMs, STALL_NAMED_AFTER_MS) : 0
+    if (this.#waitedMs >= Math.max(this.#stallMs, patienceMs))
       return { kind: 'stalled', evidence: this.#stallEvidence }
     if (this.#slowForMs >= NAMED_AFTER_MS && this.#usualMs >= SLOW_MS)
       return { kind: 'slow', evidence: this.#slowEvidence }

@@ -112,11 +112,19 @@ describe('the judge of a disk', () => {
     expect(watch(judge, disk, 100_000, () => judge.sidelined === null)).toBe(expectedMs)
   })
 
+  const hangsAfter = (usualSyncMs: number) => (ms: number) => ({ ...hangs(ms), usualSyncMs })
+
   it.each<[string, Disk, number, string | undefined]>([
     ['one slow fsync', slow, 1_500, undefined],
     ['slow fsyncs', among(slow), 2_000, 'slow: an fsync takes 1 s'],
-    ['a short stall', among(hangs), 3_000, 'slow: a call did not return within 3 s'],
-    ['a long stall', among(hangs), 10_000, 'stalled: a call did not return within 10 s'],
+    ['a stall', among(hangs), 3_000, 'stalled: a call did not return within 3 s'],
+    ['a late call on a slow disk', among(hangsAfter(5_000)), 9_000, 'slow: an fsync takes 5 s'],
+    [
+      'a stall of a slow disk',
+      among(hangsAfter(5_000)),
+      10_000,
+      'stalled: a call did not return within 10 s',
+    ],
     [
       'a stall that has just ended',
       (ms) => hangs(ms <= 3_000 ? ms : 0),
