@@ -183,8 +183,8 @@ function describeMoves(plan: BalancePlan): string {
 function brokerTable({ brokers }: BalancePlan): string {
   const hasRacks = brokers.some(({ rack }) => rack !== null)
   const hasHosts = new Set(brokers.flatMap(({ host }) => host ?? [])).size > 1
-  const rows = brokers.map(({ id, rack, host, restriction, before, after }) => [
-    restriction === null ? String(id) : `${id} (${restriction})`,
+  const rows = brokers.map(({ id, rack, host, restriction, isShortOfSpace, before, after }) => [
+    restriction === null && !isShortOfSpace ? String(id) : `${id} (${restriction ?? 'short of space'})`,
     ...(hasRacks ? [rack ?? '-'] : []),
     `${before.replicas} -> ${after.replicas}`,
     `${formatByteSize(before.bytes)} -> ${formatByteSize(after.bytes)}`,

@@ -20,6 +20,8 @@ it('every way to give it a replica -> refused with the sizes, or it goes to the 
   for (let i = 0; i < 8; i++)
     await virtual.done(producer.send({ topic: 't', value: new Uint8Array(500_000) }))
 
+  const { brokers } = await virtual.done(admin.cluster.planBalance())
+  expect(brokers.flatMap(({ id, isShortOfSpace }) => (isShortOfSpace ? id : []))).toEqual([small!.id])
   const sizes = new RegExp(`needs 3.8 MiB of disk space, but broker ${small!.id} has room for 2.\\d MiB`)
   const [refused] = await virtual.done(
     admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [small!.id] }]),

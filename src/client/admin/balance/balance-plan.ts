@@ -54,12 +54,13 @@ export function balancePlan(input: BalanceInput): BalancePlan {
   spreadLeaders(copiedFirst, shares.leaders)
   return {
     brokers: states.map((broker, i) => {
-      const { id, rack, host, restriction } = broker
+      const { id, rack, host, restriction, isShortOfSpace } = broker
       return {
         id,
         rack,
         ...(host !== undefined && { host }),
         restriction,
+        ...(isShortOfSpace === true && { isShortOfSpace }),
         before: before[i]!,
         after: loadOf(broker),
       }

@@ -22,6 +22,8 @@ export interface BrokerBalance {
   readonly host?: string | undefined
   /** Why it gets no replicas; null if it may. Replicas move off a `full` broker, but stay on the others. */
   readonly restriction: 'fenced' | 'cordoned' | 'sidelined' | 'full' | null
+  /** Present if it has far less free disk space than the others. It then gains replicas only where that spreads a partition better. */
+  readonly isShortOfSpace?: true | undefined
   /** Its load once the reassignments in progress have ended. */
   readonly before: BrokerLoad
   /** Its load after the planned moves. */
