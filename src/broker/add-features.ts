@@ -63,7 +63,12 @@ export function addFeatures(broker: HostingBroker, late: LateBinding): WholeBrok
   const onChange = (): void => lifecycle.heartbeatNow()
   const standbyParts = { pointGuard, directory, storedMetadataOffset, controllerImage, onChange }
   const location = { dataPath: directory.path, advertisedUrl: broker.identity.url }
-  const storeParts = { ...broker.remoteReaders, location, spareBytes: () => directory.spareBytes }
+  const storeParts = {
+    ...broker.remoteReaders,
+    location,
+    spareBytes: () => directory.spareBytes,
+    isSidelined: () => broker.vitals.sidelined !== null,
+  }
   const { authorizer } = broker.guard
   const features: BrokerFeature[] = []
   const add = <F extends BrokerFeature>(feature: F): F => {

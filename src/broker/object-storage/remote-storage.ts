@@ -80,7 +80,7 @@ export interface RemoteStorageOptions
     RemoteReaders,
     Pick<StoreProbeOptions, 'location'>,
     Pick<TieringManagerOptions, 'queueRetention'>,
-    Pick<RestoreContext, 'groups' | 'timers' | 'spareBytes'> {}
+    Pick<RestoreContext, 'groups' | 'timers' | 'spareBytes' | 'isSidelined'> {}
 
 export class RemoteStorage implements BrokerFeature {
   readonly readers: RemoteReaders

@@ -32,6 +32,7 @@ export interface RestoreContext extends BrokerContext {
   readonly timers: Pick<TimerCoordinator, 'prepare' | 'restoreTimers'>
   /** This broker's free space above the disk reserve; null if it is unknown. */
   readonly spareBytes: () => number | null
+  readonly isSidelined: () => boolean
 }
 
 /** What one broker reports about the restores in progress. */

@@ -98,8 +98,10 @@ export class RestoreManager {
 
   /** This broker's part in each running restore. */
   get localProgress(): BrokerReports {
-    return [...this.#context.image().restores.values()].filter(isRestoreRunning).map(({ restoreId }) => {
-      const { finishedBytes, problem } = this.#runner.progress(restoreId)
+    return [...this.#context.image().restores.values()].filter(isRestoreRunning).map((restore) => {
+      const { restoreId } = restore
+      const { finishedBytes, problem: failure } = this.#runner.progress(restoreId)
+      const problem = failure ?? this.#sidelinedReplica(restore)
       return { restoreId, finishedBytes, problem: problem?.slice(0, RESTORE_MESSAGE_MAX_CHARACTERS) ?? null }
     })
   }
@@ -116,6 +118,13 @@ export class RestoreManager {
 
   get inPlaceTopics(): readonly InPlaceTopic[] {
     return this.#downloader.inPlaceTopics
+  }
+
+  /** A sidelined broker does not join the ISRs, so a restore waits for it as for one that is down. */
+  #sidelinedReplica(restore: RestoreState): string | null {
+    const { nodeId, image, isSidelined } = this.#context
+    const own = isSidelined() && awaitedReplicas(image(), restore).find(({ brokerId }) => brokerId === nodeId)
+    return own ? awaitedBroker(own, 'sidelined. Repair its disk') : null
   }
 
   #report(): BrokerReport {
@@ -227,6 +236,9 @@ function describeInPlace(
 
 function downBroker({ brokers }: ClusterImage, replicas: ReturnType<typeof awaitedReplicas>): string | null {
   const down = replicas.find(({ brokerId }) => !isBrokerActive(brokers.get(brokerId)))
-  if (down === undefined) return null
-  return `${labelOf(down)} has a replica on broker ${down.brokerId}, which is down. Start it, or move its replicas with \`vltava broker drain ${down.brokerId}\`.`
+  return down === undefined ? null : awaitedBroker(down, 'down. Start it')
+}
+
+function awaitedBroker(replica: ReturnType<typeof awaitedReplicas>[number], stateAndRemedy: string): string {
+  return `${labelOf(replica)} has a replica on broker ${replica.brokerId}, which is ${stateAndRemedy}, or move its replicas with \`vltava broker drain ${replica.brokerId}\`.`
 }

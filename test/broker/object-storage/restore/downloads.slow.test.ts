@@ -61,6 +61,22 @@ describe('the download of a restored topic', () => {
     await expectOnEachReplica(site, 'copy', before)
   })
 
+  it('a broker is sidelined -> the restore says that it waits for it, and ends once it has returned', async () => {
+    const site = await Site.start({ url: OLD, nodes: 3 })
+    await site.fill('plain')
+    await site.backUp()
+    const { disk } = site.virtual.cluster.node(3)
+    disk.extraDelayMs = (kind) => (kind === 'sync' ? 3_000 : 0)
+    const restoreId = await site.done(site.admin.restores.start({ topic: 'plain', as: 'copy' }))
+    await site.done(site.admin.restores.wait(restoreId, { until: 'usable' }))
+    await expect(site.done(site.admin.restores.wait(restoreId, { stallTimeoutMs: 2_000 }))).rejects.toThrow(
+      'replica on broker 3, which is sidelined',
+    )
+    disk.extraDelayMs = () => 0
+    await site.virtual.pass(40_000)
+    await site.done(site.admin.restores.wait(restoreId))
+  })
+
   it('two topics that fit only one at a time -> one stays in place and is reported, until the remedy downloads it', async () => {
     const old = await Site.start({ url: OLD })
     await fillLarge(old, 'a')
