@@ -105,6 +105,12 @@ export class QuorumHandlers {
     const { controller, driver, clock, log } = this.#options
     this.#requireActiveController()
     const { nodeId, timeoutMs } = body
+    // It would resign at once, and the quorum takes no changes during either transfer.
+    if (nodeId !== this.#options.nodeId && controller.sessions?.health.sidelined(nodeId))
+      throw new VltavaError(
+        'VOTER_NOT_READY',
+        `Node ${nodeId} is sidelined because of its disk. Choose another voter.`,
+      )
     const result = driver.transferLeadership(nodeId)
     if (result.kind === 'not-leader') throw controller.notControllerError()
     if (result.kind === 'refused') throw leaderTransferRefusedError(result, nodeId)

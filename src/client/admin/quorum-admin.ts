@@ -133,7 +133,7 @@ export class QuorumAdmin {
 
   /**
    * Makes another voter the active controller. The current one stays if the other does not take over within an election timeout.
-   * @throws VltavaError VOTER_NOT_FOUND, VOTER_NOT_READY if it is unresponsive or keeps lagging, ELECTION_NOT_NEEDED if it was
+   * @throws VltavaError VOTER_NOT_FOUND, VOTER_NOT_READY if it is unresponsive, sidelined or lagging, ELECTION_NOT_NEEDED if it was
    * already the active controller, REQUEST_TIMED_OUT, INVALID_ARGUMENT
    */
   async transferController(options: TransferOptions): Promise<void> {

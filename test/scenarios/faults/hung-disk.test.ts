@@ -30,6 +30,9 @@ it('an fsync of the leader hangs -> another broker leads, and health says why', 
   expect(problems).toContainEqual(
     expect.objectContaining({ code: 'disk-stalled', subject: { nodeId: leader.id } }),
   )
+  await expect(
+    virtual.done(client.admin.quorum.transferController({ nodeId: leader.id }), 60_000),
+  ).rejects.toThrow('is sidelined')
   expect(virtual.failures).toEqual([])
 })
 
