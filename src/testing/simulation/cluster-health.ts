@@ -4,8 +4,8 @@ import type { NodeId } from '../../model/ids.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
 export interface ExpectedHealth {
-  /** A node that is allowed to stay down, or null. */
-  readonly nodeAllowedDown: NodeId | null
+  /** The nodes that need not be ready, or in sync. */
+  readonly excused: readonly NodeId[]
   readonly topics: readonly { readonly name: string }[]
 }
 
@@ -18,10 +18,10 @@ export function activeControllerImage(cluster: SimulatedCluster): ClusterImage |
 /** null if all nodes are ready, all ISRs are full and no reassignment is in progress. */
 export function unhealthyReason(
   cluster: SimulatedCluster,
-  { nodeAllowedDown, topics }: ExpectedHealth = { nodeAllowedDown: null, topics: [] },
+  { excused, topics }: ExpectedHealth = { excused: [], topics: [] },
 ): string | null {
   for (const node of cluster.nodes) {
-    if (node.id !== nodeAllowedDown && !node.isReady)
+    if (!excused.includes(node.id) && !node.isReady)
       return `${node.name} is ${node.currentIncarnation === null ? 'down' : 'not ready'}`
   }
   const image = activeControllerImage(cluster)
@@ -29,7 +29,7 @@ export function unhealthyReason(
   for (const { name } of topics) if (!image.topicIds.has(name)) return `topic ${name} is not there yet`
   for (const { name, partitions } of image.topics.values()) {
     for (const { partition, leader, isr, elr, replicas, observers, reassignment } of partitions) {
-      const expected = replicas.filter((id) => id !== nodeAllowedDown && !observers.includes(id))
+      const expected = replicas.filter((id) => !excused.includes(id) && !observers.includes(id))
       if (leader === null)
         return `${name}/${partition} has no leader (ISR ${isr.join(',')}, ELR ${elr.join(',')})`
       if (reassignment !== null)

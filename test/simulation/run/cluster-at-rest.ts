@@ -54,7 +54,8 @@ export class ClusterAtRest {
 
   /** The first reason why the cluster is not whole; null when it is. */
   whyNotWhole(): string | null {
-    return unhealthyReason(this.#cluster, { nodeAllowedDown: this.#dead, topics: this.#options.plan.topics })
+    const excused = this.#dead === null ? [] : [this.#dead]
+    return unhealthyReason(this.#cluster, { excused, topics: this.#options.plan.topics })
   }
 
   /** The first reason why replicas are not equal yet; null when all have the same end, fsynced and committed. */

@@ -1,5 +1,5 @@
 // What operators do on a slow cluster.
-import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
+import { activeControllerImage } from '../../../src/testing/simulation/cluster-health.ts'
 import { runJobs } from './client-features.ts'
 import type { SlowApplication } from './slow-application.ts'
 
@@ -21,9 +21,14 @@ export async function reassignment(app: SlowApplication): Promise<void> {
     client.admin.alterConfigs({ topic, set: { 'min.insync.replicas': '1' } }),
   )
   const values = await app.send('record')
-  for (const target of [1, world.config.nodes])
-    await app.until(`moves a partition to broker ${target}`, async () => {
-      await client.admin.reassignPartitions([{ topic, partition: 0, replicas: [target] }])
+  for (const end of [0, -1])
+    await app.until(`moves a partition to the ${end === 0 ? 'first' : 'last'} broker`, async () => {
+      const target = world.cluster.nodes.filter(({ id }) => !app.sidelinedIds.includes(id)).at(end)!.id
+      const move = (replicas: readonly number[] | null) =>
+        client.admin.reassignPartitions([{ topic, partition: 0, replicas }])
+      const [result] = await move([target])
+      // The target of the move in progress has been sidelined.
+      if (result!.error?.code === 'REASSIGNMENT_IN_PROGRESS') await move(null)
       const image = activeControllerImage(world.cluster)
       return String(image?.topics.get(image.topicIds.get(topic)!)?.partitions[0]?.replicas) === String(target)
     })
@@ -35,7 +40,8 @@ export async function controllerTransfer(app: SlowApplication): Promise<void> {
   const isActive = (id: number): boolean => cluster.node(id).server?.controller?.isActive === true
   const nodeId = isActive(1) ? config.voters : 1
   await app.retry(`moves the controller to node ${nodeId}`, async () => {
-    if (!isActive(nodeId)) await app.client.admin.quorum.transferController({ nodeId })
+    if (!isActive(nodeId) && !app.sidelinedIds.includes(nodeId))
+      await app.client.admin.quorum.transferController({ nodeId })
   })
   await app.createTopic('after-transfer')
 }
@@ -44,13 +50,13 @@ export async function controllerTransfer(app: SlowApplication): Promise<void> {
 export async function failover(app: SlowApplication): Promise<void> {
   const { cluster, config } = app.world
   const before = await app.send('before')
-  await app.until('waits for full ISRs', () => unhealthyReason(cluster) === null)
+  await app.untilInSync('waits for full ISRs')
   const node = cluster.nodes.find(({ server }) => server?.controller?.isActive)!
   node.losePower()
   if (config.voters >= 3) await app.send('meanwhile')
   await app.pause()
   node.start()
-  await app.until('waits for the node to catch up', () => unhealthyReason(cluster) === null)
+  await app.untilInSync('waits for the node to catch up')
   await app.read([...before, ...(await app.send('after'))])
 }
 
@@ -83,7 +89,11 @@ export async function backup(app: SlowApplication): Promise<void> {
   await app.retry('restores', async () => {
     const [started] = await restores.list()
     const options = { backupId, topic: app.name, as: 'restored' }
-    await restores.wait(started?.restoreId ?? (await restores.start(options)))
+    await restores.wait(started?.restoreId ?? (await restores.start(options)), { until: 'usable' })
   })
+  await app.until(
+    'waits for all replicas of the restore',
+    async () => (await restores.list())[0]!.status === 'complete' || app.sidelinedIds.length > 0,
+  )
   await app.read(values, 'restored')
 }

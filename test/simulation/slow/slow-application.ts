@@ -2,6 +2,8 @@
 import type { Client } from '../../../src/client/client.ts'
 import { text } from '../../../src/client/node.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import type { NodeId } from '../../../src/model/ids.ts'
+import { unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import { sleep } from '../run/operator.ts'
@@ -50,6 +52,18 @@ export class SlowApplication {
     return this.retry(step, async () => {
       while (!(await isDone())) await this.pause()
     })
+  }
+
+  /** A node that is much slower than the others stays out of the ISRs, and takes no moves. */
+  get sidelinedIds(): readonly NodeId[] {
+    return this.world.cluster.nodes.flatMap(({ id, server }) => (server?.broker?.vitals.sidelined ? id : []))
+  }
+
+  untilInSync(step: string): Promise<void> {
+    return this.until(
+      step,
+      () => unhealthyReason(this.world.cluster, { excused: this.sidelinedIds, topics: [] }) === null,
+    )
   }
 
   pause(): Promise<void> {

@@ -23,7 +23,9 @@ const CASES: readonly [string, readonly Feature[], Partial<Slowness>, Partial<Sl
   ],
   ['two candidates wait for one slow vote', ['topics'], { syncMs: 1_200, linkMs: 50 }, { startsSlow: true }],
   ['one of the remaining voters is slow', ['failover'], { nodeIds: [3], syncMs: 2_000 }, {}],
-  ['a slow follower returns under load', ['failover'], { nodeIds: [1] }, { isBusy: true }],
+  ['a sidelined node is needed under load', ['failover'], { nodeIds: [1] }, { isBusy: true }],
+  ['one node is sidelined', ['backup', 'reassignment', 'controllerTransfer'], { nodeIds: [3] }, {}],
+  ['a slow follower returns under load', ['failover'], { nodeIds: [1, 2] }, { isBusy: true }],
   ['a round trip takes 0.5 s', ['failover'], { syncMs: 0, linkMs: 250 }, {}],
   ['a round trip takes 2 s', ['failover', 'queue'], { syncMs: 0, linkMs: 1_000 }, { startsSlow: true }],
 ]

@@ -1,7 +1,6 @@
 // Runs features on a cluster whose disks and links stay slow. Beside the invariants of replicas, metadata and transactions:
 //
 // - PROGRESS: every feature finishes its work while the cluster is slow
-import { unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
 import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
@@ -129,7 +128,7 @@ class SlowRun {
     bucket.faults.delayMs += slowness.readMs
     if (startsSlow) slowDown(world, slowness)
     for (const node of world.cluster.nodes) node.start()
-    await apps[0]!.until('waits for the cluster', () => unhealthyReason(world.cluster) === null)
+    await apps[0]!.untilInSync('waits for the cluster')
     await Promise.all(apps.map((app) => app.createTopic()))
     if (!startsSlow) slowDown(world, slowness)
     if (isBusy) keepBusy(new SlowApplication(world, 'load')).catch(this.#fail)
