@@ -34,12 +34,13 @@ describe('the point of a standby', () => {
     const regions = await Regions.start()
     const topic = await regions.topic('t')
     const follower = regions.stage.node(regions.ordinaryIds.findLast((id) => id !== regions.leaderOf('t'))!)
-    void regions.client.transaction((tx) => topic.send('x', { tx }))
+    const committed = regions.client.transaction((tx) => topic.send('x', { tx }))
     const log = regions.logOn(regions.leaderOf('t'), 't')!
     // The second record is the marker.
     await regions.virtual.until(() => log.logEndOffset === 2)
     follower.disk.extraDelayMs = (kind) => (kind === 'sync' ? 3_600_000 : 0)
     await regions.untilPoint(4, 5_000)
     expect(regions.virtual.events).toContain('node-sidelined')
+    await regions.done(committed)
   })
 })
