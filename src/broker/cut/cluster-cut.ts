@@ -8,6 +8,7 @@
 //
 // A backup leaves out the partitions that have had no leader for a while, and is then partial.
 
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import { requireNoRestoreInProgress } from '../../core/metadata/object-storage/decide-backup.ts'
@@ -79,15 +80,15 @@ export interface OutagePolicy {
 export class ClusterCutter {
   readonly #context: BrokerContext
   readonly #outages: OutagePolicy
-  readonly #sleep: (delayMs: number) => Promise<void>
+  readonly #tasks: TaskScope
   #leaseMs = FIRST_LEASE_MS
   /** `image` is the metadata at the start of the latest hold. */
   #lastHold: { readonly image: ClusterImage; readonly pausesUntilMs: number } | null = null
 
-  constructor(context: BrokerContext, outages: OutagePolicy, sleep: (delayMs: number) => Promise<void>) {
+  constructor(context: BrokerContext, outages: OutagePolicy, tasks: TaskScope) {
     this.#context = context
     this.#outages = outages
-    this.#sleep = sleep
+    this.#tasks = tasks
   }
 
   /** Makes one attempt. The error says what was in the way. */
@@ -140,10 +141,10 @@ export class ClusterCutter {
   async #pauseAfterHold(): Promise<void> {
     const { environment, image } = this.#context
     const hold = this.#lastHold
-    while (hold !== null) {
+    while (hold !== null && !this.#tasks.isStopped) {
       const leftMs = Math.ceil(hold.pausesUntilMs - environment.clock.monotonicMs())
       if (leftMs <= 0 || hasIsrLostReplica(hold.image, image())) return
-      await this.#sleep(Math.min(leftMs, PAUSE_CHECK_INTERVAL_MS))
+      await this.#tasks.sleep(Math.min(leftMs, PAUSE_CHECK_INTERVAL_MS))
     }
   }
 

@@ -26,7 +26,7 @@ export class CutService {
 
   constructor(context: BrokerContext) {
     this.#context = context
-    this.#cutter = new ClusterCutter(context, OMIT_NOTHING, (delayMs) => context.tasks.sleep(delayMs))
+    this.#cutter = new ClusterCutter(context, OMIT_NOTHING, context.tasks)
     this.#calls = new PolledCalls(context, 'standby-cut', 2 * STANDBYS_MAX)
   }
 

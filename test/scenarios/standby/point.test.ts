@@ -43,4 +43,23 @@ describe('the point of a standby', () => {
     expect(regions.virtual.events).toContain('node-sidelined')
     await regions.done(committed)
   })
+
+  it('a broker stops in the pause after a slow cut -> the pause ends', async () => {
+    const regions = await Regions.start({ settings: { 'controlled.shutdown.timeout.ms': 500 } })
+    const topic = await regions.topic('t')
+    const committed = regions.client.transaction((tx) => topic.send('x', { tx }))
+    await regions.virtual.until(() => regions.logOn(regions.leaderOf('t'), 't')!.logEndOffset === 2)
+    const nodes = regions.ordinaryIds.map((id) => regions.stage.node(id))
+    for (const { disk } of nodes) disk.extraDelayMs = (kind) => (kind === 'sync' ? 2_200 : 0)
+    await regions.virtual.pass(2_200)
+    for (const { disk } of nodes) disk.extraDelayMs = () => 0
+    await regions.done(committed)
+    await regions.virtual.pass(2_000)
+    expect(regions.report()!.pointAgeMs).toBeGreaterThan(4_000)
+    // It must not learn that it has left the ISRs, which would end the pause too.
+    regions.setBlocked(true, [1])
+    for (const id of [2, 3]) regions.setLink(id, { blocked: true }, 1)
+    nodes[0]!.stop()
+    await regions.virtual.until(() => nodes[0]!.currentIncarnation === null, 5_000)
+  })
 })

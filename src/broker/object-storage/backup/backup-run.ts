@@ -116,7 +116,7 @@ export class BackupRun {
   }
 
   async #cutAndUpload(): Promise<void> {
-    const cutter = new ClusterCutter(this.#context, this.#outages, (delayMs) => this.#tasks.sleep(delayMs))
+    const cutter = new ClusterCutter(this.#context, this.#outages, this.#tasks)
     const earlier = await this.#retry(() => loadPrefixes(this.#context, this.#backup))
     this.#prefixes = earlier.prefixes
     this.#prefixesAsOf = earlier.metadataOffset
