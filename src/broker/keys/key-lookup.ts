@@ -2,7 +2,7 @@
 //
 // An entry maps the hash of a record's key, or of the id with which it was appended, to the record's offset. An erasure marker has further
 // entries: one under its key's `erasureHash`, and one under `ANY_ERASURE`.
-import { equalBytes } from '../../base/bytes.ts'
+import { equalNullableBytes } from '../../base/bytes.ts'
 import {
   ANY_ERASURE,
   erasureHash,
@@ -197,7 +197,7 @@ export class KeyLookup {
 
 export function hasKey(cursor: RecordCursor, key: Uint8Array | null): boolean {
   const actual = cursor.key()
-  return actual === null || key === null ? actual === key : equalBytes(actual, key)
+  return equalNullableBytes(actual, key)
 }
 
 export function isTransactional({ flags }: KeyEntry): boolean {

@@ -1,6 +1,6 @@
 // Tells a producer's retry from other records under the same sequence numbers. After a failed send, kafkajs reuses its numbers, although
 // the batch may have been stored. Taking the next batch for a duplicate would acknowledge records that are not in the log.
-import { equalBytes } from '../../base/bytes.ts'
+import { equalNullableBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { baseOffsetOf, batchSizeOf } from '../../formats/record/batch-format.ts'
@@ -43,13 +43,9 @@ export async function requireSameRecords(
 function isSameRecord(a: RecordCursor, b: RecordCursor, cpu: ChecksumsAndCodecs): boolean {
   const [ours, theirs] = [a.headers(cpu), b.headers(cpu)]
   return (
-    isSameField(a.key(), b.key()) &&
-    isSameField(a.value(), b.value()) &&
+    equalNullableBytes(a.key(), b.key()) &&
+    equalNullableBytes(a.value(), b.value()) &&
     ours.length === theirs.length &&
-    ours.every(({ key, value }, i) => key === theirs[i]!.key && isSameField(value, theirs[i]!.value))
+    ours.every(({ key, value }, i) => key === theirs[i]!.key && equalNullableBytes(value, theirs[i]!.value))
   )
-}
-
-function isSameField(a: Uint8Array | null, b: Uint8Array | null): boolean {
-  return a === null || b === null ? a === b : equalBytes(a, b)
 }
