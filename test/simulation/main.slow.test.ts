@@ -45,8 +45,8 @@ describe('npm run sim: options', () => {
     [['--minutes', '1.5'], '--minutes: must be an integer from 1 to 100000, got "1.5"'],
     [['--seeds', 'many'], '--seeds: must be an integer from 1 to 10000000, got "many"'],
     [['--seeds', ''], '--seeds: must be an integer from 1 to 10000000, got ""'],
-    [['--from=-1'], '--from: must be an integer from 0 to 10999999999, got "-1"'],
-    [['--seed', '11000000000'], '--seed: must be an integer from 0 to 10999999999, got "11000000000"'],
+    [['--from=-1'], '--from: must be an integer from 0 to 11999999999, got "-1"'],
+    [['--seed', '12000000000'], '--seed: must be an integer from 0 to 11999999999, got "12000000000"'],
     [
       ['--queues', '--from', '1'],
       '--queues: does not go with --from or --ci, which choose the seeds themselves',
@@ -112,7 +112,7 @@ describe('npm run mutants: options', () => {
   it.each([
     ['--porve', "Unknown option '--porve'"],
     ['--jobs', "'--jobs <value>' argument missing"],
-    ['--seeds=many', '--seeds: must be an integer from 0 to 10999999999, got "many"'],
+    ['--seeds=many', '--seeds: must be an integer from 0 to 11999999999, got "many"'],
     ['M0', 'There is no mutant M0; there are M1, '],
   ])('%s -> named, the usage, exit code 2', async (arg, message) => {
     const { exitCode, err: text } = await mutants(arg)
