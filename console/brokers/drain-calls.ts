@@ -1,7 +1,7 @@
 // The requests of a drain. It has no state of its own: every round plans again from the metadata, so any page or
 // `vltava broker drain` can continue it.
 
-import { followMoves, type MoveRound } from '../../src/client/admin/follow-moves.ts'
+import { followMoves, type MoveRound, movesOff } from '../../src/client/admin/follow-moves.ts'
 import type { Admin, Drained, NodeId } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
 import { replicasLeft } from './drain-review.ts'
@@ -13,7 +13,7 @@ export function previewDrain(admin: Admin, broker: NodeId): Promise<Drained> {
 export interface DrainRun {
   readonly broker: NodeId
   readonly movesMax: number
-  /** The throttle of the moves; null for none. */
+  /** The throttle of the moves, including those in progress; null starts moves without one, and changes none. */
   readonly bytesPerSecond: number | null
   /** Stops starting moves. Those in progress go on. */
   readonly signal: AbortSignal
@@ -22,11 +22,21 @@ export interface DrainRun {
 
 /** Resolves when the broker is empty or the signal has aborted. Rejects when the remaining replicas cannot move. */
 export async function runDrain(admin: Admin, run: DrainRun): Promise<void> {
+  if (run.bytesPerSecond !== null) await throttleMovesInProgress(admin, run)
   // Not `usePoll`, which would pause the drain while the tab is hidden.
   await followMoves(
     () => round(admin, run),
     (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
   )
+}
+
+async function throttleMovesInProgress(admin: Admin, { broker, bytesPerSecond }: DrainRun): Promise<void> {
+  const moves = (await admin.listReassignments())
+    .filter((move) => movesOff(broker, move))
+    .map(({ topic, partition, target }) => ({ topic, partition, replicas: target }))
+  if (moves.length === 0) return
+  for (const { error } of await admin.reassignPartitions(moves, { throttleBytesPerSecond: bytesPerSecond }))
+    if (error) throw error
 }
 
 /** Starts as many moves as `movesMax` allows. */

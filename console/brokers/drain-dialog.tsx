@@ -53,7 +53,9 @@ export function DrainDialog(props: {
             </li>
           )
         })}
-        {state.plan.underWay > 0 && <li>Moving already: {count(state.plan.underWay)}.</li>}
+        {state.plan.underWay > 0 && (
+          <li>Moving already: {count(state.plan.underWay)}. If you enter a limit, it replaces theirs.</li>
+        )}
       </ul>
       {losingRack > 0 && (
         <p class="notice warn">

@@ -1,11 +1,11 @@
 // Judges a drain plan before it runs. The plan says where replicas would go, but not whether they can get there. No I/O.
-import type { BrokerView, Drained, DrainPlan, NodeId } from '../../src/client/browser.ts'
+import type { BrokerView, DrainPlan, NodeId } from '../../src/client/browser.ts'
 import { plural } from '../ui/format.ts'
 import type { ReplicaRow } from './replica-rows.ts'
 
 export interface DrainState {
   readonly broker: NodeId
-  readonly plan: DrainPlan & Partial<Pick<Drained, 'waiting'>>
+  readonly plan: DrainPlan
   /** The replicas that the broker hosts. */
   readonly replicas: readonly ReplicaRow[]
   readonly brokers: readonly Pick<BrokerView, 'brokerId' | 'fenced' | 'cordoned' | 'rack'>[]

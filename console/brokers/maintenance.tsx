@@ -1,12 +1,13 @@
 // Cordon, uncordon and drain.
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
+import { movesOff } from '../../src/client/admin/follow-moves.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { usePermissions } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
 import type { Broker } from '../overview/brokers.tsx'
-import { ThrottleNotice } from '../topics/throttle-controls.tsx'
+import { Reassignments } from '../topics/reassignments.tsx'
 import { FormDialog } from '../ui/dialog.tsx'
 import { count, plural } from '../ui/format.ts'
 import { Card } from '../ui/page.tsx'
@@ -37,7 +38,6 @@ export function Maintenance(props: MaintenanceProps): VNode {
     onChanged()
   })
   const left = state === null ? 0 : replicasLeft(state.plan)
-  const waiting = state?.plan.waiting?.[0]
   const close = (): void => setDialog(null)
   const actions = drain.progress ? (
     <button key="pause" type="button" onClick={drain.pause}>
@@ -68,13 +68,8 @@ export function Maintenance(props: MaintenanceProps): VNode {
       <p id="drain-status" role="status" class="muted">
         {blocker === null ? statusText(broker, state, drain) : `A drain cannot finish now. ${blocker}`}
       </p>
-      {waiting && (
-        <p class="notice warn">
-          The move of {waiting.topic}/{waiting.partition} {waiting.reason}.
-        </p>
-      )}
       <ErrorNotice error={drain.error}>The drain has stopped.</ErrorNotice>
-      <ThrottleNotice />
+      <Reassignments shows={(move) => movesOff(broker.brokerId, move)} />
       {dialog === 'cordon' && <CordonDialog {...props} onClose={close} />}
       {dialog === 'drain' && state !== null && (
         <DrainDialog state={state} onStart={(limits) => drain.start(left, limits)} onClose={close} />

@@ -92,7 +92,7 @@ export function Partitions({ topic }: { readonly topic: string }): VNode {
   ]
   return (
     <>
-      {allowed.includes('describe') && <Reassignments topic={topic} />}
+      {allowed.includes('describe') && <Reassignments shows={(move) => move.topic === topic} />}
       {inPlace !== undefined && (
         <div class="notice">
           <strong>Restored records of this topic are only in the object store.</strong>

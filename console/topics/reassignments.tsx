@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import { splitList } from '../../src/base/text-list.ts'
-import type { Admin, PartitionView, WantedReplicas } from '../../src/client/browser.ts'
+import type { Admin, OngoingReassignment, PartitionView, WantedReplicas } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
@@ -51,20 +51,20 @@ export function ReassignDialog(props: {
   )
 }
 
-/** Shows the topic's in-progress reassignments and the replication throttle, if any. */
-export function Reassignments({ topic }: { readonly topic: string }): VNode {
+/** Shows some of the reassignments in progress, and the throttle in the brokers' settings, if any. */
+export function Reassignments({ shows }: { readonly shows: (move: OngoingReassignment) => boolean }): VNode {
   const { admin } = useClient()
   const allowed = usePermissions().cluster
   const load = useCallback(() => admin.listReassignments(SHORT_TIMEOUT), [admin])
   const polled = usePoll(load, (all) => pollIntervalMs(all.length))
   const [error, setError] = useState<unknown>(null)
-  const moves = polled.value?.filter((move) => move.topic === topic) ?? []
-  const cancel = (partition: number): void => {
+  const moves = polled.value?.filter(shows) ?? []
+  const cancel = ({ topic, partition }: OngoingReassignment): void => {
     setError(null)
     reassign(admin, { topic, partition, replicas: null }).then(polled.refresh, setError)
   }
-  const columns: Column<(typeof moves)[number]>[] = [
-    { title: 'Moving partition', cell: (move) => move.partition },
+  const columns: Column<OngoingReassignment>[] = [
+    { title: 'Moving partition', cell: nameOf },
     { title: 'From', cell: (move) => move.original.join(', ') },
     { title: 'To', cell: (move) => move.target.join(', ') },
     {
@@ -77,8 +77,8 @@ export function Reassignments({ topic }: { readonly topic: string }): VNode {
   if (allowed.includes('alter'))
     columns.push({
       title: 'Action',
-      cell: ({ partition }) => (
-        <button type="button" class="small" onClick={() => cancel(partition)}>
+      cell: (move) => (
+        <button type="button" class="small" onClick={() => cancel(move)}>
           Cancel the move
         </button>
       ),
@@ -88,17 +88,13 @@ export function Reassignments({ topic }: { readonly topic: string }): VNode {
       <ErrorNotice error={error ?? polled.error} />
       <ThrottleNotice />
       {moves.length > 0 && (
-        <Table
-          label="Moves"
-          prefix="moves-"
-          columns={columns}
-          rows={moves}
-          keyOf={(move) => move.partition}
-        />
+        <Table label="Moves" prefix="moves-" columns={columns} rows={moves} keyOf={nameOf} />
       )}
     </>
   )
 }
+
+const nameOf = ({ topic, partition }: OngoingReassignment): string => `${topic}/${partition}`
 
 async function reassign(
   admin: Admin,

@@ -4,7 +4,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { BrokerListing, Drained, DrainOptions as Wanted } from '../client/admin/broker-admin.ts'
-import { followMoves, type MoveRound } from '../client/admin/follow-moves.ts'
+import { followMoves, type MoveRound, movesOff } from '../client/admin/follow-moves.ts'
 import { partitionName } from '../client/admin/reassign-calls.ts'
 import type { Client } from '../client/client.ts'
 import {
@@ -169,9 +169,7 @@ async function drain(id: string, options: DrainOptions, terminal: Terminal): Pro
 async function drainAll(client: Client, wanted: Wanted, terminal: Terminal): Promise<number> {
   const { broker } = wanted
   await noteBrokerThrottle(client.admin, terminal)
-  const leaving = (await client.admin.listReassignments()).filter(
-    ({ original, target }) => original.includes(broker) && !target.includes(broker),
-  )
+  const leaving = (await client.admin.listReassignments()).filter((move) => movesOff(broker, move))
   noteOtherThrottles(leaving, wanted.throttleBytesPerSecond ?? null, terminal)
   let left = 0
   let total = 1

@@ -87,13 +87,12 @@ describeInChromium('console: brokers', (open) => {
 
     await page.reload()
     await expectSoon(() => status(page)).toContain('Replicas moving now: 1. Not started: 1.')
-    await shows(page, 'at most 1 KiB a second')
+    await expectSoon(() => column(page, 'Moves', 3)).toEqual(['1 KiB a second'])
     await button(page, 'Continue the drain').click()
     await submit(page, 'Limit in MiB', '500')
     await expectSoon(() => status(page)).toMatch(/^The broker is drained.*vltava broker unregister 2/)
     expect(await hosted()).toEqual([])
-    // The drain has put back the limit that it found.
-    await shows(page, 'at most 1 KiB a second')
+    await expectSoon(() => page.getByText('1 KiB a second').count()).toBe(0)
 
     await button(page, 'Uncordon').click()
     await button(page, 'Uncordon the broker').click()

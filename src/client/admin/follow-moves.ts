@@ -1,5 +1,7 @@
 // The loop that drains a broker or balances the cluster. A *move* is the reassignment of one partition. Each *round* checks the running
 // moves and starts further ones, and the loop pauses between rounds.
+import type { NodeId } from '../../model/ids.ts'
+import type { OngoingReassignment } from './reassign-calls.ts'
 
 /** Each move copies a whole partition over the network. */
 export const CONCURRENT_MOVES_DEFAULT = 10
@@ -29,4 +31,9 @@ export async function followMoves<Outcome>(
     left = result.left
     await pause(pauseMs)
   }
+}
+
+/** Whether a drain of the broker waits for this move. */
+export function movesOff(broker: NodeId, { original, target }: OngoingReassignment): boolean {
+  return original.includes(broker) && !target.includes(broker)
 }
