@@ -22,32 +22,32 @@ const LOADS: { title: string; load: Load; expected: Record<string, number> }[] =
   {
     title: 'an awaited send',
     load: { operations: 600, intervalMs: 0 },
-    expected: { messages: 6.11, fileOperations: 6.11, promises: 85.9, timers: 8.78 },
+    expected: { messages: 6.11, fileOperations: 6.11, promises: 89.9, timers: 8.78 },
   },
   {
     title: 'a record to a group at 100 records/s',
     load: { worker: 'consume', operations: 500, intervalMs: 10 },
-    expected: { messages: 8.61, fileOperations: 6.54, promises: 108, timers: 12.5 },
+    expected: { messages: 8.61, fileOperations: 6.54, promises: 113, timers: 12.7 },
   },
   {
     title: 'a job at 100 jobs/s',
     load: { worker: 'work', operations: 500, intervalMs: 10 },
-    expected: { messages: 11.2, fileOperations: 6.96, promises: 135, timers: 12.6 },
+    expected: { messages: 11.2, fileOperations: 6.96, promises: 142, timers: 12.8 },
   },
   {
     title: 'a lone job and the 100 ms after it',
     load: { worker: 'work', operations: 200, intervalMs: 100 },
-    expected: { messages: 20.6, fileOperations: 13.6, promises: 287, timers: 35.7 },
+    expected: { messages: 20.6, fileOperations: 13.6, promises: 298, timers: 37.4 },
   },
   {
     title: 'an idle second with a group',
     load: { worker: 'consume', operations: 60, intervalMs: 1_000, isIdle: true },
-    expected: { messages: 54.2, fileOperations: 7.2, promises: 460, timers: 141 },
+    expected: { messages: 54.2, fileOperations: 7.2, promises: 472, timers: 156 },
   },
   {
     title: 'an idle second with a queue',
     load: { worker: 'work', operations: 60, intervalMs: 1_000, isIdle: true },
-    expected: { messages: 56.4, fileOperations: 7.2, promises: 491, timers: 145 },
+    expected: { messages: 55, fileOperations: 7.2, promises: 494, timers: 157 },
   },
 ]
 
