@@ -42,16 +42,23 @@ export class SessionPromises {
   /** The user read the last records of a partition. */
   read(
     user: string,
-    page: { readonly partition: number; readonly end: number; readonly records: readonly Placed[] },
+    page: {
+      readonly partition: number
+      readonly logStart: number
+      readonly end: number
+      readonly records: readonly Placed[]
+    },
   ): void {
-    const { partition, end, records } = page
+    const { partition, logStart, end, records } = page
     const dealings = this.#of(user, partition)
     const { seenEnd, unread } = dealings
     const shown = `${user} was shown partition ${partition} up to ${end}`
     demand(end >= seenEnd, 'MONOTONIC', () => `${shown}, but up to ${seenEnd} before`)
     for (const { offset } of unread)
       demand(offset < end, 'OWN-WRITES', () => `${shown}, but wrote offset ${offset}`)
-    for (const record of [...unread, ...records]) this.#promise(record)
+    // Below the log's start, a replica cannot tell a deleted record from a lost one, and the read succeeds without either.
+    const vouched = unread.filter(({ offset }) => offset >= logStart)
+    for (const record of [...vouched, ...records]) this.#promise(record)
     Object.assign(dealings, { seenEnd: end, unread: [], doubted: [] })
   }
 

@@ -104,7 +104,7 @@ export class SessionUsers {
     { user, session, partition }: Request,
     how: { readonly readFrom: ReadFrom; readonly maxWaitMs: number },
   ): Promise<void> {
-    const { topic, onTrace, onMark } = this.#options
+    const { topic, logStartOf, onTrace, onMark } = this.#options
     const page = await session.read({
       topic: topic.name,
       partition,
@@ -115,7 +115,12 @@ export class SessionUsers {
     const end = page.nextOffset
     onTrace(`${user} read ${partition} up to ${end} at ${page.brokerId}`)
     onMark('session read')
-    this.#promises.read(user, { partition, end, records: page.records.map(placed) })
+    this.#promises.read(user, {
+      partition,
+      logStart: logStartOf(partition),
+      end,
+      records: page.records.map(placed),
+    })
     this.#seen.set(partition, Math.max(end, this.#seen.get(partition) ?? 0))
   }
 
