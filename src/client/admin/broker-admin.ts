@@ -23,7 +23,7 @@ import {
   type StuckPartition,
   waitingMoves,
 } from './drain-plan.ts'
-import { CONCURRENT_MOVES_MAX } from './follow-moves.ts'
+import { CONCURRENT_MOVES_MAX, movesOff } from './follow-moves.ts'
 import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
 import { THROTTLE_OPTION } from './move-throttle.ts'
 import { readCapacity } from './read-capacity.ts'
@@ -297,10 +297,7 @@ async function planDrain(
   }
   const stuck = new Set(plan.stuck.map(partitionName))
   const own = ongoingReassignments.filter(
-    (move) =>
-      move.original.includes(drainedBrokerId) &&
-      !move.target.includes(drainedBrokerId) &&
-      !stuck.has(partitionName(move)),
+    (move) => movesOff(drainedBrokerId, move) && !stuck.has(partitionName(move)),
   )
   return { ...plan, waiting: waitingMoves(own) }
 }
