@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
+import { partitionName } from '../../src/client/admin/reassign-calls.ts'
 import type { QueueDescription, QueuePartitionReset, QueueResetTarget } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
@@ -17,8 +18,6 @@ import '../groups/groups.css'
 const HOUR_MS = 3_600_000
 /** A queue finishes records in any order, so it has no position to shift. */
 const { back: _back, forward: _forward, ...QUEUE_TARGETS } = TARGETS
-
-const partitionName = ({ topic, partition }: QueuePartitionReset): string => `${topic}/${partition}`
 
 const COLUMNS: readonly Column<QueuePartitionReset>[] = [
   { title: 'Partition', cell: partitionName },

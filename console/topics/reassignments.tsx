@@ -1,7 +1,9 @@
 // Partition reassignment, equivalent to `vltava partition reassign --throttle`.
+
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import { splitList } from '../../src/base/text-list.ts'
+import { partitionName } from '../../src/client/admin/reassign-calls.ts'
 import type { Admin, OngoingReassignment, PartitionView, WantedReplicas } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
@@ -64,7 +66,7 @@ export function Reassignments({ shows }: { readonly shows: (move: OngoingReassig
     reassign(admin, { topic, partition, replicas: null }).then(polled.refresh, setError)
   }
   const columns: Column<OngoingReassignment>[] = [
-    { title: 'Moving partition', cell: nameOf },
+    { title: 'Moving partition', cell: partitionName },
     { title: 'From', cell: (move) => move.original.join(', ') },
     { title: 'To', cell: (move) => move.target.join(', ') },
     {
@@ -88,13 +90,11 @@ export function Reassignments({ shows }: { readonly shows: (move: OngoingReassig
       <ErrorNotice error={error ?? polled.error} />
       <ThrottleNotice />
       {moves.length > 0 && (
-        <Table label="Moves" prefix="moves-" columns={columns} rows={moves} keyOf={nameOf} />
+        <Table label="Moves" prefix="moves-" columns={columns} rows={moves} keyOf={partitionName} />
       )}
     </>
   )
 }
-
-const nameOf = ({ topic, partition }: OngoingReassignment): string => `${topic}/${partition}`
 
 async function reassign(
   admin: Admin,
