@@ -196,8 +196,7 @@ export class KeyLookup {
 }
 
 export function hasKey(cursor: RecordCursor, key: Uint8Array | null): boolean {
-  const actual = cursor.key()
-  return equalNullableBytes(actual, key)
+  return equalNullableBytes(cursor.key(), key)
 }
 
 export function isTransactional({ flags }: KeyEntry): boolean {
