@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { SessionPromises } from './session-promises.ts'
 
-/** Two users were acknowledged the same offset in different leader epochs, and neither is told of a loss. */
+/** Two writes were acknowledged at the same offset in different leader epochs, and no read reports a loss. */
 function readBoth(logStart: number): void {
   const promises = new SessionPromises()
   for (const [leaderEpoch, user] of ['hasty', 'careful'].entries()) {
