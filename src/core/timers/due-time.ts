@@ -1,4 +1,6 @@
 // Reads the due time of a timer from its headers. Anything that could mean two different times is refused.
+
+import { calendarTimeMs } from '../../base/calendar-time.ts'
 import { parseDurationMs } from '../../base/units.ts'
 import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
 import { TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
@@ -8,7 +10,7 @@ const EPOCH_MS_MIN = 1e11
 const DAY_MS = 24 * 3_600_000
 /** Java's ZonedDateTime appends the name of its zone, which the offset makes redundant. */
 const ISO_TIME =
-  /^(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?(?:([Zz])|([+-])(\d\d)(?::?(\d\d))?)?(?:\[[\w/+-]+\])?$/
+  /^(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?([Zz]|[+-]\d\d(?::?\d\d)?)?(?:\[[\w/+-]+\])?$/
 
 /** @returns the due time in milliseconds since 1970, or the problem, worded to follow "Record 0 of the batch". */
 export function readDueTime(deliverAt: string | null, delay: string | null, nowMs: number): number | string {
@@ -45,36 +47,12 @@ function parseTime(text: string): number | string {
   }
   const match = ISO_TIME.exec(text)
   if (match === null) return 'is neither milliseconds since 1970 nor a time such as 2030-01-31T09:00:00Z'
-  const [
-    ,
-    year,
-    month,
-    day,
-    hour,
-    minute,
-    second = 0,
-    fraction = '',
-    utc,
-    sign,
-    zoneHour = 0,
-    zoneMinute = 0,
-  ] = match
-  if (utc === undefined && sign === undefined)
-    return 'has no time zone. Append Z, or an offset such as +01:00'
-  const days = daysSince1970(Number(year), Number(month), Number(day))
-  const exists =
-    days !== null &&
-    [hour, zoneHour].every((part) => Number(part) < 24) &&
-    [minute, second, zoneMinute].every((part) => Number(part) < 60)
-  if (!exists) return 'is no valid time since 1970'
-  const zoneMinutes = (sign === '-' ? -1 : 1) * (Number(zoneHour) * 60 + Number(zoneMinute))
-  const seconds = (Number(hour) * 60 + Number(minute) - zoneMinutes) * 60 + Number(second)
-  return Math.max(0, days * DAY_MS + seconds * 1_000 + Math.ceil(Number(fraction.padEnd(9, '0')) / 1e6))
-}
-
-/** null if the date does not exist, or is before 1970. */
-function daysSince1970(year: number, month: number, day: number): number | null {
-  const timeMs = Date.UTC(year, month - 1, day)
-  // Date.UTC carries a day or a month that is out of range into another month.
-  return year >= 1970 && new Date(timeMs).getUTCMonth() === month - 1 ? timeMs / DAY_MS : null
+  const [fraction = '', zone] = match.slice(7)
+  if (zone === undefined) return 'has no time zone. Append Z, or an offset such as +01:00'
+  const timeMs = calendarTimeMs(
+    match.slice(1, 7).map((part) => Number(part ?? 0)),
+    zone,
+  )
+  if (timeMs === null || Number(match[1]) < 1970) return 'is no valid time since 1970'
+  return Math.max(0, timeMs + Math.ceil(Number(fraction.padEnd(9, '0')) / 1e6))
 }

@@ -2,6 +2,7 @@
 // append-only sequence of data at a URL. Two kinds of optional headers guard a write: Producer-Id, Producer-Epoch and Producer-Seq make a
 // retry harmless, as for Kafka's idempotent producers, and Stream-Seq is a text that must ascend from write to write.
 import { concatBytes } from '../../base/bytes.ts'
+import { calendarTimeMs } from '../../base/calendar-time.ts'
 import { showValue } from '../../client/common/options.ts'
 import { HttpError } from '../common/reply.ts'
 import {
@@ -24,7 +25,7 @@ const TEXT_MAX_BYTES = 128
 const TTL_MAX_SECONDS = 100 * 365 * 86_400
 
 const RFC_3339_PATTERN =
-  /^(\d{4})-(\d\d)-(\d\d)[Tt ]([01]\d|2[0-3]):([0-5]\d):([0-5]\d|60)(\.\d+)?(?:[Zz]|([+-])([01]\d|2[0-3]):([0-5]\d))$/
+  /^(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):((?:[0-5]\d|60)(?:\.\d+)?)([Zz]|[+-]\d\d:\d\d)$/
 
 /** Refuses the headers that a write to a stream does not obey, because ignoring one would not do what the sender expects. */
 export function requireSupportedHeaders({ headers, method }: Request): void {
@@ -105,16 +106,13 @@ function producerOf(request: Request): ProducerState | null {
   return [id, parseInteger(epoch, 'Producer-Epoch'), parseInteger(sequence, 'Producer-Seq')]
 }
 
-/** Parses an RFC 3339 time. `Date.parse` would also accept times without a zone, and 30 February. */
 function parseTimeMs(text: string): number {
   const parts = RFC_3339_PATTERN.exec(text) ?? []
-  const field = (index: number): number => Number(parts[index] ?? 0)
-  const dayMs = Date.UTC(field(1), field(2) - 1, field(3))
-  if (field(1) < 1970 || new Date(dayMs).getUTCMonth() !== field(2) - 1)
+  // The seconds are added afterwards, because RFC 3339 allows a leap second.
+  const minuteMs = calendarTimeMs(parts.slice(1, 6).map(Number), parts[7])
+  if (minuteMs === null || Number(parts[1]) < 1970)
     throw badRequest(
       `Stream-Expires-At must be a time with a zone, such as 2030-01-31T12:00:00Z; got ${showValue(text)}.`,
     )
-  const zoneMinutes = (parts[8] === '-' ? -1 : 1) * (field(9) * 60 + field(10))
-  const seconds = (field(4) * 60 + field(5) - zoneMinutes) * 60 + field(6) + field(7)
-  return Math.max(0, dayMs + Math.round(seconds * 1000))
+  return Math.max(0, minuteMs + Math.round(Number(parts[6]) * 1000))
 }
