@@ -1,11 +1,20 @@
+// Finds the encoding of text from its first bytes. Windows tools and spreadsheets save text with a byte-order mark (BOM), often in UTF-16.
+
+export type TextEncoding = 'UTF-8' | 'UTF-16LE' | 'UTF-16BE'
+
+/** The encoding that the byte-order mark names; null if there is none. */
+export function detectBom([first, second, third]: Uint8Array): TextEncoding | null {
+  if (first === 0xff && second === 0xfe) return 'UTF-16LE'
+  if (first === 0xfe && second === 0xff) return 'UTF-16BE'
+  return first === 0xef && second === 0xbb && third === 0xbf ? 'UTF-8' : null
+}
+
 /** Detects UTF-16 by a byte-order mark or by alternating zero bytes at the start; otherwise assumes UTF-8. */
-export function detectEncoding(bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
+export function detectEncoding(bytes: Uint8Array): TextEncoding {
   const [first, second, third, fourth] = bytes
-  if (first === 0xff && second === 0xfe) return 'utf-16le'
-  if (first === 0xfe && second === 0xff) return 'utf-16be'
-  if (first === 0 && second !== 0 && third === 0 && fourth !== 0 && fourth !== undefined) return 'utf-16be'
-  if (first !== 0 && second === 0 && third !== 0 && fourth === 0) return 'utf-16le'
-  return 'utf-8'
+  if (first === 0 && second !== 0 && third === 0 && fourth !== 0 && fourth !== undefined) return 'UTF-16BE'
+  if (first !== 0 && second === 0 && third !== 0 && fourth === 0) return 'UTF-16LE'
+  return detectBom(bytes) ?? 'UTF-8'
 }
 
 /** Decodes a text file and strips its byte-order mark. Invalid bytes become U+FFFD. */

@@ -64,7 +64,7 @@ function normalizeSecret(raw: Buffer): Uint8Array {
 
 /** Describes an encoding or quoting problem that could make the secret differ from what the operator intended; null if none. */
 function findEncodingProblem(raw: Buffer): string | null {
-  if (detectEncoding(raw) !== 'utf-8')
+  if (detectEncoding(raw) !== 'UTF-8')
     return 'is saved as UTF-16, so that it differs from the same text in UTF-8'
   if (!isUtf8(raw))
     return 'has bytes that are no text in UTF-8, so that files which differ can count as the same secret'

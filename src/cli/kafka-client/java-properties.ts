@@ -6,7 +6,7 @@ const ESCAPED_CONTROLS: Readonly<Record<string, string>> = { t: '\t', n: '\n', r
 
 /** Java reads these files as ISO 8859-1, but editors save UTF-8. Text in the former is hardly ever valid in the latter. */
 export function decodeProperties(bytes: Buffer): string {
-  return detectEncoding(bytes) === 'utf-8' && !isUtf8(bytes) ? bytes.toString('latin1') : decodeText(bytes)
+  return detectEncoding(bytes) === 'UTF-8' && !isUtf8(bytes) ? bytes.toString('latin1') : decodeText(bytes)
 }
 
 /** As in Java, the last of several entries with one key wins. */

@@ -2,8 +2,8 @@
 // as a record. They are refused before anything is stored, and each message says how to store them on purpose.
 import { isUtf8 } from 'node:buffer'
 import { stat } from 'node:fs/promises'
+import { detectBom } from '../../base/text-encoding.ts'
 import { showValue } from '../../client/common/options.ts'
-import { detectBom, looksLikeUtf16 } from '../terminal/bom-text.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import type { InputOptions } from './input-options.ts'
 import type { InputForm, InputRecords } from './record-reader.ts'
@@ -81,6 +81,12 @@ function findBinary(
     bom === null || bom === 'UTF-8' ? start.includes(0) : start.toString('utf16le').includes('\0')
   if (mayHaveNul || !hasNul) return null
   return `the input has NUL bytes, so it seems to be binary or compressed, and no text; use --input bytes to send each of its lines anyway, ${asOne}`
+}
+
+/** Whether the bytes look like ASCII text in UTF-16 without a byte-order mark. It asks for more than `detectEncoding`, as input may be binary. */
+function looksLikeUtf16(bytes: Buffer): boolean {
+  const start = bytes.toString('latin1', 0, Math.min(bytes.length - (bytes.length % 2), 16))
+  return /^(?:(?:[\s!-~]\0){4,}|(?:\0[\s!-~]){4,})$/.test(start)
 }
 
 function findWrongForm(start: Buffer, { form, givenForm, isText, delimiter }: InputKind): string | null {

@@ -1,27 +1,14 @@
 // Decodes text with a byte order mark (BOM), often UTF-16, as saved by Windows tools and spreadsheets.
-import { VltavaError } from '../../model/errors.ts'
 
-export type BomEncoding = 'UTF-8' | 'UTF-16LE' | 'UTF-16BE'
+import { detectBom, type TextEncoding } from '../../base/text-encoding.ts'
+import { VltavaError } from '../../model/errors.ts'
 
 const UTF8_BOM_BYTES = 3
 const LF = 0x0a
 const CR = 0x0d
 
-export function detectBom(bytes: Uint8Array): BomEncoding | null {
-  if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf) return 'UTF-8'
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'UTF-16LE'
-  if (bytes[0] === 0xfe && bytes[1] === 0xff) return 'UTF-16BE'
-  return null
-}
-
-/** Whether the bytes look like ASCII text in UTF-16 without a BOM. Binary data can match too, so use this only to warn. */
-export function looksLikeUtf16(bytes: Uint8Array): boolean {
-  const start = String.fromCharCode(...bytes.subarray(0, Math.min(bytes.length - (bytes.length % 2), 16)))
-  return /^(?:(?:[\s!-~]\0){4,}|(?:\0[\s!-~]){4,})$/.test(start)
-}
-
 /** Distinguishes text from binary data that happens to start with BOM bytes: text contains no NUL. */
-function isText(start: Uint8Array, bom: BomEncoding): boolean {
+function isText(start: Uint8Array, bom: TextEncoding): boolean {
   if (bom === 'UTF-8') return !start.includes(0)
   for (let i = 0; i + 1 < start.length; i += 2) if (start[i] === 0 && start[i + 1] === 0) return false
   return true
@@ -31,14 +18,14 @@ export interface BomTextOptions {
   /** Converts CRLF to LF in text that has a BOM. Only valid if the record delimiter is a single LF. */
   readonly convertCrlf: boolean
   /** Called with the detected encoding before the first chunk is yielded. */
-  readonly onBom: (bom: BomEncoding) => void
+  readonly onBom: (bom: TextEncoding) => void
   /** Called if the input ends in the middle of a character, which is dropped. */
   readonly onTruncated: (problem: VltavaError) => void
 }
 
 /**
  * Strips the BOM and converts UTF-16 to UTF-8. Binary input and input without a BOM pass through unchanged. Throws INVALID_RECORD
- * at invalid UTF-16, after yielding everything before it.
+ * at invalid UTF-16, after yielding the chunks before it.
  */
 export async function* stripBom(
   input: AsyncIterable<Uint8Array>,
@@ -95,32 +82,25 @@ function replaceCrlfWithLf(bytes: Uint8Array): Uint8Array {
 
 async function* utf16ToUtf8(
   input: AsyncIterable<Uint8Array>,
-  bom: Exclude<BomEncoding, 'UTF-8'>,
+  bom: TextEncoding,
   onTruncated: BomTextOptions['onTruncated'],
 ): AsyncGenerator<Uint8Array> {
-  /** The first bytes of a character that continues in the next chunk. */
-  let rest: Uint8Array = new Uint8Array(0)
-  let position = 0
-  let line = 1
-  const problem = (what: string): VltavaError =>
-    new VltavaError('INVALID_RECORD', `Line ${line} of the ${bom} text, byte ${position}: ${what}`)
+  const decoder = new TextDecoder(bom, { fatal: true })
+  const problem = (what: string): VltavaError => new VltavaError('INVALID_RECORD', `The ${bom} text ${what}`)
   for await (const chunk of input) {
-    const bytes = Buffer.concat([rest, chunk])
-    const units = bytes.subarray(0, bytes.length - (bytes.length % 2))
-    const text = (bom === 'UTF-16BE' ? Buffer.from(units).swap16() : units).toString('utf16le')
-    const whole = /[\ud800-\udbff]$/.test(text) ? text.slice(0, -1) : text
-    // With the u flag, only an unpaired surrogate matches.
-    const invalidAt = whole.search(/\p{Surrogate}/u)
-    const valid = invalidAt < 0 ? whole : whole.slice(0, invalidAt)
-    // Skip the BOM, which decodes to U+FEFF.
-    yield Buffer.from(position === 0 ? valid.slice(1) : valid)
-    position += 2 * valid.length
-    line += valid.split('\n').length - 1
-    if (invalidAt >= 0)
-      throw problem('half a character. The lines before it were read; fix it and continue from there.')
-    rest = bytes.subarray(2 * whole.length)
+    let text: string
+    try {
+      text = decoder.decode(chunk, { stream: true })
+    } catch {
+      throw problem('has half a character. Save it again as UTF-8.')
+    }
+    yield Buffer.from(text)
   }
-  if (rest.length > 0) onTruncated(problem('the text ends within a character, which was left out.'))
+  try {
+    decoder.decode()
+  } catch {
+    onTruncated(problem('ends within a character, which was left out.'))
+  }
 }
 
 /** Merges leading chunks until the first has the three bytes needed to detect a BOM. */

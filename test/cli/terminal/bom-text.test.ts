@@ -85,12 +85,12 @@ describe('stripBom', () => {
   })
 
   it.each([false, true])(
-    'half a character within UTF-16 (big end first: %s) -> all before it, and its place',
+    'half a character within UTF-16 (big end first: %s) -> the chunks before it, and a problem',
     async (isBigEndian) => {
       for (const chunkBytes of [1, 2, 1_000]) {
         const { text, problem } = await read(utf16('a\r\n\u{1f30a}b\ud83cc\r\nd', isBigEndian), chunkBytes)
-        expect(text.toString()).toBe('a\n\u{1f30a}b')
-        expect(problem).toMatch(/^Line 2 of the UTF-16[BL]E text, byte 14: half a character/)
+        expect(text.toString()).toBe(chunkBytes === 1_000 ? '' : 'a\n\u{1f30a}b')
+        expect(problem).toMatch(/^The UTF-16[BL]E text has half a character/)
       }
     },
   )
@@ -102,7 +102,7 @@ describe('stripBom', () => {
     for (const chunkBytes of [1, 2, 1_000]) {
       const { text, problem } = await read(bytes, chunkBytes)
       expect(text.toString()).toBe('a\nb')
-      expect(problem).toMatch(/^Line 2 of the UTF-16LE text, byte 10: the text ends within a character/)
+      expect(problem).toMatch(/^The UTF-16LE text ends within a character/)
     }
   })
 })
