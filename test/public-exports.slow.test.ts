@@ -35,6 +35,7 @@ const DEPENDENCIES = [
   'papaparse',
   'pino',
   'prom-client',
+  'properties-file',
   're2js',
   'srvx',
   'ws',

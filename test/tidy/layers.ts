@@ -333,6 +333,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
   ['re2js', ['src/kafka/serving/regex.ts']],
   ['croner', ['src/broker/timers/cron-times.ts']],
   ['papaparse', ['src/cli/records/csv-header.ts']],
+  ['properties-file', ['src/cli/kafka-client/java-properties.ts']],
   ['commander', ['src/cli/']],
   ['fflate', ['src/io/platform/web/']],
   ['@aws-sdk/credential-provider-node', ['src/io/platform/node/aws-environment.ts']],

@@ -100,7 +100,7 @@ export function parseBootstrap(text: string, option: string): readonly KafkaAddr
 }
 
 function readConfig(path: string, names: EndpointNames): Properties {
-  const entries = [...parseProperties(decodeProperties(readSmallFile(path, names.config)))]
+  const entries = [...parseProperties(decodeProperties(readSmallFile(path, names.config)), names.config)]
   const indirect = entries.find(([key, value]) => /^(ssl|sasl)\./.test(key) && /\$\{\w+:[^}]+\}/.test(value))
   if (indirect !== undefined)
     throw new UsageError(

@@ -111,6 +111,7 @@ describe('resolveEndpoint', () => {
     ['', { bootstrap: undefined }, '--from: give the bootstrap servers'],
     ['', { configFile: join(directory, 'missing') }, 'cannot be read (ENOENT)'],
     ['security.protocol=TLS', {}, 'SASL_SSL'],
+    ['ssl.key.password=\\uhunter2', {}, 'write a backslash as'],
     [`${SASL}sasl.jaas.config=M required password="hunter2";`, {}, 'needs a user and a password'],
     [`${SASL}sasl.jaas.config=$\{file:/hunter2:key}`, {}, 'refers to a config provider'],
     [`${SASL}sasl.mechanism=GSSAPI`, {}, 'OAUTHBEARER'],
