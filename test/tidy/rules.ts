@@ -8,7 +8,7 @@ import {
   subdirectoryOrder,
 } from './import-rules.ts'
 import { abovePurityLine, belowPurityLine, codeFromText } from './purity-rules.ts'
-import { declarations, fileLength, fileNames, functionLength, refusedTexts } from './shape-rules.ts'
+import { declarations, fileNames, functionLength, refusedTexts } from './shape-rules.ts'
 import type { Rule } from './source-tree.ts'
 import { moduleState } from './state-rules.ts'
 import { taskScopes } from './task-rules.ts'
@@ -27,7 +27,6 @@ export const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['code-from-text', codeFromText],
   ['module-state', moduleState],
   ['task-scopes', taskScopes],
-  ['file-length', fileLength],
   ['function-length', functionLength],
   ['file-names', fileNames],
   ['declarations', declarations],

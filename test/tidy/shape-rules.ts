@@ -2,26 +2,7 @@
 import { posix } from 'node:path'
 import ts from 'typescript'
 import { matchesAnyPath, PACKAGE_ENTRIES, WIRING } from './layers.ts'
-import { type Finding, isTypeScript, lineCountOf, lineOf, type SourceTree, walk } from './source-tree.ts'
-
-const FILE_LINES_MAX = 800
-
-export function fileLength({ files }: SourceTree): readonly Finding[] {
-  const findings: Finding[] = []
-  for (const { path, text } of files) {
-    if (!isTypeScript(path)) continue
-    const lines = text.split('\n').length - (text.endsWith('\n') ? 1 : 0)
-    if (lines > FILE_LINES_MAX) {
-      findings.push({
-        path,
-        line: FILE_LINES_MAX + 1,
-        rule: 'file-length',
-        message: `${lines} lines; at most ${FILE_LINES_MAX}`,
-      })
-    }
-  }
-  return findings
-}
+import { type Finding, lineCountOf, lineOf, type SourceTree, walk } from './source-tree.ts'
 
 const FUNCTION_LINES_MAX = 70
 

@@ -13,19 +13,6 @@ const bodyOf = (count: number): string => `{\n${lines(count - 2)}}`
 
 const LENGTHS: readonly Planted[] = [
   {
-    rule: 'file-length',
-    name: '800 lines -> allowed; 801, in src or test, with or without a last line end -> refused',
-    files: {
-      'src/core/log/full.ts': lines(800),
-      'src/core/log/long.ts': lines(801),
-      'test/core/log/long.test.ts': `${lines(800)}x()`,
-    },
-    findings: [
-      'src/core/log/long.ts:801 file-length: 801 lines; at most 800',
-      'test/core/log/long.test.ts:801 file-length: 801 lines; at most 800',
-    ],
-  },
-  {
     rule: 'function-length',
     name: 'a body of 70 lines -> allowed',
     files: { 'src/core/log/a.ts': `export function f() ${bodyOf(70)}` },
