@@ -5,18 +5,19 @@
 // from leaders, and `cluster/` talks to the controller and to other brokers. add-features.ts lists the features.
 
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'
+import type { AnyApi } from '../formats/protocol/api.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import { type InternalTopicFactors, internalTopicFactorsOf } from '../model/topic-replication.ts'
-import type { AuthorizingRouter } from '../security/acl/native-authorization.ts'
+import type { AuthorizedHandler, AuthorizingRouter } from '../security/acl/native-policy.ts'
 import { addFeatures, type WholeBroker } from './add-features.ts'
 import { handleEvents } from './broker-events.ts'
 import { type BrokerServices, createServices } from './broker-flows.ts'
 import { connectToCluster } from './connect-to-cluster.ts'
 import type { FeatureMemory } from './feature/broker-feature.ts'
 import { hostPartitions } from './host-partitions.ts'
-import { addNativeHandlers } from './native-handlers.ts'
+import { addNativeHandlers, forwardingHandler, type NativeHandlerOptions } from './native-handlers.ts'
 import type { RemovalBlocker } from './upkeep/compaction-peers.ts'
 import { type BrokerNodeOptions, LateBinding } from './wiring.ts'
 
@@ -171,12 +172,20 @@ export class BrokerNode {
 
   addHandlers(router: AuthorizingRouter): void {
     for (const feature of this.#broker.features) feature.addHandlers?.(router)
-    addNativeHandlers(router, {
+    addNativeHandlers(router, this.#handlerOptions)
+  }
+
+  forwardingHandler(api: AnyApi): AuthorizedHandler<AnyApi> {
+    return forwardingHandler(api, this.#handlerOptions)
+  }
+
+  get #handlerOptions(): NativeHandlerOptions {
+    return {
       services: this.services,
       broker: this.#broker,
       requireMetadata: () => this.requireMetadata(),
       controllerId: () => (this.isMetadataStale ? null : this.#broker.controllerChannel.controllerId),
-    })
+    }
   }
 
   /** Performs a controlled shutdown, as far as time allows, and then closes all logs. */

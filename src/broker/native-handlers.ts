@@ -20,24 +20,35 @@ import {
 } from '../formats/protocol/replica-fetch.ts'
 import { replicaRead } from '../formats/protocol/replica-read.ts'
 import { checkReplay } from '../formats/protocol/security/check-replay.ts'
-import { describePermissions } from '../formats/protocol/security/permissions.ts'
+import { describePermissions, LISTED_RESOURCES } from '../formats/protocol/security/permissions.ts'
 import { describeStandbys } from '../formats/protocol/standby.ts'
 import { describeLogEnds } from '../formats/protocol/unclean-elections.ts'
-import { APIS } from '../formats/protocol/wire/api-table.ts'
 import type { Connection } from '../io/net/connection.ts'
+import type { Handler } from '../io/net/router.ts'
 import { type NodeId, partitionKey } from '../model/ids.ts'
+import { ACTIONS } from '../security/acl/actions.ts'
+import type { Authorizer } from '../security/acl/authorizer.ts'
 import { isTrustedLetter } from '../security/acl/dead-letter-trust.ts'
-import { type AuthorizingRouter, permissionsHandler } from '../security/acl/native-authorization.ts'
+import {
+  type AuthorizedHandler,
+  type AuthorizingRouter,
+  authorizeEntriesByTopic,
+  perPartition,
+  perRequest,
+  policy,
+} from '../security/acl/native-policy.ts'
 import type { WholeBroker } from './add-features.ts'
 import type { BrokerServices } from './broker-flows.ts'
-import { PointRead } from './fetch/point-read.ts'
+import { fetchPolicy } from './fetch/consumer-fetch.ts'
+import { PointRead, readPolicy } from './fetch/point-read.ts'
 import { handleRepairRead } from './fetch/repair-read.ts'
 import { checkDeadLetterConfig } from './groups/dead-letter-config.ts'
 import { ClientAddresses } from './requests/client-addresses.ts'
-import { describeCluster } from './requests/describe-cluster.ts'
+import { describeCluster, metadataPolicy } from './requests/describe-cluster.ts'
 import { groupConfigsPage } from './requests/describe-configs.ts'
 import { handleDescribeLogEnds } from './requests/describe-log-ends.ts'
 import { handleMeasureLogs } from './requests/measure-logs.ts'
+import { producePolicy } from './requests/produce-flow.ts'
 import { StaleMetadataGate } from './requests/stale-metadata-gate.ts'
 
 export interface NativeHandlerOptions {
@@ -64,33 +75,8 @@ function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOpt
   const { services, broker } = options
   const addressesFor = (connection: Connection): ClientAddresses =>
     new ClientAddresses(services.image, broker.identity, connection)
-  const apisWithOwnHandler: readonly AnyApi[] = [
-    describeQuorum,
-    addVoter,
-    removeVoter,
-    alterConfigs,
-    describeStandbys,
-  ]
-  for (const api of APIS) {
-    if (api.servedBy !== 'controller through any broker' || apisWithOwnHandler.includes(api)) continue
-    router.handle(api, async ({ body }) => ({ body: await services.forward(api, body) }))
-  }
-  router.handle(alterConfigs, async ({ body }, permissions) => {
-    await checkDeadLetterConfig(services, body, permissions)
-    return { body: await services.forward(alterConfigs, body) }
-  })
-  router.handle(describeQuorum, async ({ body, connection }) => {
-    const quorum = await services.forward(describeQuorum, body)
-    return { body: { ...quorum, members: addressesFor(connection).inQuorum(quorum.members) } }
-  })
-  for (const api of [addVoter, removeVoter]) {
-    router.handle(api, async ({ body, connection }) => {
-      const changed = await services.forward(api, body)
-      return { body: { ...changed, voters: addressesFor(connection).inQuorum(changed.voters) } }
-    })
-  }
   const staleMetadataGate = new StaleMetadataGate(services.environment.clock, services.lease)
-  router.handle(clusterMetadata, ({ connection, body }) => {
+  router.handle(clusterMetadata, metadataPolicy, ({ connection, body }) => {
     options.requireMetadata()
     if (connection.identity === null) broker.metadataNotifier.subscribe(connection)
     staleMetadataGate.check(connection, body, services.image)
@@ -98,26 +84,40 @@ function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOpt
     const metadata = describeCluster(images, body, options.controllerId())
     return { body: addressesFor(connection).inMetadata(metadata) }
   })
-  router.handle(describePermissions, permissionsHandler(services.guard.authorizer))
-  router.handle(listGroupConfigs, ({ body }) => {
+  router.handle(
+    describePermissions,
+    perRequest(ACTIONS.anyone),
+    permissionsHandler(services.guard.authorizer),
+  )
+  router.handle(listGroupConfigs, perRequest(ACTIONS.readMetadataLog), ({ body }) => {
     options.requireMetadata()
     return { body: groupConfigsPage(services.image, body.after) }
   })
-  router.handle(checkReplay, ({ body }) => ({
-    body: { isTrusted: isTrustedLetter(services.guard.authorizer, body) },
-  }))
-  router.handle(describeConfigs, ({ body }) => ({ body: services.describeConfigs(body) }))
+  router.handle(
+    checkReplay,
+    perRequest(ACTIONS.readTopic, ({ deadLetterTopic }) => deadLetterTopic),
+    ({ body }) => ({
+      body: { isTrusted: isTrustedLetter(services.guard.authorizer, body) },
+    }),
+  )
+  router.handle(
+    describeConfigs,
+    perRequest(ACTIONS.describeConfigs, (request) => request),
+    ({ body }) => ({ body: services.describeConfigs(body) }),
+  )
 }
 
 /** Writes, reads and deletes records. A point read is a single read of one partition, without a consumer. */
 function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
   const { services } = options
   const { environment, registry, counters, budget, lagMeter } = options.broker
-  router.handle(produce, async ({ body, payload, connection }, permissions) => ({
+  router.handle(produce, producePolicy, async ({ body, payload, connection }, permissions) => ({
     body: await services.produce.handle(body, payload, permissions, connection.login.principal),
   }))
-  router.handle(initProducerId, async () => ({ body: await services.producerIds.handle() }))
-  router.handle(fetch, ({ body, connection, response }, permissions) =>
+  router.handle(initProducerId, perRequest(ACTIONS.initProducerId), async () => ({
+    body: await services.producerIds.handle(),
+  }))
+  router.handle(fetch, fetchPolicy, ({ body, connection, response }, permissions) =>
     services.fetch.handle(body, permissions, connection, response),
   )
   const { filteredReads } = services.fetch
@@ -128,13 +128,41 @@ function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOpti
     budget,
     filteredReads,
   })
-  router.handle(read, ({ body, connection, response }) => pointRead.handle(body, connection, response))
-  router.handle(measureLag, async ({ body }) => ({ body: { lags: await lagMeter.measure(body) } }))
-  router.handle(listOffsets, async ({ body }) => ({ body: await services.listOffsets.handle(body) }))
-  router.handle(describeReplicas, async ({ body }) => ({
-    body: await services.describeReplicas.handle(body),
-  }))
-  router.handle(deleteRecords, async ({ body }) => ({ body: await services.deleteRecords.handle(body) }))
+  router.handle(read, readPolicy, ({ body, connection, response }) =>
+    pointRead.handle(body, connection, response),
+  )
+  router.handle(
+    measureLag,
+    policy(ACTIONS.describeTopic, async ({ body, check, serve }) => {
+      const { allowed, merge } = authorizeEntriesByTopic(check, body.positions)
+      const served = await serve({ ...body, positions: allowed })
+      return { body: { lags: merge(served.body.lags, () => null) } }
+    }),
+    async ({ body }) => ({ body: { lags: await lagMeter.measure(body) } }),
+  )
+  router.handle(
+    listOffsets,
+    perPartition(ACTIONS.describeOffsets, {
+      offset: null,
+      leaderEpoch: 0,
+      logStartOffset: 0,
+      highWatermark: 0,
+      logEndOffset: 0,
+    }),
+    async ({ body }) => ({ body: await services.listOffsets.handle(body) }),
+  )
+  router.handle(
+    describeReplicas,
+    perPartition(ACTIONS.describeOffsets, { leaderEpoch: 0, replicas: [] }),
+    async ({ body }) => ({
+      body: await services.describeReplicas.handle(body),
+    }),
+  )
+  router.handle(
+    deleteRecords,
+    perPartition(ACTIONS.deleteRecords, { logStartOffset: 0 }),
+    async ({ body }) => ({ body: await services.deleteRecords.handle(body) }),
+  )
 }
 
 function addReplicationHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
@@ -158,4 +186,46 @@ function addReplicationHandlers(router: AuthorizingRouter, options: NativeHandle
     }
     return null
   })
+}
+
+function permissionsHandler(authorizer: Authorizer): Handler<typeof describePermissions> {
+  return ({ connection, body }) => {
+    const permissions = authorizer.permissionsFor(connection, 'native', describePermissions.name)
+    return {
+      body: {
+        principal: connection.login.principal,
+        isEnforced: authorizer.needsAuthorization(connection.login),
+        isAuthorizerOn: authorizer.isOn,
+        cluster: permissions.allowedOperations('cluster'),
+        mayCreateTopics:
+          permissions.may('create', 'cluster') || permissions.mayOnAnyResource('create', 'topic'),
+        topics: body.topics.map((name) => permissions.allowedOperations('topic', name)),
+        groups: body.groups.map((name) => permissions.allowedOperations('group', name)),
+        transactionalIds: body.transactionalIds?.map((id) =>
+          permissions.allowedOperations('transactional-id', id),
+        ),
+        partlyHidden: LISTED_RESOURCES.filter((resource) => !permissions.mayDescribeEvery(resource)),
+        deletableThroughCluster: body.topics.filter(
+          (name) => permissions.mayDeleteTopic(name) && !permissions.may('delete', 'topic', name),
+        ),
+      },
+    }
+  }
+}
+
+/** The handler of a client's request that the active controller serves. */
+export function forwardingHandler(
+  api: AnyApi,
+  { services, broker }: NativeHandlerOptions,
+): AuthorizedHandler<AnyApi> {
+  if (api === describeStandbys) return async ({ body }) => ({ body: await broker.standby.describe(body) })
+  return async ({ body, connection }, permissions) => {
+    if (api === alterConfigs) await checkDeadLetterConfig(services, body, permissions)
+    const response = await services.forward(api, body)
+    const field =
+      api === describeQuorum ? 'members' : api === addVoter || api === removeVoter ? 'voters' : null
+    if (field === null) return { body: response }
+    const addresses = new ClientAddresses(services.image, broker.identity, connection)
+    return { body: { ...response, [field]: addresses.inQuorum(response[field]) } }
+  }
 }

@@ -17,29 +17,27 @@ import type { ClusterImage } from '../core/metadata/cluster-image.ts'
 import type { Rejoin } from '../core/metadata/recovery/decide-rejoin.ts'
 import { CurrentSettings } from '../core/metadata/settings/current-settings.ts'
 import { isTopicDefault } from '../core/metadata/settings/topic-default-settings.ts'
-import type { AnyApi } from '../formats/protocol/api.ts'
 import { describeCopy } from '../formats/protocol/describe-copy.ts'
-import { readMetadataLog } from '../formats/protocol/metadata-log.ts'
 import { probeDisk } from '../formats/protocol/probe-disk.ts'
-import { APIS } from '../formats/protocol/wire/api-table.ts'
 import type { Connection } from '../io/net/connection.ts'
 import { type Acceptor, registerHandshake } from '../io/net/handshake.ts'
 import { MemoryNetwork } from '../io/net/memory-transport.ts'
-import { type Handler, Router } from '../io/net/router.ts'
+import { Router } from '../io/net/router.ts'
 import type { Channel, Listener, Transport } from '../io/net/transport.ts'
 import { MetadataCheckpoint } from '../io/storage/directory/metadata-checkpoint.ts'
 import { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
 import { brokerHostOf } from '../model/host.ts'
 import type { NodeId } from '../model/ids.ts'
-import { type AuthorizingRouter, nativeAuthorization } from '../security/acl/native-authorization.ts'
-import type { Permissions } from '../security/acl/permissions.ts'
+import { ACTIONS } from '../security/acl/actions.ts'
+import { AuthorizingRouter, perRequest } from '../security/acl/native-policy.ts'
 import { NativeAuthentication } from '../security/authentication/native-authentication.ts'
 import type { SecurityServices } from '../security/guard.ts'
 import { NativeQuotas } from '../security/quotas/native-quotas.ts'
 import { BootstrapAdmin, readBootstrapAdmin } from './bootstrap-admin.ts'
 import type { NodeConfig } from './config.ts'
 import { withConsole } from './console.ts'
+import { addControllerRequests } from './controller-requests.ts'
 import { explainDataDirectoryError, explainPartitionFileError } from './data-directory-error.ts'
 import { computeReadiness, healthHandler, type Readiness } from './health.ts'
 import { InSyncLatch } from './in-sync-latch.ts'
@@ -49,7 +47,6 @@ import { missingListenerLogger, missingListenerWarnings } from './listeners/miss
 import { type NativeListener, openNativeListeners, warnOfGuessedUrls } from './listeners/native-listeners.ts'
 import { brokerAddresses } from './listeners/registered-addresses.ts'
 import { withMemoryDefaults } from './memory-defaults.ts'
-import { downConvert } from './metadata-batch.ts'
 import { DiskSampler } from './metrics/disk-sampler.ts'
 import type { MetricsSource } from './metrics/metric-row.ts'
 import { MetricsEndpoint } from './metrics/metrics-endpoint.ts'
@@ -382,7 +379,9 @@ async function assembleNodeComponents(
   const pointFile = new PointFile(environment, directory)
   const pointGuard = new PointGuard(pointFile, await pointFile.read(), log)
   const guard = makeSecurityServices({ ...options, secret, broker: () => roles.broker })
-  const router = new Router(log, nativeAuthorization(guard.authorizer))
+  const router = new Router(log, (connection, api) =>
+    guard.authorizer.permissionsFor(connection, 'native', api.name).denyApi(),
+  )
   router.setQuotas(new NativeQuotas(guard.quotas))
   const authentication = new NativeAuthentication(guard, router)
   const clusterId = (): string | null => directory.clusterId
@@ -471,16 +470,19 @@ async function assembleNodeComponents(
         identity: broker,
       }),
     )
-    addHandlers(authentication.wrap(router), roles)
-    router.handle(describeCopy, async () => ({
+    const authorizing = new AuthorizingRouter(router, guard.authorizer)
+    roles.broker?.addHandlers(authorizing)
+    addControllerRequests(authorizing, roles, authentication)
+    authorizing.handle(describeCopy, perRequest(ACTIONS.readMetadataLog), async () => ({
       body: await describeOwnCopy({ ...roles, ...identity, pointFile }),
     }))
     router.handle(probeDisk, () => ({ body: vitals.onPeerAsks() }))
     kafka.serve(roles.broker)
-    const traffic = roles.broker && addStatsHandlers(router, { ...options, directory, broker: roles.broker })
+    const traffic =
+      roles.broker && addStatsHandlers(authorizing, { ...options, directory, broker: roles.broker })
     const diskSampler = roles.broker && new DiskSampler(roles.broker)
     Object.assign(roles, { traffic, diskSampler, vitals })
-    addProblemSurvey(router, {
+    addProblemSurvey(authorizing, {
       ...roles,
       nodeId: identity.nodeId,
       directory,
@@ -645,36 +647,6 @@ function makeRoles(parts: {
   // A standby that restarts while its cluster is down must still tell an operator with credentials how old its point is.
   guard.metadata.fallback = () => (broker?.isMetadataStale === true ? broker.standby.storedImage() : null)
   return { broker, controller }
-}
-
-/** If both roles handle an API, clients get the broker's handler, which forwards, and peers get the controller's. */
-function addHandlers(router: AuthorizingRouter, { broker, controller }: Roles): void {
-  const brokerHandlers = collectHandlers(broker)
-  const controllerHandlers = collectHandlers(controller)
-  for (const api of APIS) {
-    const forClients = brokerHandlers.get(api) ?? controllerHandlers.get(api)
-    if (forClients === undefined) continue
-    const forPeers = controllerHandlers.get(api) ?? forClients
-    const handler: Handler<AnyApi, Permissions> = (call, permissions) =>
-      call.connection.identity === null ? forClients(call, permissions) : forPeers(call, permissions)
-    if (api === readMetadataLog) {
-      router.handle(readMetadataLog, async (call, permissions) =>
-        downConvert(call, (await handler(call, permissions))!),
-      )
-    } else {
-      router.handle(api, forClients === forPeers ? forClients : handler)
-    }
-  }
-}
-
-function collectHandlers(
-  role: BrokerNode | ControllerNode | null,
-): ReadonlyMap<AnyApi, Handler<AnyApi, Permissions>> {
-  const handlers = new Map<AnyApi, Handler<AnyApi, Permissions>>()
-  role?.addHandlers({
-    handle: (api, handler) => void handlers.set(api, handler as Handler<AnyApi, Permissions>),
-  })
-  return handlers
 }
 
 /**

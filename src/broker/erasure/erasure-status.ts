@@ -28,7 +28,8 @@ import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import {
   indexRequiredError,
@@ -77,15 +78,19 @@ export class ErasureStatus {
 
   addHandlers(router: AuthorizingRouter): void {
     const { copies } = this.#options
-    router.handle(describeErasure, async ({ body }, permissions) => {
-      const status = await this.#describe(body)
-      const mayName = (topic: string): boolean =>
-        isInternalTopicName(topic) || permissions.may('describe', 'topic', topic)
-      const pending = status.pending.map((one) =>
-        one.topic === undefined || mayName(one.topic) ? one : { ...one, topic: undefined },
-      )
-      return { body: { ...status, pending } }
-    })
+    router.handle(
+      describeErasure,
+      perRequest(ACTIONS.deleteRecords, ({ topicId }) => ({ topicId })),
+      async ({ body }, permissions) => {
+        const status = await this.#describe(body)
+        const mayName = (topic: string): boolean =>
+          isInternalTopicName(topic) || permissions.may('describe', 'topic', topic)
+        const pending = status.pending.map((one) =>
+          one.topic === undefined || mayName(one.topic) ? one : { ...one, topic: undefined },
+        )
+        return { body: { ...status, pending } }
+      },
+    )
     router.handle(checkErasedCopies, async ({ body }) => ({ body: await copies.checkCopies(body) }))
     router.handle(checkInternalTopics, async ({ body }) => ({
       body: { copies: await copies.checkInternalTopics(body) },

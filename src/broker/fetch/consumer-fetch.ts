@@ -3,6 +3,7 @@
 //
 // Hidden offsets are those of transaction markers and aborted batches. Native clients get the consumer view of a log, in which empty
 // batches take their place.
+
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { totalBytes } from '../../base/bytes.ts'
 import { hasTransactionalBatch } from '../../core/log/aborted-batches.ts'
@@ -16,6 +17,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
+import { checkBeforeAndAfter, type Policy, policy, requireKeys } from '../../security/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../security/acl/permissions.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
@@ -377,3 +379,15 @@ async function endOfHiddenOffsetsAfter(
     throw thrown
   }
 }
+
+export const fetchPolicy: Policy<typeof fetch> = policy(
+  ACTIONS.fetch,
+  ({ body: { keys, partitions }, permissions, serve }) => {
+    // A partition stays in its fetch session across requests, so the handler authorizes it before each log read (SEC-28).
+    if (keys === undefined) return serve()
+    const topicIds = new Set(partitions.map(({ topicId }) => topicId))
+    return checkBeforeAndAfter(serve, () => {
+      for (const topicId of topicIds) requireKeys(permissions.keyAccess('read', topicId), keys)
+    })
+  },
+)

@@ -15,6 +15,14 @@ import type { MeteredResponse } from '../../io/net/quota-enforcer.ts'
 import { offsetAfter } from '../../io/storage/partition-log/read-ahead.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import {
+  checkBeforeAndAfter,
+  type Policy,
+  policy,
+  requireKeys,
+  throwIfDenied,
+} from '../../security/acl/native-policy.ts'
 import { ErasureLookup } from '../key-filter/erasure-lookup.ts'
 import { KeyFilter } from '../key-filter/key-filter.ts'
 import { unerased } from '../key-filter/unerased-log.ts'
@@ -248,3 +256,13 @@ async function readBatches(
   }
   return { firstOffset, payload: parts }
 }
+
+export const readPolicy: Policy<typeof read> = policy(
+  ACTIONS.pointRead,
+  ({ body, check, permissions, serve }) =>
+    checkBeforeAndAfter(serve, () => {
+      // A read of no records only waits for a consistency token.
+      if (body.keys === undefined && body.limit > 0) throwIfDenied(check(body))
+      else requireKeys(permissions.keyAccess('read', body.topicId), body.keys ?? [])
+    }),
+)

@@ -1,6 +1,8 @@
 // The native protocol's handlers for queues at their coordinator: for workers, for operators, and for the partition leaders that load and
 // store the state of share partitions.
+
 import type { TaskScope } from '../../base/async/task-scope.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { toWireError } from '../../formats/protocol/error-schema.ts'
 import {
   deleteQueue,
@@ -18,8 +20,16 @@ import {
 import type { Connection } from '../../io/net/connection.ts'
 import { mayBeUndone } from '../../model/coordinator-position.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { retryTopicName } from '../../model/queues/dead-letter-format.ts'
 import { cancelWithoutQueueError } from '../../model/queues/jobs.ts'
-import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
+import { unfinishedCount } from '../../model/queues/share-state.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import {
+  type AuthorizingRouter,
+  perRequest,
+  policy,
+  throwIfDenied,
+} from '../../security/acl/native-policy.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
 
@@ -42,63 +52,122 @@ export function addQueueHandlers(
 function addMemberHandlers(router: AuthorizingRouter, groups: GroupCoordinator): void {
   const { shareGroups } = groups
   const memberConnections = new WeakMap<Connection, MemberConnection>()
-  router.handle(queueHeartbeat, async ({ body, connection }, permissions) => {
-    if (!memberConnections.has(connection))
-      memberConnections.set(connection, { onClose: (callback) => connection.onClose(callback) })
-    // `joinedAt` is the position in the coordinator's log at which the member joined. `isUndone` means that a forced recovery may have cut
-    // the log off before that position, and so lost the member's subscription.
-    const isUndone = body.joinedAt && mayBeUndone(body.joinedAt, groups.positionOf(body.groupId))
-    const response = await shareGroups.queueHeartbeat(
-      body.groupId,
-      { ...body, host: connection.remoteAddress, isUndone },
-      permissions,
-      memberConnections.get(connection)!,
-    )
-    return {
-      body: { ...response, supportsBurst: true, coordinatorPosition: groups.positionOf(body.groupId) },
-    }
-  })
-  router.handle(leaveQueue, async ({ body }) => {
-    await shareGroups.leave(body.groupId, body.memberId)
-    return { body: {} }
-  })
+  // Only the handler knows which topics a request connects to a dead-letter topic, so it checks those itself.
+  router.handle(
+    queueHeartbeat,
+    policy(ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
+      throwIfDenied(check(body.groupId))
+      for (const { topic } of body.topics) throwIfDenied(ACTIONS.readTopic.check(permissions, topic))
+      for (const deadLetterTopic of [body.options, ...body.topics].map((one) => one?.deadLetterTopic))
+        if (deadLetterTopic) throwIfDenied(ACTIONS.produce.check(permissions, deadLetterTopic))
+      return serve()
+    }),
+    async ({ body, connection }, permissions) => {
+      if (!memberConnections.has(connection))
+        memberConnections.set(connection, { onClose: (callback) => connection.onClose(callback) })
+      // `joinedAt` is the position in the coordinator's log at which the member joined. `isUndone` means that a forced recovery may have cut
+      // the log off before that position, and so lost the member's subscription.
+      const isUndone = body.joinedAt && mayBeUndone(body.joinedAt, groups.positionOf(body.groupId))
+      const response = await shareGroups.queueHeartbeat(
+        body.groupId,
+        { ...body, host: connection.remoteAddress, isUndone },
+        permissions,
+        memberConnections.get(connection)!,
+      )
+      return {
+        body: { ...response, supportsBurst: true, coordinatorPosition: groups.positionOf(body.groupId) },
+      }
+    },
+  )
+  router.handle(
+    leaveQueue,
+    perRequest(ACTIONS.consumeInGroup, ({ groupId }) => groupId),
+    async ({ body }) => {
+      await shareGroups.leave(body.groupId, body.memberId)
+      return { body: {} }
+    },
+  )
 }
 
 function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): void {
   const { shareGroups } = groups
-  router.handle(listQueues, async ({ body }) => {
-    const queues = (await groups.listShareGroups(body.partition)).map((queue) => ({
-      ...queue,
-      isPaused: shareGroups.switchesOf(queue.groupId).isPaused || undefined,
-    }))
-    return { body: { queues } }
-  })
-  router.handle(describeQueue, async ({ body: { groupId } }) => {
-    groups.refuseConsumerGroup(groupId)
-    const switches = shareGroups.switchesOf(groupId)
-    const progress = await shareGroups.describeProgress(groupId)
-    // The leaders learn of a pause later than the coordinator. A paused queue is still *pausing* while one of them may deliver jobs.
-    const mayDeliver = progress.topics.some(({ partitions }) =>
-      partitions.some(({ status }) => status?.isPaused === false),
-    )
-    return { body: { ...progress, ...switches, isPausing: (switches.isPaused && mayDeliver) || undefined } }
-  })
+  router.handle(
+    listQueues,
+    policy(ACTIONS.anyone, async ({ permissions, serve }) => ({
+      body: {
+        queues: (await serve()).body.queues.filter(({ groupId }) => permissions.mayListGroup(groupId)),
+      },
+    })),
+    async ({ body }) => {
+      const queues = (await groups.listShareGroups(body.partition)).map((queue) => ({
+        ...queue,
+        isPaused: shareGroups.switchesOf(queue.groupId).isPaused || undefined,
+      }))
+      return { body: { queues } }
+    },
+  )
+  router.handle(
+    describeQueue,
+    policy(ACTIONS.describeGroup, async ({ body, check, permissions, serve }) => {
+      throwIfDenied(check(body.groupId))
+      const { members, topics, conflicts, isPaused, isPinned, isPausing } = (await serve()).body
+      const isVisible = (topic: string): boolean => permissions.mayDescribe(topic)
+      return {
+        body: {
+          members: members.map((member) => ({ ...member, topics: member.topics.filter(isVisible) })),
+          topics: topics.filter(({ topic }) => isVisible(topic)),
+          ...(hidesRecords(body.groupId, topics, isVisible) && { hidesTopics: true }),
+          conflicts: conflicts?.filter(({ topic }) => isVisible(topic)),
+          isPaused,
+          isPinned,
+          isPausing,
+        },
+      }
+    }),
+    async ({ body: { groupId } }) => {
+      groups.refuseConsumerGroup(groupId)
+      const switches = shareGroups.switchesOf(groupId)
+      const progress = await shareGroups.describeProgress(groupId)
+      // The leaders learn of a pause later than the coordinator. A paused queue is still *pausing* while one of them may deliver jobs.
+      const mayDeliver = progress.topics.some(({ partitions }) =>
+        partitions.some(({ status }) => status?.isPaused === false),
+      )
+      return { body: { ...progress, ...switches, isPausing: (switches.isPaused && mayDeliver) || undefined } }
+    },
+  )
   router.handle(readShareState, async ({ body }) => {
     groups.refuseConsumerGroup(body.groupId)
     return { body: await shareGroups.readState(body.groupId, body) }
   })
-  router.handle(resetQueue, async ({ body }, permissions) => {
-    groups.refuseConsumerGroup(body.groupId)
-    // A client of 0.6.0 asks for this when it cancels a job. Taken for a reset, it would create the queue under a name that nothing checks.
-    if (body.isProvisional) throw cancelWithoutQueueError(body.groupId)
-    await shareGroups.reset(body.groupId, body.partitions, { protocol: 'native', permissions })
-    return { body: {} }
-  })
-  router.handle(deleteQueue, async ({ body: { groupId, topics } }) => {
-    groups.refuseConsumerGroup(groupId)
-    await (topics === null ? groups.delete(groupId) : shareGroups.deleteTopics(groupId, topics))
-    return { body: {} }
-  })
+  router.handle(
+    resetQueue,
+    policy(ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
+      throwIfDenied(check(body.groupId))
+      for (const topicId of new Set(body.partitions.map((entry) => entry.topicId)))
+        throwIfDenied(ACTIONS.readTopic.check(permissions, { topicId }))
+      return serve()
+    }),
+    async ({ body }, permissions) => {
+      groups.refuseConsumerGroup(body.groupId)
+      // A client of 0.6.0 asks for this when it cancels a job. Taken for a reset, it would create the queue under a name that nothing checks.
+      if (body.isProvisional) throw cancelWithoutQueueError(body.groupId)
+      await shareGroups.reset(body.groupId, body.partitions, { protocol: 'native', permissions })
+      return { body: {} }
+    },
+  )
+  router.handle(
+    deleteQueue,
+    policy(ACTIONS.deleteGroup, ({ body, check, permissions, serve }) => {
+      throwIfDenied(check(body.groupId))
+      for (const topic of body.topics ?? []) throwIfDenied(ACTIONS.readTopic.check(permissions, topic))
+      return serve()
+    }),
+    async ({ body: { groupId, topics } }) => {
+      groups.refuseConsumerGroup(groupId)
+      await (topics === null ? groups.delete(groupId) : shareGroups.deleteTopics(groupId, topics))
+      return { body: {} }
+    },
+  )
 }
 
 function addPeerHandlers(
@@ -129,5 +198,24 @@ function addPeerHandlers(
       ),
     )
     return { body: { results: await Promise.all(results) } }
+  })
+}
+
+/**
+ * Whether a topic that the caller may not see affects the queue's totals. A monitoring user often has no ACL for the queue's own retry
+ * topics, which carry its replayed dead letters. So those topics count only while they have unfinished records.
+ */
+function hidesRecords(
+  queue: string,
+  topics: ResponseOf<typeof describeQueue>['topics'],
+  isVisible: (topic: string) => boolean,
+): boolean {
+  const retryTopics = new Set(topics.map(({ topic }) => retryTopicName(topic, queue)))
+  return topics.some(({ topic, partitions }) => {
+    const isDrained = partitions.every(
+      ({ status, undeliveredCount }) =>
+        undeliveredCount === 0 && (status === null || unfinishedCount(status) === 0),
+    )
+    return !isVisible(topic) && !(retryTopics.has(topic) && isDrained)
   })
 }

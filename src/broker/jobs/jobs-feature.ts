@@ -10,6 +10,9 @@ import {
 } from '../../formats/protocol/queues/queue-jobs.ts'
 import { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
 import { cancelPendingTimer } from '../../formats/protocol/timers/timers.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import { perRequest, policy, throwIfDenied } from '../../security/acl/native-policy.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { mayRead } from '../queues/native-shares.ts'
@@ -27,23 +30,56 @@ export function jobsFeature(
   const confirmLeadership = (role: LeaderRole): Promise<void> => parts.keys.leadership.confirm(role)
   return {
     addHandlers(router) {
-      router.handle(findJobs, async ({ body }, permissions) => ({
-        body: await lookUpJobs(context, body, mayRead(context, permissions, body.topicId)),
-      }))
-      router.handle(findJobCopies, async ({ body }) => ({ body: await copies.find(body) }))
-      router.handle(cancelQueueJobs, async ({ body }) => ({
-        body: { cancelledCount: await cancelOffsets(context, body) },
-      }))
-      router.handle(cancelDelayedJob, async ({ body }) => ({
-        body: { isCancelled: await cancelTimer(context, body) },
-      }))
+      router.handle(
+        findJobs,
+        policy(ACTIONS.describeGroup, ({ body, check, permissions, serve }) => {
+          // A web page's token may have only a scope for its own key. That suffices, since the handler reports no job with another key.
+          if (body.key !== null && permissions.isLimitedToKeys(body.topicId))
+            throwIfDenied(permissions.keyAccess('read', body.topicId).check(body.key))
+          else throwIfDenied(check(body.groupId) ?? ACTIONS.describeTopic.check(permissions, body))
+          return serve()
+        }),
+        async ({ body }, permissions) => ({
+          body: await lookUpJobs(context, body, mayRead(context, permissions, body.topicId)),
+        }),
+      )
+      router.handle(
+        findJobCopies,
+        perRequest(ACTIONS.readTopic, ({ topicId }) => ({ topicId })),
+        async ({ body }) => ({ body: await copies.find(body) }),
+      )
+      router.handle(
+        cancelQueueJobs,
+        policy(ACTIONS.readTopic, ({ body, check, permissions, serve }) => {
+          throwIfDenied(ACTIONS.consumeInGroup.check(permissions, body.groupId) ?? check(body))
+          return serve()
+        }),
+        async ({ body }) => ({
+          body: { cancelledCount: await cancelOffsets(context, body) },
+        }),
+      )
+      router.handle(
+        cancelDelayedJob,
+        perRequest(ACTIONS.produce, ({ topicId }) => ({ topicId })),
+        async ({ body }) => ({
+          body: { isCancelled: await cancelTimer(context, body) },
+        }),
+      )
       router.handle(updateJobTimers, async ({ body, payload }) => ({
         body: await parts.timers.updateJobTimers({ ...body, payload, confirmLeadership }),
       }))
       // The feature of timers cannot serve this, because it is built before the check of leadership.
-      router.handle(cancelPendingTimer, async ({ body }) => ({
-        body: await parts.timers.cancel({ ...body, confirmLeadership }),
-      }))
+      router.handle(
+        cancelPendingTimer,
+        policy(ACTIONS.produce, ({ body: { topic }, check, permissions, serve }) => {
+          // The outcome reveals whether the timer exists, as a listing does.
+          throwIfDenied(check(topic) ?? check(TIMERS_TOPIC) ?? ACTIONS.readTopic.check(permissions, topic))
+          return serve()
+        }),
+        async ({ body }) => ({
+          body: await parts.timers.cancel({ ...body, confirmLeadership }),
+        }),
+      )
     },
     memory: () => ({}),
   }

@@ -6,13 +6,28 @@
 // - `requestDiskReserve` lets a partition's replicas write for a while into the disk space that is kept in reserve.
 //
 // The `KeyChecker` scans an existing topic before it gets a key index, to check that each key is in the partition that its hash selects.
+
+import { concatBytes } from '../../base/bytes.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
 import { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
 import { eraseKeys, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import { append, getKeys } from '../../formats/protocol/keys/key-apis.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
-import { partitionKey } from '../../model/ids.ts'
+import { partitionKey, type TopicId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import {
+  type AuthorizedEntries,
+  type Policy,
+  perPartition,
+  perRequest,
+  policy,
+  requireKeys,
+  splitAuthorized,
+} from '../../security/acl/native-policy.ts'
+import type { KeyAccess, Permissions } from '../../security/acl/permissions.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { announceJobOutcomes } from '../queues/dead-letter-space.ts'
 import type { ErasedJobs } from '../queues/erased-jobs.ts'
@@ -63,12 +78,12 @@ export function keysFeature(
     leadership,
     jobs,
     addHandlers(router) {
-      router.handle(append, async ({ body, payload }, permissions) => ({
+      router.handle(append, appendPolicy, async ({ body, payload }, permissions) => ({
         body: withoutHiddenQueues(await handleAppend(services, body, payload), (groupId) =>
           permissions.may('describe', 'group', groupId),
         ),
       }))
-      router.handle(eraseKeys, async ({ body }) => {
+      router.handle(eraseKeys, perPartition(ACTIONS.deleteRecords, { items: [] }), async ({ body }) => {
         const deadlineMs = environment.clock.monotonicMs() + body.timeoutMs
         // The jobs of an erased key are cancelled first, so that they do not wait for the object store.
         const erased = await parts.erasedJobs.afterErase(body, await handleErase(erasing, body))
@@ -82,8 +97,14 @@ export function keysFeature(
           confirmLeadership: (role) => leadership.confirm(role),
         }),
       }))
-      router.handle(findErasures, async ({ body }) => ({ body: await handleFindErasures(services, body) }))
-      router.handle(getKeys, ({ body, connection, response }) => gets.handle(body, connection, response))
+      router.handle(
+        findErasures,
+        perRequest(ACTIONS.describeTopic, ({ topicId }) => ({ topicId })),
+        async ({ body }) => ({ body: await handleFindErasures(services, body) }),
+      )
+      router.handle(getKeys, getKeysPolicy, ({ body, connection, response }) =>
+        gets.handle(body, connection, response),
+      )
       router.handle(confirmLeader, ({ body }) => ({ body: leadership.handle(body) }))
     },
     memory: () => ({ key_indexes: indexes.budget }),
@@ -129,4 +150,112 @@ function findProblems(indexes: KeyIndexes, registry: BrokerContext['registry']):
       })
   }
   return findings.values()
+}
+
+type ItemResult = ResponseOf<typeof append>['partitions'][number]['items'][number]
+
+const REFUSED_ITEM: Readonly<Omit<ItemResult, 'error'>> = {
+  outcome: 'refused',
+  baseOffset: 0,
+  nextOffset: 0,
+  leaderEpoch: -1,
+  timestampMs: -1,
+  isFinal: false,
+}
+
+const UNREAD_PARTITION = { verdicts: [], committed: { offset: 0, leaderEpoch: -1 }, keys: [] } as const
+
+interface TopicEntry {
+  readonly topicId: TopicId
+}
+
+/**
+ * A login token's `topic-key` scope grants only some keys of a topic (KEY-17). So this policy and the next pass on only the allowed keys,
+ * and merge an error for each denied key into the response.
+ */
+const appendPolicy: Policy<typeof append> = policy(
+  ACTIONS.produce,
+  async ({ body, payload, permissions, serve }) => {
+    const accessOf = accessByTopic(permissions, 'write')
+    const denials = body.partitions.map((entry) => entry.items.map(({ key }) => accessOf(entry).check(key)))
+    const { allowed, merge } = allowedPartitions(body.partitions, accessOf, denials)
+    if (allowed.length === denials.length && denials.flat().every((denial) => denial === null))
+      return await serve()
+    let end = 0
+    const batches = body.partitions.flatMap(({ items }, i) =>
+      items.flatMap(({ batchBytes }, j) => {
+        end += batchBytes
+        return denials[i]![j] === null ? [payload.subarray(end - batchBytes, end)] : []
+      }),
+    )
+    const partitions = allowed.map((entry) => ({
+      ...entry,
+      items: entry.items.filter(({ key }) => accessOf(entry).check(key) === null),
+    }))
+    const served = await serve({ ...body, partitions }, concatBytes(batches))
+    const results = merge(served.body.partitions, (error) => ({ error, items: [] })).map((result, i) =>
+      result.error === null
+        ? { ...result, items: withDenied(result.items, denials[i]!, REFUSED_ITEM) }
+        : result,
+    )
+    return { body: { partitions: results } }
+  },
+)
+
+const getKeysPolicy: Policy<typeof getKeys> = policy(
+  ACTIONS.pointRead,
+  async ({ body, permissions, serve }) => {
+    const accessOf = accessByTopic(permissions, 'read')
+    const denials = body.partitions.map((entry) => entry.keys.map((key) => accessOf(entry).check(key)))
+    const { allowed, merge } = allowedPartitions(body.partitions, accessOf, denials)
+    const partitions = allowed.map((entry) => ({
+      ...entry,
+      keys: entry.keys.filter((key) => accessOf(entry).check(key) === null),
+    }))
+    const served = await serve({ ...body, partitions })
+    // Check again: an ACL may have been removed while the request was waiting.
+    const currentAccessOf = accessByTopic(permissions, 'read')
+    for (const entry of partitions) requireKeys(currentAccessOf(entry), entry.keys)
+    const results = merge(served.body.partitions, (error) => ({ ...UNREAD_PARTITION, error })).map(
+      (result, i) =>
+        result.error === null && result.verdicts.every((verdict) => verdict === 'met')
+          ? { ...result, keys: withDenied(result.keys, denials[i]!, { batchBytes: -1 }) }
+          : result,
+    )
+    return { ...served, body: { ...served.body, partitions: results } }
+  },
+)
+
+/** Checks (and audits) each topic once, however many keys the request has. */
+function accessByTopic(
+  permissions: Permissions,
+  operation: 'read' | 'write',
+): (entry: TopicEntry) => KeyAccess {
+  const known = new Map<TopicId, KeyAccess>()
+  return ({ topicId }) => {
+    if (!known.has(topicId)) known.set(topicId, permissions.keyAccess(operation, topicId))
+    return known.get(topicId)!
+  }
+}
+
+/** A partition whose keys are all denied does not reach the handler. */
+function allowedPartitions<Entry extends TopicEntry>(
+  entries: readonly Entry[],
+  accessOf: (entry: TopicEntry) => KeyAccess,
+  keyDenials: readonly (readonly (WireError | null)[])[],
+): AuthorizedEntries<Entry> {
+  const denials = keyDenials.map((ofKeys, i) =>
+    ofKeys.includes(null) ? null : (ofKeys[0] ?? accessOf(entries[i]!).topicDenial),
+  )
+  return splitAuthorized(entries, denials)
+}
+
+/** Merges the results of allowed keys with the errors of denied ones, in request order. */
+function withDenied<Blank>(
+  served: readonly (Blank & { readonly error: WireError | null })[],
+  denials: readonly (WireError | null)[],
+  blank: Blank,
+): typeof served {
+  let next = 0
+  return denials.map((error) => (error === null ? served[next++]! : { ...blank, error }))
 }

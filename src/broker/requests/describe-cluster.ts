@@ -1,4 +1,5 @@
 // Builds the response to a metadata request of the native protocol from the metadata image.
+
 import type { ClusterImage, PartitionImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import { intendedReplicationFactor } from '../../core/metadata/replication-factor.ts'
 import { expiresByOldDefault, ownConfigs } from '../../core/metadata/settings/default-retention.ts'
@@ -9,7 +10,11 @@ import { type clusterMetadata, PRODUCER_CONFIGS } from '../../formats/protocol/c
 import { wireError } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { KEY_INDEX } from '../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import { WAIT_FOR_QUEUES } from '../../model/queues/queue-retention.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import { type Policy, policy } from '../../security/acl/native-policy.ts'
 
 type Request = RequestOf<typeof clusterMetadata>
 type Response = ResponseOf<typeof clusterMetadata>
@@ -137,3 +142,26 @@ export function describeCluster(
     topics,
   }
 }
+
+/** Producers, queue workers and readers of keys need these configs, so they are visible without `describe-configs`. */
+const CLIENT_CONFIGS: readonly string[] = [...PRODUCER_CONFIGS, WAIT_FOR_QUEUES, KEY_INDEX]
+
+export const metadataPolicy: Policy<typeof clusterMetadata> = policy(
+  ACTIONS.describeTopic,
+  async ({ body, check, permissions, serve }) => {
+    const served = (await serve()).body
+    const listed = served.topics.filter(({ name }) => body.topics !== null || permissions.mayDescribe(name))
+    const topics = listed.map((topic) => {
+      const { name, configs } = topic
+      if (!permissions.maySeeLeaders(name))
+        return { error: check(name), name, topicId: null, configs: [], partitions: [] }
+      if (permissions.may('describe-configs', 'topic', name)) return topic
+      return {
+        ...topic,
+        configs: configs.filter((config) => CLIENT_CONFIGS.includes(config.name)),
+      }
+    })
+    const hidesTopics = listed.length < served.topics.length && permissions.may('describe', 'cluster')
+    return { body: { ...served, topics, hidesTopics } }
+  },
+)

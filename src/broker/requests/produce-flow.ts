@@ -6,6 +6,7 @@
 // acks=all for the commit. The response is sent when every partition has a result.
 
 import { deferred } from '../../base/async/deferred.ts'
+import { concatBytes } from '../../base/bytes.ts'
 import type { Timer } from '../../base/clock.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { produce } from '../../formats/protocol/produce.ts'
@@ -16,6 +17,13 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { RECORD_ERRORS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import {
+  authorizeEntriesByTopic,
+  type Policy,
+  policy,
+  throwIfDenied,
+} from '../../security/acl/native-policy.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
 import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
@@ -519,3 +527,31 @@ function failedResponse(thrown: unknown): PartitionResponse {
     allRecordsInvalid: refusedRecordsOf(thrown)?.isWholeBatch ?? false,
   }
 }
+
+export const producePolicy: Policy<typeof produce> = policy(
+  ACTIONS.produce,
+  async ({ body, payload, check, permissions, serve }) => {
+    if (body.transactionalId !== null)
+      throwIfDenied(ACTIONS.writeTransaction.check(permissions, body.transactionalId))
+    const { denials, allowed, merge } = authorizeEntriesByTopic(check, body.partitions)
+    const request = { ...body, partitions: allowed }
+    if (allowed.length === denials.length) return await serve(request)
+    let end = 0
+    const batches = body.partitions.flatMap(({ batchesBytes }, i) => {
+      end += batchesBytes
+      return denials[i] === null ? [payload.subarray(end - batchesBytes, end)] : []
+    })
+    const served = await serve(request, concatBytes(batches))
+    const blank = {
+      baseOffset: 0,
+      leaderEpoch: 0,
+      logStartOffset: 0,
+      replicas: [],
+      producerEvicted: false,
+      logAppendTimeMs: -1,
+      invalidTimestamp: false,
+      allRecordsInvalid: false,
+    }
+    return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
+  },
+)

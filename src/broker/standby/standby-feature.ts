@@ -30,6 +30,7 @@ export interface StandbyFeature extends BrokerFeature {
   readonly keeper: PointKeeper
   /** The metadata on a standby's own disk, while its broker has got none from an active controller; otherwise null. */
   readonly storedImage: () => ClusterImage | null
+  describe(request: RequestOf<typeof describeStandbys>): Promise<Description>
 }
 
 export function standbyFeature(options: StandbyFeatureOptions): StandbyFeature {
@@ -39,12 +40,12 @@ export function standbyFeature(options: StandbyFeatureOptions): StandbyFeature {
   return {
     keeper,
     storedImage: () => storedImageOf(options),
+    describe: (request) => describe(options, keeper, request),
     addHandlers(router) {
       router.handle(takeStandbyCut, async ({ body }) => ({ body: await cuts.handle(body) }))
       router.handle(advanceStandbyPoint, async ({ body }) => ({
         body: { obstacle: await keeper.advanceEarly(body.timeoutMs) },
       }))
-      router.handle(describeStandbys, async ({ body }) => ({ body: await describe(options, keeper, body) }))
     },
     onImage() {
       keeper.onImage()

@@ -1,4 +1,7 @@
 import { countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers/timers.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import { perRequest, policy, throwIfDenied } from '../../security/acl/native-policy.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { TimerCoordinator, type TimerCoordinatorOptions } from './timer-coordinator.ts'
 
@@ -10,16 +13,41 @@ export function timersFeature(
   return {
     timers,
     addHandlers(router) {
-      router.handle(prepareTimers, async () => ({ body: await timers.prepare() }))
+      // The permissions on a timer are those on its target topic: `write` schedules, replaces and cancels it, `read` lists it, and
+      // `describe` counts it.
+      router.handle(
+        prepareTimers,
+        perRequest(ACTIONS.prepareTimers, () => TIMERS_TOPIC),
+        async () => ({ body: await timers.prepare() }),
+      )
       // A page cannot be filtered afterwards, because its cursor would reveal the due time of a hidden timer.
-      router.handle(listTimers, async ({ body }, permissions) => {
-        // Whoever may delete a user sees all the schedules that would end with it.
-        const seesAll = body.principal !== undefined && permissions.may('alter', 'cluster')
-        return {
-          body: await timers.list(body, (topic) => seesAll || permissions.may('read', 'topic', topic)),
-        }
-      })
-      router.handle(countTimers, async ({ body }) => ({ body: await timers.count(body) }))
+      router.handle(
+        listTimers,
+        policy(ACTIONS.readTopic, ({ body, check, serve }) => {
+          if (body.topic !== null) throwIfDenied(check(body.topic))
+          return serve()
+        }),
+        async ({ body }, permissions) => {
+          // Whoever may delete a user sees all the schedules that would end with it.
+          const seesAll = body.principal !== undefined && permissions.may('alter', 'cluster')
+          return {
+            body: await timers.list(body, (topic) => seesAll || permissions.may('read', 'topic', topic)),
+          }
+        },
+      )
+      router.handle(
+        countTimers,
+        policy(ACTIONS.anyone, async ({ permissions, serve }) => {
+          const targets = (await serve()).body.targets
+            .filter(({ topic }) => permissions.mayDescribe(topic))
+            // The reason may name a timer.
+            .map((target) =>
+              permissions.may('read', 'topic', target.topic) ? target : { ...target, blockedReason: null },
+            )
+          return { body: { targets } }
+        }),
+        async ({ body }) => ({ body: await timers.count(body) }),
+      )
     },
     onImage: () => timers.onMetadataImageApplied(),
     memory: () => ({ timers: timers.memory }),

@@ -11,7 +11,14 @@ import {
   listHangingTransactions,
   listTransactions,
 } from '../../formats/protocol/transactions/transaction-admin.ts'
-import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import {
+  type AuthorizingRouter,
+  authorizeEntriesByTopic,
+  perRequest,
+  policy,
+  throwIfDenied,
+} from '../../security/acl/native-policy.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
 import {
   abortHangingTransaction,
@@ -35,30 +42,77 @@ export function addTransactionAdminHandlers(
   options: TransactionAdminOptions,
 ): void {
   const { transactions, environment } = options
-  router.handle(listTransactions, async ({ body }, permissions) => ({
-    body: await listLocalTransactions(options, body, permissions),
-  }))
-  router.handle(describeTransaction, async ({ body }) => {
-    const view = await transactions.describe(body.transactionalId)
-    const transaction = summarize(view, environment.clock.wallMs())
-    return { body: { transaction, partitions: view.partitions, mayAbort: true } }
-  })
-  router.handle(abortTransaction, async ({ body: { target } }) => {
-    const aborted =
-      target.type === 'hanging'
-        ? await abortHangingTransaction(options, target)
-        : await transactions.abort(target.transactionalId, target.type === 'exact' ? target : null)
-    return { body: { aborted } }
-  })
-  router.handle(listHangingTransactions, async (_call, permissions) => ({
-    body: await findHangingTransactions(options, (topic) => permissions.mayDescribe(topic)),
-  }))
-  router.handle(identifyTransactions, async ({ body: { transactions: wanted, statePartitions } }) => ({
-    body:
-      statePartitions === null
-        ? await identifyInCluster(options, wanted)
-        : { transactionalIds: identifyLocally(options, wanted, statePartitions) },
-  }))
+  router.handle(
+    listTransactions,
+    // The handlers filter these lists before they apply the limit, or hidden entries would crowd out the others.
+    perRequest(ACTIONS.anyone),
+    async ({ body }, permissions) => ({
+      body: await listLocalTransactions(options, body, permissions),
+    }),
+  )
+  router.handle(
+    describeTransaction,
+    policy(ACTIONS.describeTransaction, async ({ body, check, permissions, serve }) => {
+      throwIfDenied(check(body.transactionalId))
+      const { transaction, partitions } = (await serve()).body
+      const mayAbort = permissions.may('write', 'transactional-id', body.transactionalId)
+      return {
+        body: {
+          transaction,
+          partitions: partitions.filter(({ topic }) => permissions.mayDescribe(topic)),
+          mayAbort,
+          ...(partitions.some(({ topic }) => !permissions.mayDescribe(topic)) && { hidesTopics: true }),
+        },
+      }
+    }),
+    async ({ body }) => {
+      const view = await transactions.describe(body.transactionalId)
+      const transaction = summarize(view, environment.clock.wallMs())
+      return { body: { transaction, partitions: view.partitions, mayAbort: true } }
+    },
+  )
+  router.handle(
+    abortTransaction,
+    policy(ACTIONS.writeTransaction, ({ body: { target }, check, permissions, serve }) => {
+      // A hanging transaction has no id. As for Kafka's WriteTxnMarkers, it takes `alter` on the cluster.
+      throwIfDenied(
+        target.type === 'hanging' ? ACTIONS.alterCluster.check(permissions) : check(target.transactionalId),
+      )
+      return serve()
+    }),
+    async ({ body: { target } }) => {
+      const aborted =
+        target.type === 'hanging'
+          ? await abortHangingTransaction(options, target)
+          : await transactions.abort(target.transactionalId, target.type === 'exact' ? target : null)
+      return { body: { aborted } }
+    },
+  )
+  router.handle(
+    listHangingTransactions,
+    // The handlers filter these lists before they apply the limit, or hidden entries would crowd out the others.
+    perRequest(ACTIONS.anyone),
+    async (_call, permissions) => ({
+      body: await findHangingTransactions(options, (topic) => permissions.mayDescribe(topic)),
+    }),
+  )
+  router.handle(
+    identifyTransactions,
+    policy(ACTIONS.describeTopic, async ({ body, check, permissions, serve }) => {
+      const { allowed, merge } = authorizeEntriesByTopic(check, body.transactions)
+      const { transactionalIds } = (await serve({ ...body, transactions: allowed })).body
+      const visible = transactionalIds.map((id) =>
+        id !== null && permissions.may('describe', 'transactional-id', id) ? id : null,
+      )
+      return { body: { transactionalIds: merge(visible, () => null) } }
+    }),
+    async ({ body: { transactions: wanted, statePartitions } }) => ({
+      body:
+        statePartitions === null
+          ? await identifyInCluster(options, wanted)
+          : { transactionalIds: identifyLocally(options, wanted, statePartitions) },
+    }),
+  )
 }
 
 /**

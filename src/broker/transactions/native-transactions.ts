@@ -6,7 +6,8 @@ import {
   findTransactionCoordinator,
   initTransactions,
 } from '../../formats/protocol/transactions/transactions.ts'
-import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { VerifyRequest } from '../coordinator-runtime/transaction-verifier.ts'
 import type { MarkerWriter } from './marker-writer.ts'
@@ -17,17 +18,32 @@ export function addTransactionHandlers(
   coordinator: TransactionCoordinator,
   markers: MarkerWriter,
 ): void {
-  router.handle(findTransactionCoordinator, async ({ body }) => ({
-    body: { ...(await coordinator.find(body.transactionalId, body)), leaders: coordinator.partitionLeaders },
-  }))
-  router.handle(initTransactions, async ({ body }) => ({ body: await coordinator.initProducer(body) }))
-  router.handle(endTransaction, async ({ body }) => {
-    const next = await coordinator.end({ ...body, version: 2 })
-    // Wait briefly for the markers, so that a read after the response normally sees the outcome. The producer's next transaction would
-    // have to wait for them anyway.
-    await coordinator.waitForMarkers(body.transactionalId)
-    return { body: next }
-  })
+  router.handle(
+    findTransactionCoordinator,
+    perRequest(ACTIONS.findTransactionCoordinator, ({ transactionalId }) => transactionalId),
+    async ({ body }) => ({
+      body: {
+        ...(await coordinator.find(body.transactionalId, body)),
+        leaders: coordinator.partitionLeaders,
+      },
+    }),
+  )
+  router.handle(
+    initTransactions,
+    perRequest(ACTIONS.writeTransaction, ({ transactionalId }) => transactionalId),
+    async ({ body }) => ({ body: await coordinator.initProducer(body) }),
+  )
+  router.handle(
+    endTransaction,
+    perRequest(ACTIONS.writeTransaction, ({ transactionalId }) => transactionalId),
+    async ({ body }) => {
+      const next = await coordinator.end({ ...body, version: 2 })
+      // Wait briefly for the markers, so that a read after the response normally sees the outcome. The producer's next transaction would
+      // have to wait for them anyway.
+      await coordinator.waitForMarkers(body.transactionalId)
+      return { body: next }
+    },
+  )
   router.handle(verifyTransactions, async ({ body }) => {
     const errors = groupAdditions(body.partitions).map(async (entries): Promise<(WireError | null)[]> => {
       const error = await coordinator.verify(entries[0]!, entries).then(() => null, toPartitionError)

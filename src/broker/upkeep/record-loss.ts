@@ -15,7 +15,8 @@ import type { CorruptRange } from '../../io/storage/upkeep/corrupt-ranges.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'
 import type { ReplicaRepairer, ReplicaRepairerOptions } from './replica-repairer.ts'
 
 const REQUEST_TIMEOUT_MS = 3_000
@@ -37,22 +38,32 @@ export function addRecordLossHandlers(
   options: RecordLossOptions,
   repairer: ReplicaRepairer,
 ): void {
-  router.handle(describeCorruptRanges, async ({ body }) => {
-    const { log } = options.registry.require(partitionKey(body.topicId, body.partition))
-    const corruptRanges = log.health.corruptRanges
-      .filter(({ offset, endOffset }) => offset < endOffset)
-      .slice(0, LOST_RANGES_MAX)
-    const ranges = corruptRanges.map(({ offset, endOffset }) => ({ startOffset: offset, endOffset }))
-    const copies =
-      body.comparesCopies && ranges.length > 0 ? await compareCopies(options, body, corruptRanges) : undefined
-    return { body: { brokerId: options.identity.nodeId, logEndOffset: log.logEndOffset, ranges, copies } }
-  })
-  router.handle(acceptRecordLoss, async ({ body }) => {
-    await repairer.betweenRepairs(() => acceptLoss(options, body))
-    // Wake the repair task, which would otherwise count as failing until the end of its backoff.
-    repairer.wake()
-    return { body: {} }
-  })
+  router.handle(
+    describeCorruptRanges,
+    perRequest(ACTIONS.describeTopic, ({ topicId }) => ({ topicId })),
+    async ({ body }) => {
+      const { log } = options.registry.require(partitionKey(body.topicId, body.partition))
+      const corruptRanges = log.health.corruptRanges
+        .filter(({ offset, endOffset }) => offset < endOffset)
+        .slice(0, LOST_RANGES_MAX)
+      const ranges = corruptRanges.map(({ offset, endOffset }) => ({ startOffset: offset, endOffset }))
+      const copies =
+        body.comparesCopies && ranges.length > 0
+          ? await compareCopies(options, body, corruptRanges)
+          : undefined
+      return { body: { brokerId: options.identity.nodeId, logEndOffset: log.logEndOffset, ranges, copies } }
+    },
+  )
+  router.handle(
+    acceptRecordLoss,
+    perRequest(ACTIONS.deleteRecords, ({ topicId }) => ({ topicId })),
+    async ({ body }) => {
+      await repairer.betweenRepairs(() => acceptLoss(options, body))
+      // Wake the repair task, which would otherwise count as failing until the end of its backoff.
+      repairer.wake()
+      return { body: {} }
+    },
+  )
 }
 
 /** Every check precedes the first change, so a refusal has changed nothing. */

@@ -44,6 +44,10 @@ export type AnyApi = Api<any, any>
 export type RequestOf<A> = A extends Api<infer Request, infer _Response> ? Request : never
 export type ResponseOf<A> = A extends Api<infer _Request, infer Response> ? Response : never
 
-export function defineApi<Request, Response>(api: Api<Request, Response>): Api<Request, Response> {
+export type PeerApi = AnyApi & { readonly caller: 'peer' }
+
+export function defineApi<Request, Response, C extends Caller>(
+  api: Api<Request, Response> & { readonly caller: C },
+): Api<Request, Response> & { readonly caller: C } {
   return api
 }

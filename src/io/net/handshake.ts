@@ -6,6 +6,7 @@
 // 3. The dialer verifies that proof and sends its own in `authenticate`. Both ends are then authenticated.
 //
 // A peer's *history* names the last forced recovery that it took part in. A peer from the other side of a recovery is refused.
+
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Mac } from '../../base/cpu.ts'
@@ -31,8 +32,11 @@ import {
   WRONG_SECRET_CLOSE_REASON,
 } from './peer-proof.ts'
 import { checkCallerRelease } from './release-check.ts'
-import type { Call, Router } from './router.ts'
+import type { Call, HandlerOptions, Router } from './router.ts'
 import type { Channel } from './transport.ts'
+
+/** A step of the handshake needs no permission, is never throttled, and ends the connection if it fails. */
+export const HANDSHAKE_STEP: HandlerOptions = { closeAfterError: 'REFUSED', quota: 'exempt' }
 
 /** Checks each client's hello request. A client whose hello says that it will authenticate is served only once it has done so. */
 export interface ClientAdmission {
@@ -110,8 +114,8 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
       throw error
     }
   }
-  router.handle(hello, (call) => ({ body: onHello(call) }), { closeAfterError: 'REFUSED' })
-  router.handle(authenticate, (call) => ({ body: onAuthenticate(call) }), { closeAfterError: 'REFUSED' })
+  router.handle(hello, (call) => ({ body: onHello(call) }), HANDSHAKE_STEP)
+  router.handle(authenticate, (call) => ({ body: onAuthenticate(call) }), HANDSHAKE_STEP)
   return (channel, listenerName = null) => {
     const connection = new Connection({ channel, router, clock, log, side: 'accepted', listenerName })
     const timer = setTimerAfterIo(clock, HELLO_TIMEOUT_MS, () => {

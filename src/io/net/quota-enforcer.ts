@@ -2,11 +2,20 @@ import type { AnyApi } from '../../formats/protocol/api.ts'
 import type { Frame } from '../../formats/protocol/wire/frame.ts'
 import type { Connection, OutgoingMessage } from './connection.ts'
 
+/**
+ * How a request is throttled when its client is over quota.
+ * - `produce`, `fetch`, `read` (a point read): also charged by bytes.
+ * - `priority`: delayed only briefly and never rejected, so that group members stay alive and a quota can be lifted.
+ * - `exempt`: never delayed, or unauthenticated clients could use up a quota that all logins share.
+ */
+export type QuotaClass = 'produce' | 'fetch' | 'read' | 'request' | 'priority' | 'exempt'
+
 export interface MeteredCall {
   readonly connection: Connection
   readonly frame: Frame
   readonly api: AnyApi
   readonly body: unknown
+  readonly quota: QuotaClass
 }
 
 export interface MeteredResponse<Body = unknown> extends OutgoingMessage<Body> {

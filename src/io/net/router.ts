@@ -17,7 +17,7 @@ import type { SentCloseCodeName } from './close-codes.ts'
 import type { Connection, Dispatcher, OutgoingMessage, ReceivedMessage } from './connection.ts'
 import { PendingResponse } from './pending-response.ts'
 import type { SendPush } from './pushes.ts'
-import type { MeteredCall, QuotaEnforcer } from './quota-enforcer.ts'
+import type { MeteredCall, QuotaClass, QuotaEnforcer } from './quota-enforcer.ts'
 
 /** A request as passed to its handler. Take the caller's identity from the connection, never from the body. */
 export interface Call<A extends AnyApi> extends ReceivedMessage<RequestOf<A>> {
@@ -42,21 +42,13 @@ export type HandlerResult<A extends AnyApi> = HandlerResponse<ResponseOf<A>> | n
  * Handles one API, synchronously or not. The result of a one-way call is dropped. A VltavaError is sent to the caller. Any other
  * error is logged and sent as UNKNOWN_SERVER_ERROR, except an AssertionError, which terminates the process.
  */
-export type Handler<A extends AnyApi, Permissions = void> = (
-  call: Call<A>,
-  permissions: Permissions,
-) => HandlerResult<A> | Promise<HandlerResult<A>>
+export type Handler<A extends AnyApi> = (call: Call<A>) => HandlerResult<A> | Promise<HandlerResult<A>>
 
 export interface HandlerOptions {
   /** Closes the connection with this code after an error response; for the steps of the handshake. */
   readonly closeAfterError?: SentCloseCodeName
-}
-
-/** Enforces ACLs. The router wraps every handler with it, so no handler can skip authorization or lack the caller's permissions. */
-export interface RouteAuthorizer<Permissions> {
-  wrap(api: AnyApi, handler: Handler<AnyApi, Permissions>): Handler<AnyApi>
-  /** Called when a client attempts a peer-only API. */
-  onPeerApiDenied(connection: Connection, api: AnyApi): void
+  /** Default: `request`. */
+  readonly quota?: QuotaClass
 }
 
 interface RoutedCall extends MeteredCall {
@@ -68,16 +60,17 @@ interface Route extends HandlerOptions {
   readonly handler: Handler<AnyApi>
 }
 
-export class Router<Permissions = unknown> implements Dispatcher {
+export class Router implements Dispatcher {
   readonly #log: Log
-  readonly #authorizer: RouteAuthorizer<Permissions> | null
+  readonly #onPeerApiDenied: ((connection: Connection, api: AnyApi) => void) | undefined
   readonly #routes = new Map<number, Route>()
   #quotas: QuotaEnforcer | null = null
   #rejectedCalls = 0
   #droppedCalls = 0
 
-  constructor(log: Log, authorizer: RouteAuthorizer<Permissions> | null = null) {
-    this.#authorizer = authorizer
+  /** @param onPeerApiDenied is told when a client calls an API that only other nodes may call */
+  constructor(log: Log, onPeerApiDenied?: (connection: Connection, api: AnyApi) => void) {
+    this.#onPeerApiDenied = onPeerApiDenied
     this.#log = log
   }
 
@@ -91,16 +84,12 @@ export class Router<Permissions = unknown> implements Dispatcher {
     return this.#droppedCalls
   }
 
-  handle<A extends AnyApi>(api: A, handler: Handler<A, Permissions>, options: HandlerOptions = {}): void {
+  /** Checks no ACL. A node registers the APIs of its clients through `AuthorizingRouter`, which does. */
+  handle<A extends AnyApi>(api: A, handler: Handler<A>, options: HandlerOptions = {}): void {
     // Access checks look APIs up in API_BY_KEY, so an API missing from it would go unchecked.
     assert(API_BY_KEY.get(api.key) === api, `API ${api.name} is not in the table`)
     assert(!this.#routes.has(api.key), `API ${api.name} has a handler already`)
-    const anyHandler = handler as Handler<AnyApi, unknown>
-    this.#routes.set(api.key, {
-      api,
-      handler: this.#authorizer?.wrap(api, anyHandler) ?? anyHandler,
-      ...options,
-    })
+    this.#routes.set(api.key, { api, handler: handler as Handler<AnyApi>, ...options })
   }
 
   setQuotas(quotas: QuotaEnforcer): void {
@@ -112,7 +101,7 @@ export class Router<Permissions = unknown> implements Dispatcher {
     // Authorize before looking up the handler, so that unauthenticated callers cannot probe which APIs this node serves.
     const api = API_BY_KEY.get(frame.apiKey)
     if (!mayCall(connection, api)) {
-      if (api?.caller === 'peer') this.#authorizer?.onPeerApiDenied(connection, api)
+      if (api?.caller === 'peer') this.#onPeerApiDenied?.(connection, api)
       this.#rejectForbiddenFrame(connection, frame)
       return
     }
@@ -129,7 +118,7 @@ export class Router<Permissions = unknown> implements Dispatcher {
     const { api } = route
     const decoded =
       connection.codecs?.decodeBody(api.request, frame.body) ?? decodeRequestBody(api, frame.body)
-    const call = { connection, frame, route, api, body: decoded }
+    const call = { connection, frame, route, api, body: decoded, quota: route.quota ?? 'request' }
     if (this.#quotas === null || connection.identity !== null) this.#runHandler(call, call.body)
     else this.#quotas.admit(call, (body) => this.#runHandler(call, body))
   }

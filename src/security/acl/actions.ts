@@ -2,16 +2,9 @@
 // quota class. A native API and its Kafka counterpart share one action, so they cannot drift apart.
 import type { Operation } from '../../core/security/operations.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
+import type { QuotaClass } from '../../io/net/quota-enforcer.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { Permissions } from './permissions.ts'
-
-/**
- * How a request is throttled when its client is over quota.
- * - `produce`, `fetch`, `read` (a point read): also charged by bytes.
- * - `priority`: delayed only briefly and never rejected, so that group members stay alive and a quota can be lifted.
- * - `exempt`: never delayed, or unauthenticated clients could use up a quota that all logins share.
- */
-export type QuotaClass = 'produce' | 'fetch' | 'read' | 'request' | 'priority' | 'exempt'
 
 export interface Action<Target = void> {
   readonly quota: QuotaClass
@@ -124,4 +117,13 @@ function topicOrClusterAction(operation: Operation): Action<string | null> {
   return actionWithCheck((permissions, topic) =>
     topic === null ? permissions.check(operation, 'cluster') : permissions.check(operation, 'topic', topic),
   )
+}
+
+/** As in Kafka, this needs `read` on the group and the topic. The broker checks again after a wait, as an ACL may be gone by then. */
+export function checkShareFetch(
+  permissions: Permissions,
+  groupId: string,
+  topicId: TopicId,
+): WireError | null {
+  return ACTIONS.consumeInGroup.check(permissions, groupId) ?? ACTIONS.fetch.check(permissions, { topicId })
 }

@@ -1,11 +1,10 @@
 // Authenticates the clients of the native protocol. It creates a connection's login session at its `hello`, and serves `log-in` and
 // `create-token`.
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { alterUser } from '../../formats/protocol/security/access-admin.ts'
 import { createToken } from '../../formats/protocol/security/create-token.ts'
 import { logIn } from '../../formats/protocol/security/login.ts'
 import type { Connection } from '../../io/net/connection.ts'
-import type { ClientAdmission } from '../../io/net/handshake.ts'
+import { type ClientAdmission, HANDSHAKE_STEP } from '../../io/net/handshake.ts'
 import type { Call, Router } from '../../io/net/router.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { AuditLog } from '../common/audit-log.ts'
@@ -18,13 +17,11 @@ export class NativeAuthentication implements ClientAdmission {
   readonly #audit: AuditLog
   readonly #sessions = new WeakMap<Connection, LoginSession>()
 
-  constructor(
-    guard: { readonly authenticator: Authenticator; readonly audit: AuditLog },
-    router: Pick<Router, 'handle'>,
-  ) {
+  constructor(guard: { readonly authenticator: Authenticator; readonly audit: AuditLog }, router: Router) {
     this.#authenticator = guard.authenticator
     this.#audit = guard.audit
-    router.handle(logIn, async (call) => ({ body: await this.#logIn(call) }), { closeAfterError: 'REFUSED' })
+    router.handle(logIn, async (call) => ({ body: await this.#logIn(call) }), HANDSHAKE_STEP)
+    // The handler checks the caller's login itself, and no ACL restricts it.
     router.handle(createToken, (call) => ({ body: this.#createToken(call) }))
   }
 
@@ -32,18 +29,14 @@ export class NativeAuthentication implements ClientAdmission {
     return this.#authenticator.mode === 'required'
   }
 
-  /** Wraps the router so that a user who changes their own password still gets the response. */
-  wrap<P>(router: Pick<Router<P>, 'handle'>): Pick<Router<P>, 'handle'> {
-    return {
-      handle: (api, handler, options) => {
-        const changing: typeof handler = (call, permissions) => {
-          const session = this.#sessions.get(call.connection)
-          const result = handler(call, permissions)
-          return session === undefined ? result : session.whileChangingUsers(result)
-        }
-        router.handle(api, api.key === alterUser.key ? changing : handler, options)
-      },
-    }
+  /** Lets a user who changes their own password still get the response. */
+  whileChangingUsers<Result>(
+    connection: Connection,
+    change: () => Result | Promise<Result>,
+  ): Result | Promise<Result> {
+    const session = this.#sessions.get(connection)
+    const result = change()
+    return session === undefined ? result : session.whileChangingUsers(result)
   }
 
   /**

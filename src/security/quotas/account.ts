@@ -3,10 +3,10 @@ import type { Clock } from '../../base/clock.ts'
 import type { QuotaBudgets } from '../../core/security/quota-budgets.ts'
 import { type ResolvedQuota, resolveQuota } from '../../core/security/quota-shares.ts'
 import type { QuotaUserNameResolver } from '../../core/security/quota-user-name-resolver.ts'
+import type { QuotaClass } from '../../io/net/quota-enforcer.ts'
 import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import { userNameOf } from '../../model/login.ts'
 import type { Quota } from '../../model/quotas.ts'
-import type { QuotaClass } from '../acl/actions.ts'
 import type { MetadataCache } from '../common/metadata-cache.ts'
 
 /** Every request counts against `request_percentage`; produces and fetches also against their byte rate. */

@@ -6,7 +6,6 @@ import { FRAME_KIND } from '../../formats/protocol/wire/frame.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import type { MeteredCall, MeteredResponse, QuotaEnforcer } from '../../io/net/quota-enforcer.ts'
 import type { VltavaError } from '../../model/errors.ts'
-import { nativeQuotaClass } from '../acl/native-policies.ts'
 import { remoteIp } from '../common/remote-ip.ts'
 import { NativeThrottler } from './native-throttler.ts'
 import type { QuotaManager } from './quota-manager.ts'
@@ -25,7 +24,7 @@ export class NativeQuotas implements QuotaEnforcer {
   }
 
   admit(call: MeteredCall, serve: (body: unknown) => void): void {
-    if (nativeQuotaClass(call.api) === 'exempt') {
+    if (call.quota === 'exempt') {
       serve(call.body)
       return
     }

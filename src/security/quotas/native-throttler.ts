@@ -9,11 +9,9 @@ import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { read } from '../../formats/protocol/fetch.ts'
 import type { produce } from '../../formats/protocol/produce.ts'
 import { FRAME_KIND, type Frame } from '../../formats/protocol/wire/frame.ts'
-import type { MeteredCall } from '../../io/net/quota-enforcer.ts'
+import type { MeteredCall, QuotaClass } from '../../io/net/quota-enforcer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLE_QUEUE_MAX_BYTES, THROTTLE_QUEUE_MIN_BYTES } from '../../model/limits.ts'
-import type { QuotaClass } from '../acl/actions.ts'
-import { nativeQuotaClass } from '../acl/native-policies.ts'
 import { type FetchRequestLimits, type QuotaAccount, type QuotaUsage, quotaUsage } from './account.ts'
 import { DelayQueue } from './delayed-requests.ts'
 import { maxDelayMs, type QuotaManager } from './quota-manager.ts'
@@ -35,7 +33,6 @@ const QUOTA_NAMES_BY_USAGE: Readonly<Record<QuotaUsage, string>> = {
 }
 
 interface ThrottledCall extends MeteredCall {
-  readonly quota: QuotaClass
   readonly isOneWay: boolean
   readonly serve: (body: unknown) => void
 }
@@ -161,8 +158,7 @@ export class NativeThrottler {
   }
 }
 
-function quotaClassOfCall({ api, body }: MeteredCall): QuotaClass {
-  const quota = nativeQuotaClass(api)
+function quotaClassOfCall({ quota, body }: MeteredCall): QuotaClass {
   return quota === 'read' && (body as RequestOf<typeof read>).limit <= 0 ? 'request' : quota
 }
 

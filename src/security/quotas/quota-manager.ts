@@ -6,7 +6,7 @@
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { QuotaBudgets } from '../../core/security/quota-budgets.ts'
 import { QuotaUserNameResolver } from '../../core/security/quota-user-name-resolver.ts'
-import type { QuotaClass } from '../acl/actions.ts'
+import type { QuotaClass } from '../../io/net/quota-enforcer.ts'
 import { type FetchRequestLimits, QuotaAccount } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
 import { type DelayedRequest, DelayedRequests, type DelayQueue } from './delayed-requests.ts'

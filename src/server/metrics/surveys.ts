@@ -25,7 +25,8 @@ import { surveyTraffic } from '../../formats/protocol/surveys/traffic.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
-import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import { type AuthorizingRouter, perRequest, policy } from '../../security/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../security/acl/permissions.ts'
 import { measureGroupLag } from './group-survey.ts'
 import { countWhere, hostedPartitions, isUnderReplicated } from './hosted-partitions.ts'
@@ -47,27 +48,60 @@ type GroupLagsResponse = ResponseOf<typeof surveyLags>
 export function addStatsHandlers(router: AuthorizingRouter, node: StatsSource): TrafficSampler {
   const { broker } = node
   const traffic = new TrafficSampler(broker, node.environment)
-  router.handle(surveyTraffic, ({ body }) => ({ body: traffic.survey(body.topic) }))
-  router.handle(surveyBroker, () => ({ body: brokerStats(node) }))
-  router.handle(surveyTopics, ({ body }) => {
-    broker.requireMetadata()
-    const { metadataOffset, topics } = broker.image
-    const isKnown = metadataOffset === body.knownOffset
-    return { body: { metadataOffset, topics: isKnown ? null : [...topics.values()].map(topicHealth) } }
-  })
-  router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logStats(broker, body) } }))
+  router.handle(
+    surveyTraffic,
+    perRequest(ACTIONS.describeTraffic, ({ topic }) => topic),
+    ({ body }) => ({ body: traffic.survey(body.topic) }),
+  )
+  router.handle(surveyBroker, perRequest(ACTIONS.describeCluster), () => ({ body: brokerStats(node) }))
+  router.handle(
+    surveyTopics,
+    policy(ACTIONS.anyone, async ({ permissions, serve }) => {
+      const { body } = await serve()
+      return {
+        body: { ...body, topics: body.topics?.filter(({ name }) => permissions.mayDescribe(name)) ?? null },
+      }
+    }),
+    ({ body }) => {
+      broker.requireMetadata()
+      const { metadataOffset, topics } = broker.image
+      const isKnown = metadataOffset === body.knownOffset
+      return { body: { metadataOffset, topics: isKnown ? null : [...topics.values()].map(topicHealth) } }
+    },
+  )
+  router.handle(
+    surveyLogs,
+    policy(ACTIONS.anyone, async ({ permissions, serve }) => ({
+      body: { logs: (await serve()).body.logs.filter(({ topic }) => permissions.mayDescribe(topic)) },
+    })),
+    async ({ body }) => ({ body: { logs: await logStats(broker, body) } }),
+  )
   const allGroupLags = sharedWhileRunning(() => groupLags(broker, broker.groups.groupViews()))
   const allQueues = sharedWhileRunning(() => measureQueues(broker))
-  router.handle(surveyLags, async ({ body }, permissions) => {
-    const [lags, report] = await Promise.all([
-      // Totals cannot be filtered afterwards, so only what the caller may describe is summed.
-      permissions === UNRESTRICTED ? allGroupLags() : visibleGroupLags(broker, permissions),
-      body.withQueues === true ? allQueues() : null,
-    ])
-    if (report === null) return { body: lags }
-    const isTruncated = lags.isTruncated || report.isTruncated
-    return { body: { ...lags, isTruncated, queues: visibleQueueLags(report, permissions) } }
-  })
+  router.handle(
+    surveyLags,
+    policy(ACTIONS.anyone, async ({ permissions, serve }) => {
+      const { body } = await serve()
+      // Filter the groups again: an ACL may have been removed while consumer lag was measured.
+      const groups = body.groups
+        .filter(({ groupId }) => permissions.may('describe', 'group', groupId))
+        .map((group) => ({
+          ...group,
+          topics: group.topics.filter(({ topic }) => permissions.mayDescribe(topic)),
+        }))
+      return { body: { ...body, groups } }
+    }),
+    async ({ body }, permissions) => {
+      const [lags, report] = await Promise.all([
+        // Totals cannot be filtered afterwards, so only what the caller may describe is summed.
+        permissions === UNRESTRICTED ? allGroupLags() : visibleGroupLags(broker, permissions),
+        body.withQueues === true ? allQueues() : null,
+      ])
+      if (report === null) return { body: lags }
+      const isTruncated = lags.isTruncated || report.isTruncated
+      return { body: { ...lags, isTruncated, queues: visibleQueueLags(report, permissions) } }
+    },
+  )
   return traffic
 }
 

@@ -16,7 +16,8 @@ import {
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'
 import { memoryUses } from '../metrics/memory-metrics.ts'
 import type { MetricsSource } from '../metrics/metric-row.ts'
 import { forecastProblems } from './disk-problems.ts'
@@ -47,7 +48,7 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
   const { monitor, clock } = (broker ?? controller!).tasks
   const role = broker === null ? 'controller' : 'broker'
   const measure = broker === null ? null : measurements(broker, node)
-  router.handle(surveyProblems, async ({ body }, permissions) => {
+  router.handle(surveyProblems, perRequest(ACTIONS.describeCluster), async ({ body }, permissions) => {
     const own = (found: Iterable<NodeFinding>): NodeFinding[] =>
       Array.from(found, (one) => withOwnNode(one, nodeId))
     const visibleNameOf = (topicId: TopicId): string | null => {

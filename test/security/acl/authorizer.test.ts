@@ -4,11 +4,12 @@ import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
 import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { produce } from '../../../src/formats/protocol/produce.ts'
+import { Router } from '../../../src/io/net/router.ts'
 import { kafkaAuthorization } from '../../../src/kafka/policies/kafka-authorization.ts'
 import type { Acl } from '../../../src/model/acls.ts'
 import { ANONYMOUS, OPERATOR_PRINCIPAL } from '../../../src/model/login.ts'
 import { Authorizer } from '../../../src/security/acl/authorizer.ts'
-import { nativeAuthorization } from '../../../src/security/acl/native-authorization.ts'
+import { AuthorizingRouter } from '../../../src/security/acl/native-policy.ts'
 import { AuditLog } from '../../../src/security/common/audit-log.ts'
 import { MetadataCache } from '../../../src/security/common/metadata-cache.ts'
 import { type NodeConfig, readConfig } from '../../../src/server/config.ts'
@@ -85,12 +86,14 @@ describe('Authorizer', () => {
   it('SEC-29: an API without a row -> refused on both protocols', () => {
     const authorizer = authorizerOf(READ)
     const call = { connection: { login: ANONYMOUS, host: '' } } as never
-    const native = nativeAuthorization(authorizer).wrap({ ...produce, name: 'new' }, () => null)
+    const router = new AuthorizingRouter(new Router(silentLog), authorizer)
+    // @ts-expect-error: an API of clients does not compile without a policy.
+    expect(() => router.handle(produce, () => null)).toThrow('clients may call produce, so it needs a policy')
     const kafka = kafkaAuthorization({ guard: { authorizer } } as BrokerServices)(
       { ...produceApi, name: 'new' },
       () => null,
     )
-    for (const handler of [native, kafka]) expect(() => handler(call)).toThrow('No rule can allow new.')
+    expect(() => kafka(call)).toThrow('No rule can allow new.')
   })
 })
 

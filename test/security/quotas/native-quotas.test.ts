@@ -1,5 +1,5 @@
 // The clients of these tests ignore throttle times.
-import { beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { AnyApi, RequestOf } from '../../../src/formats/protocol/api.ts'
 import { leaveGroup } from '../../../src/formats/protocol/groups/membership.ts'
 import { initProducerId, produce } from '../../../src/formats/protocol/produce.ts'
@@ -10,8 +10,8 @@ import { Router } from '../../../src/io/net/router.ts'
 import { ERRORS } from '../../../src/model/error-codes.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../../src/model/login.ts'
 import { QUOTA_DEFAULT } from '../../../src/model/quotas.ts'
-import { NATIVE_POLICIES, nativeQuotaClass } from '../../../src/security/acl/native-policies.ts'
 import { NativeQuotas } from '../../../src/security/quotas/native-quotas.ts'
+import { startCluster } from '../../../src/testing/index.ts'
 import { FakeChannel } from '../../io/net/fake-channel.ts'
 import { incarnationOf } from '../../io/net/test-node.ts'
 import { HELD_MAX_BYTES, KeeperRig } from './keeper-rig.ts'
@@ -65,12 +65,16 @@ beforeEach(() => {
   isDiskStuck = false
   router = new Router(rig.log)
   router.setQuotas(new NativeQuotas(rig.keeper))
-  router.handle(produce, ({ payload }) => {
-    appended.push(payload.length)
-    return isDiskStuck ? new Promise(() => {}) : { body: { partitions: [] } }
-  })
+  router.handle(
+    produce,
+    ({ payload }) => {
+      appended.push(payload.length)
+      return isDiskStuck ? new Promise(() => {}) : { body: { partitions: [] } }
+    },
+    { quota: 'produce' },
+  )
   router.handle(initProducerId, () => ({ body: { producerId: 1, expirationMs: 1 } }))
-  router.handle(leaveGroup, () => ({ body: {} }))
+  router.handle(leaveGroup, () => ({ body: {} }), { quota: 'priority' })
 })
 
 describe('bytes of producers', () => {
@@ -175,11 +179,15 @@ describe('request time', () => {
     expect(account.throttleMs('produce')).toBe(451)
   })
 
-  it('every API of clients -> has a policy, and its quota class', () => {
+  it('every API of clients -> is served by a node, with its quota class', async () => {
+    const handle = vi.spyOn(Router.prototype, 'handle')
+    onTestFinished(() => handle.mockRestore())
+    await (await startCluster({ brokers: 1 })).stop()
+    const classes = new Map(handle.mock.calls.map(([api, , options]) => [api, options?.quota ?? 'request']))
     const apis = APIS.filter(({ caller, servedBy }) => caller !== 'peer' && servedBy !== 'client')
-    expect(apis.filter((api) => !NATIVE_POLICIES.has(api))).toEqual([])
-    const special = apis.filter((api) => nativeQuotaClass(api) !== 'request')
-    expect(Object.fromEntries(special.map((api) => [api.name, nativeQuotaClass(api)]))).toEqual({
+    expect(apis.filter((api) => !classes.has(api))).toEqual([])
+    const special = apis.filter((api) => classes.get(api) !== 'request')
+    expect(Object.fromEntries(special.map((api) => [api.name, classes.get(api)]))).toEqual({
       produce: 'produce',
       append: 'produce',
       'cancel-delayed-job': 'produce',

@@ -27,7 +27,14 @@ import {
   tokenOfBackupId,
 } from '../../../model/object-storage/backup-state.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
-import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
+import { ACTIONS } from '../../../security/acl/actions.ts'
+import type { Policy } from '../../../security/acl/native-policy.ts'
+import {
+  type AuthorizingRouter,
+  perRequest,
+  policy,
+  throwIfDenied,
+} from '../../../security/acl/native-policy.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
 import { BackupChores } from './backup-chores.ts'
 import { beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
@@ -71,22 +78,24 @@ export class Backups {
     const listings = new PolledCalls<StoredBackups>(context, 'backup-listing', CLIENT_CALLS_MAX)
     const verifications = new PolledCalls<VerifyStep>(context, 'backup-verification', CLIENT_CALLS_MAX)
     const verifier = new BackupVerifier(context)
-    router.handle(createBackup, async ({ body }) => {
+    // A backup contains every topic and every credential, and a URL in a request makes a broker use its own access to that store. So these
+    // APIs need `alter` on the cluster, with which a user could grant itself any other permission anyway.
+    router.handle(createBackup, perRequest(ACTIONS.alterCluster), async ({ body }) => {
       const backupId = await beginBackup(context, { ...body, isScheduled: false })
       return { body: { backupId, isStarted: tokenOfBackupId(backupId) === body.token } }
     })
-    router.handle(listBackups, async ({ body }) => {
+    router.handle(listBackups, listBackupsPolicy, async ({ body }) => {
       const { clusterId, backups } = await context.freshImage()
       const listed = [...backups.values()].filter(({ backupId }) => (body.backupId ?? backupId) === backupId)
       return { body: { clusterId: clusterId!, backups: listed.map(asListed) } }
     })
-    router.handle(listStoredBackups, async ({ body }) => ({
+    router.handle(listStoredBackups, perRequest(ACTIONS.alterCluster), async ({ body }) => ({
       body: { result: await listings.poll(body, () => this.#listStored(body)) },
     }))
-    router.handle(verifyBackup, async ({ body }) => ({
+    router.handle(verifyBackup, perRequest(ACTIONS.alterCluster), async ({ body }) => ({
       body: { result: await verifications.poll(body, () => verifier.step(body)) },
     }))
-    router.handle(deleteBackup, async ({ body }) => {
+    router.handle(deleteBackup, perRequest(ACTIONS.alterCluster), async ({ body }) => {
       await this.#delete(body)
       return { body: {} }
     })
@@ -155,4 +164,27 @@ function asListed(backup: BackupState): BackupState {
   if (omissions === undefined) return backup
   const progress = { ...backup.progress, problem: problemText(describeOmissions(omissions)) }
   return { ...backup, status: 'failed', progress }
+}
+
+export const listBackupsPolicy: Policy<typeof listBackups> = policy(
+  ACTIONS.describeCluster,
+  async ({ check, permissions, serve }) => {
+    throwIfDenied(check())
+    const { body } = await serve()
+    const backups = permissions.may('alter', 'cluster') ? body.backups : body.backups.map(withoutNames)
+    return { body: { ...body, backups } }
+  },
+)
+
+const HIDDEN_PROBLEM = 'To see the reason, you need alter on the cluster.'
+
+/** Hides the parts of a backup's state that may name a topic: its problem, its omissions and its damage. */
+function withoutNames({ progress, manifest, damage, ...backup }: BackupState): BackupState {
+  const hidden = { partitions: [], hasMore: true }
+  return {
+    ...backup,
+    progress: { ...progress, problem: progress.problem && HIDDEN_PROBLEM },
+    manifest: manifest?.omissions ? { ...manifest, omissions: hidden } : manifest,
+    ...(damage && { damage: { ...damage, ...hidden, problem: HIDDEN_PROBLEM } }),
+  }
 }

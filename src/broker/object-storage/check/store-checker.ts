@@ -12,7 +12,8 @@ import { UploadPacer } from '../../../core/object-storage/upload-pacer.ts'
 import { checkStore } from '../../../formats/protocol/object-storage/damage-apis.ts'
 import { withReadsThrough } from '../../../io/object-storage/store/reads-through.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
+import { ACTIONS } from '../../../security/acl/actions.ts'
+import { type AuthorizingRouter, perRequest } from '../../../security/acl/native-policy.ts'
 import { type BackupContext, readyStore } from '../backup/backup-context.ts'
 import { CheckPass } from './check-pass.ts'
 
@@ -57,7 +58,7 @@ export class StoreChecker {
 
   addHandlers(router: AuthorizingRouter): void {
     const { probe, damage, freshImage } = this.#context
-    router.handle(checkStore, async ({ body }) => {
+    router.handle(checkStore, perRequest(ACTIONS.alterCluster), async ({ body }) => {
       await probe.requireReady()
       if (body.start) await damage.report({ type: 'check-requested' })
       return { body: { check: (await freshImage()).storeCheck } }

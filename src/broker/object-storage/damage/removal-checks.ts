@@ -21,7 +21,7 @@ import {
   subtract,
   unionOf,
 } from '../../../model/object-storage/offset-ranges.ts'
-import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
+import type { AuthorizingRouter } from '../../../security/acl/native-policy.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
 import type { LocalCopyGuard } from './local-copy-guard.ts'

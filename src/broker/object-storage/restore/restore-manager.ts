@@ -29,7 +29,8 @@ import {
   type RestoreState,
 } from '../../../model/object-storage/restore-state.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
-import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
+import { ACTIONS } from '../../../security/acl/actions.ts'
+import { type AuthorizingRouter, perRequest } from '../../../security/acl/native-policy.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
 import { HistoryDownloader } from './history-downloader.ts'
 import {
@@ -72,17 +73,23 @@ export class RestoreManager {
   addHandlers(router: AuthorizingRouter): void {
     const context = this.#context
     const starts = new PolledCalls<string>(context, 'restore-start', CONCURRENT_STARTS_MAX)
-    router.handle(startRestore, async ({ body }, permissions) => ({
+    // A restore reads any topic of a backup with the brokers' access to the store, and can add users and ACLs. So it needs `alter` on the
+    // cluster. Listing restores needs the same, because the list names topics and stores.
+    router.handle(startRestore, perRequest(ACTIONS.alterCluster), async ({ body }, permissions) => ({
       body: { result: await starts.poll(body, () => beginRestore(context, body, permissions)) },
     }))
-    router.handle(listRestores, async ({ body }) => ({ body: await this.#list(body.topic) }))
-    router.handle(cancelRestore, async ({ body }) => ({ body: await this.#cancel(body.restoreId) }))
+    router.handle(listRestores, perRequest(ACTIONS.alterCluster), async ({ body }) => ({
+      body: await this.#list(body.topic),
+    }))
+    router.handle(cancelRestore, perRequest(ACTIONS.alterCluster), async ({ body }) => ({
+      body: await this.#cancel(body.restoreId),
+    }))
     router.handle(checkRestoreSource, async ({ body }) => {
       await catalogAt(context, body.url).readManifest(body)
       return { body: { hasStore: context.stores.own !== null, restoresTopicState: true } }
     })
     router.handle(reportRestores, () => ({ body: this.#report() }))
-    router.handle(downloadHistory, async ({ body }) => {
+    router.handle(downloadHistory, perRequest(ACTIONS.alterCluster), async ({ body }) => {
       await commitInPlaceChange(context, { type: 'choose', ...body })
       return { body: {} }
     })

@@ -8,7 +8,8 @@ import {
 } from '../../../formats/protocol/object-storage/store-ownership.ts'
 import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
+import { ACTIONS } from '../../../security/acl/actions.ts'
+import { type AuthorizingRouter, perRequest } from '../../../security/acl/native-policy.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
 import type { PrefixOwnership } from '../ownership/prefix-ownership.ts'
@@ -27,10 +28,10 @@ export interface TakeoverContext extends BrokerContext {
 
 export function addTakeoverHandlers(router: AuthorizingRouter, context: TakeoverContext): void {
   const plans = new PolledCalls<StoreTakeoverReport>(context, 'takeover-plan', PLANS_MAX)
-  router.handle(planStoreTakeover, async ({ body }) => ({
+  router.handle(planStoreTakeover, perRequest(ACTIONS.alterCluster), async ({ body }) => ({
     body: { result: await plans.poll(body, () => plan(context)) },
   }))
-  router.handle(takeOverStore, async ({ body }) => {
+  router.handle(takeOverStore, perRequest(ACTIONS.alterCluster), async ({ body }) => {
     const { ownership, refusal } = await inspect(context)
     // Take over only if that changes something, so that a repeated request has no effect. For the owner, the one possible change is to give
     // up the unknown objects, which the metadata does not name and which are spared while `keepId` is set.

@@ -33,7 +33,7 @@ import { ignoreRefusal, unavailableError } from '../../../io/object-storage/stor
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import type { BrokerSite } from '../../../model/object-storage/store-ownership.ts'
-import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
+import type { AuthorizingRouter } from '../../../security/acl/native-policy.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import { type BrokerLocation, readBrokerSite, readPeerSites } from '../ownership/broker-site.ts'
 import { type Inspection, PrefixOwnership } from '../ownership/prefix-ownership.ts'

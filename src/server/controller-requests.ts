@@ -1,0 +1,131 @@
+// Registers the controller's handlers. A client may send an admin request to any broker, which forwards it to the active controller.
+// Since both roles serve these APIs, their policies are listed here instead of beside a handler.
+
+import type { BrokerNode } from '../broker/broker-node.ts'
+import type { ControllerNode } from '../controller/controller-node.ts'
+import type { AnyApi, PeerApi } from '../formats/protocol/api.ts'
+import { cordonBroker, unregisterBroker } from '../formats/protocol/broker-removal.ts'
+import { alterConfigs } from '../formats/protocol/configs.ts'
+import { electLeaders } from '../formats/protocol/elect-leaders.ts'
+import { readMetadataLog } from '../formats/protocol/metadata-log.ts'
+import {
+  addVoter,
+  describeQuorum,
+  finalizeUpgrade,
+  removeVoter,
+  transferController,
+} from '../formats/protocol/quorum-admin.ts'
+import { alterPartitionReassignments, listPartitionReassignments } from '../formats/protocol/reassign.ts'
+import { changeReplicaRole } from '../formats/protocol/replica-role.ts'
+import { alterReplicationFactor, describeReplicationFactor } from '../formats/protocol/replication-factor.ts'
+import {
+  alterQuotas,
+  alterUser,
+  createAcls,
+  deleteAcls,
+  describeAcls,
+  describeQuotas,
+  describeUsers,
+} from '../formats/protocol/security/access-admin.ts'
+import { changeStandby, describeStandbys, moveCluster } from '../formats/protocol/standby.ts'
+import { createPartitions, createTopic, deleteTopic } from '../formats/protocol/topics.ts'
+import { electUncleanLeaders, planUncleanElections } from '../formats/protocol/unclean-elections.ts'
+import type { Handler } from '../io/net/router.ts'
+import { ACTIONS } from '../security/acl/actions.ts'
+import {
+  type AuthorizedHandler,
+  type AuthorizingRouter,
+  type Policy,
+  perRequest,
+  policy,
+  throwIfDenied,
+} from '../security/acl/native-policy.ts'
+import type { NativeAuthentication } from '../security/authentication/native-authentication.ts'
+import { downConvert } from './metadata-batch.ts'
+
+const HIDDEN_OBSTACLE =
+  'The cause may name any topic, so it is shown only with describe-configs on the cluster.'
+
+function listForwardedApis(forward: <A extends AnyApi>(api: A, policy: Policy<NoInfer<A>>) => void): void {
+  forward(
+    createTopic,
+    perRequest(ACTIONS.createTopic, ({ name }) => name),
+  )
+  forward(
+    deleteTopic,
+    perRequest(ACTIONS.deleteTopic, ({ name }) => name),
+  )
+  forward(
+    createPartitions,
+    perRequest(ACTIONS.alterTopic, ({ topic }) => topic),
+  )
+  forward(
+    alterConfigs,
+    perRequest(ACTIONS.alterConfigs, (request) => request),
+  )
+  forward(describeQuotas, perRequest(ACTIONS.describeQuotas))
+  forward(alterQuotas, perRequest(ACTIONS.alterQuotas))
+  forward(readMetadataLog, perRequest(ACTIONS.readMetadataLog))
+  forward(describeQuorum, perRequest(ACTIONS.describeCluster))
+  forward(listPartitionReassignments, perRequest(ACTIONS.describeCluster))
+  forward(describeReplicationFactor, perRequest(ACTIONS.describeCluster))
+  forward(describeUsers, perRequest(ACTIONS.describeCluster))
+  forward(describeAcls, perRequest(ACTIONS.describeCluster))
+  forward(electLeaders, perRequest(ACTIONS.alterCluster))
+  forward(planUncleanElections, perRequest(ACTIONS.alterCluster))
+  forward(electUncleanLeaders, perRequest(ACTIONS.alterCluster))
+  forward(changeReplicaRole, perRequest(ACTIONS.alterCluster))
+  forward(alterPartitionReassignments, perRequest(ACTIONS.alterCluster))
+  forward(alterReplicationFactor, perRequest(ACTIONS.alterCluster))
+  forward(addVoter, perRequest(ACTIONS.alterCluster))
+  forward(removeVoter, perRequest(ACTIONS.alterCluster))
+  forward(transferController, perRequest(ACTIONS.alterCluster))
+  forward(finalizeUpgrade, perRequest(ACTIONS.alterCluster))
+  forward(cordonBroker, perRequest(ACTIONS.alterCluster))
+  forward(unregisterBroker, perRequest(ACTIONS.alterCluster))
+  forward(changeStandby, perRequest(ACTIONS.alterCluster))
+  forward(moveCluster, perRequest(ACTIONS.alterCluster))
+  forward(alterUser, perRequest(ACTIONS.alterCluster))
+  forward(createAcls, perRequest(ACTIONS.alterCluster))
+  forward(deleteAcls, perRequest(ACTIONS.alterCluster))
+  forward(
+    describeStandbys,
+    policy(ACTIONS.describeCluster, async ({ check, permissions, serve }) => {
+      throwIfDenied(check(undefined))
+      const { body } = await serve()
+      if (permissions.may('describe-configs', 'cluster')) return { body }
+      const standbys = body.standbys.map((one) => ({ ...one, obstacle: one.obstacle && HIDDEN_OBSTACLE }))
+      return { body: { ...body, standbys } }
+    }),
+  )
+}
+
+/** On a node with both roles, clients get the broker's handler, which forwards, and other nodes get the controller's. */
+export function addControllerRequests(
+  router: AuthorizingRouter,
+  { broker, controller }: { readonly broker: BrokerNode | null; readonly controller: ControllerNode | null },
+  authentication: NativeAuthentication,
+): void {
+  const ofController = new Map<AnyApi, Handler<AnyApi>>()
+  controller?.addHandlers({
+    handle: (api, handler) => void ofController.set(api, handler as Handler<AnyApi>),
+  })
+  listForwardedApis((api: AnyApi, policy: Policy<AnyApi>) => {
+    const forClients = broker?.forwardingHandler(api) ?? ofController.get(api)!
+    const forPeers = ofController.get(api) ?? forClients
+    ofController.delete(api)
+    const serve: AuthorizedHandler<AnyApi> = (call, permissions) =>
+      (call.connection.identity === null ? forClients : forPeers)(call, permissions)
+    if (api === readMetadataLog)
+      router.handle(api, policy, async (call, permissions) =>
+        downConvert(call, (await serve(call, permissions))!),
+      )
+    else if (api === alterUser)
+      router.handle(api, policy, (call, permissions) =>
+        authentication.whileChangingUsers(call.connection, () => serve(call, permissions)),
+      )
+    else router.handle(api, policy, serve)
+  })
+  // The router asserts that only other nodes may call the rest.
+  for (const [api, handler] of ofController) router.handle(api as PeerApi, handler)
+}
