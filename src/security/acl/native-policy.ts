@@ -3,6 +3,7 @@
 //
 // A policy names an *action*, the kind of operation that the API performs, which determines the permission and the quota class. The
 // action's *target* is the resource that a request names, such as a topic.
+import { assert } from '../../base/assert.ts'
 import type { AnyApi, PeerApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
 import type { OutgoingMessage } from '../../io/net/connection.ts'
