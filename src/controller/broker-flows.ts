@@ -11,7 +11,7 @@ import { decideHeartbeat } from '../core/metadata/decisions/decide-heartbeat.ts'
 import { decideProducerIds } from '../core/metadata/decisions/decide-producer-ids.ts'
 import { decideRegisterBroker } from '../core/metadata/decisions/decide-register-broker.ts'
 import { checkMetadataVersion } from '../core/metadata/readable-records.ts'
-import type { Snapshot } from '../core/raft/types.ts'
+import type { Snapshot } from '../core/raft/raft-log.ts'
 import type { alterPartition } from '../formats/protocol/alter-partition.ts'
 import type { RequestOf, ResponseOf } from '../formats/protocol/api.ts'
 import type {

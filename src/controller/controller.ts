@@ -9,8 +9,7 @@
 
 import { assert } from '../base/assert.ts'
 import type { TaskRun } from '../base/async/task-monitor.ts'
-import type { TaskScope } from '../base/async/task-scope.ts'
-import { NEVER } from '../base/async/task-scope.ts'
+import { NEVER, type TaskScope } from '../base/async/task-scope.ts'
 import type { ExpiredBroker } from '../core/metadata/broker-liveness.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'
 import { decidePreferredLeaders } from '../core/metadata/decisions/decide-elect-leader.ts'
@@ -28,7 +27,8 @@ import {
   type QuorumMember,
 } from '../core/metadata/readable-records.ts'
 import { SpeculativeImage } from '../core/metadata/speculative-image.ts'
-import type { Entry, Snapshot, VoterKey } from '../core/raft/types.ts'
+import type { Entry, VoterKey } from '../core/raft/messages.ts'
+import type { Snapshot } from '../core/raft/raft-log.ts'
 import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
 import { migrationRecords } from '../migrations/metadata-version.ts'
 import { VltavaError } from '../model/errors.ts'

@@ -1,7 +1,7 @@
 // The metadata/hard-state file: Raft term and vote. A node that forgot its vote could vote twice in one term, so a missing or
 // corrupt file is fatal (RAFT-02).
 
-import type { HardState } from '../core/raft/types.ts'
+import type { HardState } from '../core/raft/raft.ts'
 import { AtomicFile, isNonNegativeInteger, isObject } from '../io/storage/files/atomic-file.ts'
 import { joinPath } from '../io/storage/files/file-system.ts'
 import { VltavaError } from '../model/errors.ts'

@@ -8,8 +8,8 @@
 import type { Task, TaskScope } from '../base/async/task-scope.ts'
 import { isStandbyNode } from '../core/metadata/cluster-image.ts'
 import type { Message } from '../core/raft/messages.ts'
-import { isLeaderMessage } from '../core/raft/step-message.ts'
-import type { EntryId } from '../core/raft/types.ts'
+import { isLeaderMessage } from '../core/raft/raft.ts'
+import type { EntryId } from '../core/raft/raft-log.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import {
   extendLineage,

@@ -7,19 +7,16 @@ import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../base/async/wake-timer.ts'
 import type { Timer } from '../base/clock.ts'
 import type { VoterChange as MetadataVoterChange } from '../core/metadata/decisions/decision.ts'
-import type { ReceivedMessage } from '../core/raft/messages.ts'
-import type { RaftNode } from '../core/raft/raft-node.ts'
+import type { Entry, ReceivedMessage } from '../core/raft/messages.ts'
 import type {
-  Entry,
   FollowerStatus,
   HardState,
   LeaderTransferResult,
-  Ready,
-  Snapshot,
   VoterChange,
   VoterChangeResult,
-} from '../core/raft/types.ts'
-import type { VoterSet } from '../core/raft/voter-history.ts'
+} from '../core/raft/raft.ts'
+import type { Snapshot, VoterSet } from '../core/raft/raft-log.ts'
+import type { RaftNode, Ready } from '../core/raft/raft-node.ts'
 import { isTransientFailure } from '../io/storage/files/storage-failure.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
@@ -172,7 +169,7 @@ export class RaftDriver {
     if (voterChange === undefined) return this.#node.propose(data, this.#nowMs())
     const { kind, nodeId: id, directoryId } = voterChange
     const change: VoterChange = { kind, voter: { id, directoryId } }
-    return this.#node.changeVoters({ change, data }, this.#nowMs())
+    return this.#node.changeVoters(change, data, this.#nowMs())
   }
 
   /** Starts a leadership transfer; poll `leader` for the result. It is aborted after an election timeout. */

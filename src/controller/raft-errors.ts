@@ -1,5 +1,5 @@
 // Turns Raft's refusals of a proposal, a voter change or a leadership transfer into the errors that clients get.
-import type { LeaderTransferResult, VoterChangeRejection, VoterChangeResult } from '../core/raft/types.ts'
+import type { LeaderTransferResult, VoterChangeRejection, VoterChangeResult } from '../core/raft/raft.ts'
 import { VltavaError } from '../model/errors.ts'
 
 type RejectedProposal = Exclude<VoterChangeResult, { readonly kind: 'accepted' | 'not-leader' }>

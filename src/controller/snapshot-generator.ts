@@ -2,7 +2,8 @@
 
 import type { TaskRun } from '../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../base/async/task-scope.ts'
-import type { Entry, Snapshot } from '../core/raft/types.ts'
+import type { Entry } from '../core/raft/messages.ts'
+import type { Snapshot } from '../core/raft/raft-log.ts'
 import { isTransientError } from '../io/storage/files/file-system.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 import { encodeSnapshot, type SnapshotState } from './metadata-snapshot.ts'

@@ -4,7 +4,8 @@ import { seededRandom } from '../../src/base/random.ts'
 import { decodeSnapshot, encodeSnapshot } from '../../src/controller/metadata-snapshot.ts'
 import type { StoredLog } from '../../src/controller/raft-log-store.ts'
 import { EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
-import type { Entry, Snapshot } from '../../src/core/raft/types.ts'
+import type { Entry } from '../../src/core/raft/messages.ts'
+import type { Snapshot } from '../../src/core/raft/raft-log.ts'
 import { createNodeCpu } from '../../src/io/platform/node/node-cpu.ts'
 import {
   MemoryFileSystem,

@@ -4,7 +4,7 @@
 
 import type { Clock } from '../../base/clock.ts'
 import { RunningTime } from '../../base/running-time.ts'
-import type { FollowerHealth } from '../../core/replication/follower-progress.ts'
+import type { FollowerHealth } from '../../core/replication/isr.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { DiskFault } from '../../model/vitals.ts'
 

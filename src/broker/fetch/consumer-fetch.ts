@@ -6,7 +6,7 @@
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { totalBytes } from '../../base/bytes.ts'
-import { hasTransactionalBatch } from '../../core/log/aborted-batches.ts'
+import { hasTransactionalBatch } from '../../core/log/aborted-transactions.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { fetch } from '../../formats/protocol/fetch.ts'
 import { leaderEpochOf, nextOffsetOf } from '../../formats/record/batch-format.ts'

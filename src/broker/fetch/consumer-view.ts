@@ -5,7 +5,7 @@
 // loop that waits for a batch to reach the end of the log then ends with its last record. That batch must have the leader epoch of the
 // hidden offsets, or the consumer's next fetch would look like a divergence.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import { AbortedBatches } from '../../core/log/aborted-batches.ts'
+import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import {
   baseOffsetOf,
   baseSequenceOf,

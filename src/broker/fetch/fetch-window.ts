@@ -2,7 +2,7 @@
 // may then send further responses, called pushes, as new records arrive.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
-import { PushPacing } from '../../core/replication/push-pacing.ts'
+import { PushPacing } from '../../core/replication/fetch-session.ts'
 
 /** The time in which a session may get pushes: from the response to its latest request until the next request (ADR 105). */
 export class FetchWindow {

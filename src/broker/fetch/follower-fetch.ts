@@ -8,7 +8,7 @@ import { untilNextTickMs } from '../../base/ticks.ts'
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import { mustRefill } from '../../core/replication/deletion-limits.ts'
-import { UNKNOWN } from '../../core/replication/follower-progress.ts'
+import { UNKNOWN } from '../../core/replication/isr.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import {
   type flushNotification,

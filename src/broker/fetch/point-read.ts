@@ -5,7 +5,7 @@
 
 import { totalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import { hasTransactionalBatch } from '../../core/log/aborted-batches.ts'
+import { hasTransactionalBatch } from '../../core/log/aborted-transactions.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { read } from '../../formats/protocol/fetch.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../formats/record/batch-format.ts'

@@ -2,7 +2,7 @@
 // the result must include, such as those of its own writes. The request waits until the replica has committed those records.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Clock } from '../../base/clock.ts'
-import { type ConsistencyTokenStatus, checkTokenPosition } from '../../core/replication/token-check.ts'
+import { type ConsistencyTokenStatus, checkTokenPosition } from '../../core/replication/log-position.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { read } from '../../formats/protocol/fetch.ts'
 import type { Connection } from '../../io/net/connection.ts'

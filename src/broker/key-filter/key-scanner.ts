@@ -4,7 +4,7 @@
 // records.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import { AbortedBatches } from '../../core/log/aborted-batches.ts'
+import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import { cutByKey } from '../../formats/record/batch-cut.ts'
 import { batchSizeOf, leaderEpochOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'

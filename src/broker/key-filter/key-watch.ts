@@ -6,7 +6,7 @@
 // itself and gets any error from there.
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import { AbortedBatches } from '../../core/log/aborted-batches.ts'
+import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import { cutByKey, mergeCuts } from '../../formats/record/batch-cut.ts'
 import { baseOffsetOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'

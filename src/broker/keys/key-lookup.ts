@@ -13,7 +13,7 @@ import {
   TOMBSTONE_FLAG,
   TRANSACTIONAL_FLAG,
 } from '../../core/keys/key-entry.ts'
-import { AbortedBatches } from '../../core/log/aborted-batches.ts'
+import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { withRecords } from '../../formats/record/batch-cut.ts'
 import { baseOffsetOf, batchSizeOf } from '../../formats/record/batch-format.ts'

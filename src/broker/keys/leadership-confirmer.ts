@@ -3,7 +3,7 @@
 // metadata still names it. A witness is one of those followers, or the controller. Timeouts only decide when to give up, never the result.
 import { deferred } from '../../base/async/deferred.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
-import { coversEarlierEpochs, possibleSuccessors } from '../../core/replication/possible-successors.ts'
+import { coversEarlierEpochs, possibleSuccessors } from '../../core/replication/partition-leader.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -10,7 +10,7 @@
 // to which a recovery would take the standby's logs back. docs/internals/deletions.md lists what permits each change.
 import { AssertionError } from '../../base/assert.ts'
 import type { LogFields } from '../../base/log.ts'
-import { hasMissedRemovals } from '../../core/log/compaction-mixing.ts'
+import { hasMissedRemovals } from '../../core/log/compaction.ts'
 import {
   doubtfulBelow,
   mustEmptyOnTruncation,

@@ -4,7 +4,7 @@
 // FollowerLogChanges.
 
 import { AssertionError } from '../../base/assert.ts'
-import type { ArrivalMark } from '../../core/log/arrival-marks.ts'
+import type { ArrivalMark } from '../../core/log/retention.ts'
 import type {
   FetchRequest,
   FetchResponse,

@@ -1,7 +1,7 @@
 // Counts the offsets that carry no record for a consumer: transaction markers, aborted records, and what compaction left of them.
 // No index has their number, so the batches are read, within a budget. Offsets that were not read count as records.
 
-import { AbortedBatches } from '../../core/log/aborted-batches.ts'
+import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../formats/record/batch-format.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'

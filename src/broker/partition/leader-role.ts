@@ -2,16 +2,16 @@
 // an fsync or a follower's fetch, to its pure core (PartitionLeader). `apply` then carries out the result: it completes the produce
 // requests that are now committed, wakes waiting fetches, and sends ISR changes to the controller.
 
-import type { ArrivalMark } from '../../core/log/arrival-marks.ts'
-import type { DivergingEpoch, FetchPosition, ReadError } from '../../core/replication/fetch-check.ts'
+import type { ArrivalMark } from '../../core/log/retention.ts'
 import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
+import type { DivergingEpoch, FetchPosition, ReadError } from '../../core/replication/log-position.ts'
 import type {
   FollowerFetch,
   FollowerFetchResult,
   FollowerFlush,
   LeaderUpdate,
-} from '../../core/replication/leader-types.ts'
-import type { PartitionLeader } from '../../core/replication/partition-leader.ts'
+  PartitionLeader,
+} from '../../core/replication/partition-leader.ts'
 import { stampLogAppendTime } from '../../formats/record/batch-format.ts'
 import { type ValidBatchListener, validateBatches } from '../../formats/record/batch-validation.ts'
 import { buildMarker } from '../../formats/record/transaction-marker.ts'

@@ -3,8 +3,11 @@
 // a longer log. Heartbeats report the conflicts, and the controller then compares the logs and elects a leader again (ADR 92).
 import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
-import type { PartitionLeader } from '../../core/replication/partition-leader.ts'
-import { type DivergingFollower, UnconfirmedLog } from '../../core/replication/unconfirmed-log.ts'
+import {
+  type DivergingFollower,
+  type PartitionLeader,
+  UnconfirmedLog,
+} from '../../core/replication/partition-leader.ts'
 import {
   type LeaderEpoch,
   type NodeId,

@@ -8,7 +8,7 @@ import {
   type DivergingEpoch,
   type FetchPosition,
   type ReadError,
-} from '../../core/replication/fetch-check.ts'
+} from '../../core/replication/log-position.ts'
 import type { PartitionFollower } from '../../core/replication/partition-follower.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'

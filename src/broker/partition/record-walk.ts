@@ -1,6 +1,6 @@
 // Moves through a log by records instead of offsets, for "the last N" and "shift by N". An offset has no record for a consumer if it is a
 // transaction marker, or if its record was aborted, compacted away or erased. Where such gaps may be, the batches are read, within a budget.
-import { AbortedBatches } from '../../core/log/aborted-batches.ts'
+import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../formats/record/batch-format.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'

@@ -1,5 +1,5 @@
 // Computes how far each replica of a partition is behind its leader, in records, time and bytes.
-import type { ReplicaDescription } from '../../core/replication/leader-types.ts'
+import type { ReplicaDescription } from '../../core/replication/partition-leader.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
 import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'

@@ -3,8 +3,11 @@
 
 import { assert } from '../../base/assert.ts'
 import { andThen } from '../../base/async/maybe-async.ts'
-import { abortedInBatches, hasTransactionalBatch } from '../../core/log/aborted-batches.ts'
-import type { AbortedTransaction } from '../../core/log/aborted-index.ts'
+import {
+  type AbortedTransaction,
+  abortedInBatches,
+  hasTransactionalBatch,
+} from '../../core/log/aborted-transactions.ts'
 import type { OpenTransactionReport } from '../../formats/protocol/fetch.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { offsetAfter } from '../../io/storage/partition-log/read-ahead.ts'

@@ -4,7 +4,7 @@
 import { equalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { idHeaderOf } from '../../core/keys/index-batches.ts'
-import { AbortedBatches } from '../../core/log/aborted-batches.ts'
+import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import type { OffsetRange } from '../../core/queues/read-batch.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { describeQueueJob } from '../../formats/protocol/queues/queue-jobs.ts'

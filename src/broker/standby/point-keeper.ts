@@ -13,7 +13,7 @@ import {
   partitionOf,
 } from '../../core/metadata/cluster-image.ts'
 import { isHeldByPoint } from '../../core/replication/deletion-limits.ts'
-import { checkPoint, type PointCheck } from '../../core/replication/point-check.ts'
+import { checkPoint, type PointCheck } from '../../core/replication/log-position.ts'
 import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
 import { isOperatorFixable } from '../../io/storage/files/storage-failure.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'

@@ -1,8 +1,7 @@
 // An erasure marker covers only the records before it. But a dead letter that is being replayed to its source topic can arrive just after
 // the marker of its key. The replay notices that and aborts its transaction, which leaves the bytes on the disk. So an erasure also removes
 // the aborted records of its key that follow the marker, and this file finds them (ADR 117).
-import { AbortedBatches } from '../../core/log/aborted-batches.ts'
-import type { AbortedTransaction } from '../../core/log/aborted-index.ts'
+import { AbortedBatches, type AbortedTransaction } from '../../core/log/aborted-transactions.ts'
 import { nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { type ErasureMarker, pendingMarkers } from '../../io/storage/keys/erasure-markers.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'

@@ -4,7 +4,7 @@
 import { AssertionError } from '../../base/assert.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
 import { utcText } from '../../base/utc-text.ts'
-import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention-plan.ts'
+import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention.ts'
 import {
   type ClockDistrustReason,
   majorityAgreesWithClock,

@@ -8,7 +8,7 @@
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskLoop, TaskScope } from '../../base/async/task-scope.ts'
 import { valuesWhere } from '../../base/layered-map.ts'
-import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention-plan.ts'
+import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention.ts'
 import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, type PartitionKey, partitionKey } from '../../model/ids.ts'

@@ -7,7 +7,7 @@ import { AssertionError } from '../../base/assert.ts'
 import { agingTimeMs } from '../../base/time-skips.ts'
 import { sliceOf } from '../../core/keys/key-entry.ts'
 import { KeyMap } from '../../core/log/key-map.ts'
-import type { RetentionClockReading } from '../../core/log/retention-plan.ts'
+import type { RetentionClockReading } from '../../core/log/retention.ts'
 import { type ErasureMarker, pendingMarkers } from '../../io/storage/keys/erasure-markers.ts'
 import type {
   CompactionRunOptions,

@@ -1,8 +1,14 @@
 // Finds expired records in a segment or object that retention cannot delete yet, because it also has young records. A segment spans that
 // long if the retention was lowered, if a new replica copied it in one go, or if compaction merged it. The log start then moves into it.
-import { firstOffsetArrivedSince, isPlausibleTime, markAfter } from '../../core/log/arrival-marks.ts'
-import { agesFromMs, type RetentionPlan, type TimedRetentionLimits } from '../../core/log/retention-plan.ts'
-import { segmentSpanMs } from '../../core/log/segment-size.ts'
+import {
+  agesFromMs,
+  firstOffsetArrivedSince,
+  isPlausibleTime,
+  markAfter,
+  type RetentionPlan,
+  segmentSpanMs,
+  type TimedRetentionLimits,
+} from '../../core/log/retention.ts'
 import type { TimestampAndOffset } from '../../io/storage/append/timestamp-lookup.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'

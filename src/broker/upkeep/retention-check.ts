@@ -12,7 +12,7 @@ import {
   type RetentionPlan,
   type TimedRetentionLimits,
   wallTimeAt,
-} from '../../core/log/retention-plan.ts'
+} from '../../core/log/retention.ts'
 import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'

@@ -23,7 +23,7 @@ import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { readVarint } from '../../formats/record/varint.ts'
 import { ID_HEADER, JOB_HEADER } from '../../model/keys.ts'
 import { SEND_ID_HEADER } from '../../model/queues/jobs.ts'
-import { keySlice } from '../log/compaction-record-filter.ts'
+import { keySlice } from '../log/compaction.ts'
 import {
   ANY_ERASURE,
   erasureHash,

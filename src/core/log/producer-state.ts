@@ -1,9 +1,9 @@
-// The idempotent producers of one log, each with its last five batches (Kafka: ProducerStateManager). Every replica derives
-// this state from the batches that it writes, so a new leader recognises a retry that the old one has appended (ADR 27).
+// The idempotent producers of one log, each with its last five batches (Kafka: ProducerStateManager). Every replica derives this state from
+// the batches that it writes, so a new leader recognises a retry that the old one has appended (ADR 27). Only a leader checks a batch
+// against it.
 //
 // When memory is short, the least recently seen producers are evicted before they expire. The log keeps only a summary of them, and refuses
 // a batch that may be one of their retries. A marker is the control batch that ends a transaction.
-
 import {
   baseOffsetOf,
   baseTimestampOf,
@@ -15,36 +15,29 @@ import { type BatchSequence, NO_SEQUENCE, sequenceOf } from '../../formats/recor
 import { readMarker } from '../../formats/record/transaction-marker.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { PRODUCERS_PER_PARTITION_MAX } from '../../model/limits.ts'
-import type { TransactionVersion } from '../../model/transactions/transaction.ts'
-import { type EvictedIdRange, EvictedProducers } from './evicted-producers.ts'
-import type { EvictableProducerState, ProducerBudget } from './producer-budget.ts'
+import {
+  OPEN_TRANSACTIONS_PER_PARTITION_MAX,
+  PRODUCER_IDS_PER_BLOCK,
+  PRODUCERS_PER_PARTITION_MAX,
+} from '../../model/limits.ts'
+import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
 import {
   type AppliedBatch,
+  type BatchMetadata,
   entryTruncatedTo,
   entryWithBatch,
   entryWithoutSequence,
-  producerTimestampOf,
-} from './producer-entry.ts'
-import {
-  type BatchMetadata,
   type ProducerEntries,
   type ProducerEntry,
   ProducerTable,
+  producerTimestampOf,
 } from './producer-table.ts'
-import { checkDataBatch, checkMarker } from './transaction-checks.ts'
-import { type TransactionSnapshot, TransactionState } from './transaction-state.ts'
+import { type OpenTransaction, type TransactionSnapshot, TransactionState } from './transaction-state.ts'
 
 export interface ProducerStateSnapshot {
   readonly entries: ProducerEntries
   readonly evicted: readonly EvictedIdRange[]
   readonly transactions?: TransactionSnapshot | undefined
-}
-
-interface SequenceContext {
-  readonly entry: ProducerEntry | undefined
-  readonly isPipelined: boolean
-  readonly version: TransactionVersion
 }
 
 export const NO_PRODUCERS: ProducerStateSnapshot = { entries: new Map(), evicted: [] }
@@ -54,7 +47,13 @@ const EVICTED_PRODUCERS_FRACTION = 1 / 8
 /** Estimate for an object with five numbers, plus its slot in a Map. */
 const OPEN_TRANSACTION_MEMORY_BYTES = 128
 
-export class ProducerState implements EvictableProducerState {
+/**
+ * A log may have this number of open transactions even if the memory budget is used up, so that one topic cannot stop the transactions of
+ * all others.
+ */
+export const OPEN_TRANSACTIONS_GUARANTEED = 100
+
+export class ProducerState {
   #producersAsOfLastWrite = new ProducerTable()
   #evictedProducers = new EvictedProducers()
   /** By producer id, the state including appends that are queued for the disk and may still fail. */
@@ -124,7 +123,7 @@ export class ProducerState implements EvictableProducerState {
    * batch was rejected, and this one must not overtake it.
    * @returns the original if the batch is a duplicate; null if it should be appended.
    * @throws VltavaError INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID, INVALID_RECORD, and the
-   * errors of transaction-checks.ts
+   * errors of `checkMarker` and `checkDataBatch`
    */
   check(bytes: Uint8Array, isPipelined: boolean, version: TransactionVersion = 1): BatchMetadata | null {
     const sequence = sequenceOfOnlyBatch(bytes)
@@ -134,15 +133,13 @@ export class ProducerState implements EvictableProducerState {
     const transactions = this.#transactions
     const marker = readMarker(bytes, 0)
     if (marker !== null) {
-      checkMarker(marker, { entry, open: transactions?.openOf(producerId) }, version)
+      checkMarker(marker, entry, transactions?.openOf(producerId), version)
       return null
     }
     if (entry !== undefined && producerEpoch < entry.epoch)
       throw fencedError(sequence, entry.epoch, isTransactional(bytes, 0))
     const hasSequence = baseSequence !== NO_SEQUENCE
-    const original = hasSequence
-      ? this.#checkSequence(bytes, sequence, { entry, isPipelined, version })
-      : null
+    const original = hasSequence ? this.#checkSequence(bytes, sequence, entry, isPipelined, version) : null
     if (original === null && transactions !== null) {
       const isOverBudget = hasSequence && this.#memoryBudget?.isExhausted === true
       checkDataBatch(transactions, { producerId, isTransactional: isTransactional(bytes, 0) }, isOverBudget)
@@ -153,7 +150,9 @@ export class ProducerState implements EvictableProducerState {
   #checkSequence(
     bytes: Uint8Array,
     sequence: BatchSequence,
-    { entry, isPipelined, version }: SequenceContext,
+    entry: ProducerEntry | undefined,
+    isPipelined: boolean,
+    version: TransactionVersion,
   ): BatchMetadata | null {
     const { producerId, producerEpoch, baseSequence } = sequence
     // The log knows no sequence of this producer in this epoch. An entry has none if, for example, the log has seen only a marker.
@@ -245,8 +244,8 @@ export class ProducerState implements EvictableProducerState {
   }
 
   /**
-   * Evicts the least recently seen producers, and returns whether it evicted any. Like `expire`, it never removes a producer with an open
-   * transaction (TX-23).
+   * Evicts the least recently seen producers, but never the last one, and returns whether it evicted any. Like `expire`, it never removes a
+   * producer with an open transaction (TX-23).
    */
   evict(): boolean {
     const open = this.#transactions?.open
@@ -326,7 +325,12 @@ export class ProducerState implements EvictableProducerState {
     // The summary of the evicted producers tells a possible retry from a new batch by its timestamp. Compaction may have lowered the stored
     // batch's max timestamp, so the retry's first timestamp counts too.
     const timestampMs = Math.min(baseTimestampOf(batch, 0), producerTimestampOf(batch, 0))
-    if (this.#evictedProducers.mayBeRetry(producerId, timestampMs)) throw evictedProducerError(producerId)
+    if (this.#evictedProducers.mayBeRetry(producerId, timestampMs))
+      throw new VltavaError(
+        'UNKNOWN_PRODUCER_ID',
+        `The partition has evicted the state of producer ${producerId} to make space for others, so it cannot tell whether it has ` +
+          'stored this batch before. A Kafka client may need a new producer to go on. Reuse producers, or raise log.producer.state.bytes.',
+      )
   }
 
   #latestEntry(producerId: number): ProducerEntry | undefined {
@@ -381,10 +385,238 @@ function fencedError(
   )
 }
 
-function evictedProducerError(producerId: number): VltavaError {
-  return new VltavaError(
-    'UNKNOWN_PRODUCER_ID',
-    `The partition has evicted the state of producer ${producerId} to make space for others, so it cannot tell whether it has ` +
-      'stored this batch before. A Kafka client may need a new producer to go on. Reuse producers, or raise log.producer.state.bytes.',
+/**
+ * Refuses a marker of an earlier transaction, or of a replaced coordinator. `entry` is what the log knows of the producer, and `open` is
+ * the producer's open transaction.
+ * @throws VltavaError INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED
+ */
+function checkMarker(
+  { producerId, producerEpoch, coordinatorEpoch }: TransactionMarker,
+  entry: ProducerEntry | undefined,
+  open: OpenTransaction | undefined,
+  version: TransactionVersion,
+): void {
+  // `epochMin` is the lowest producer epoch that the marker may have. Without an open transaction, that is the producer's last known epoch.
+  // Otherwise it follows from the transaction's own epoch, because the producer's entry may have the epoch of a marker that was truncated
+  // (TX-22). In transaction version 2 (KIP-890), a marker has a higher epoch than its transaction, so one with the same epoch is a late
+  // copy of the previous transaction's marker (TX-05).
+  const epochMin = open === undefined ? (entry?.epoch ?? 0) : open.producerEpoch + (version === 2 ? 1 : 0)
+  if (producerEpoch < epochMin) {
+    throw new VltavaError(
+      'INVALID_PRODUCER_EPOCH',
+      `The marker of producer ${producerId} has epoch ${producerEpoch}, but the log needs ${epochMin} or more. It belongs to an earlier transaction; do not send it again.`,
+    )
+  }
+  const knownEpoch = entry?.coordinatorEpoch ?? -1
+  // An operator's marker has no coordinator epoch.
+  if (coordinatorEpoch !== -1 && coordinatorEpoch < knownEpoch) {
+    throw new VltavaError(
+      'TRANSACTION_COORDINATOR_FENCED',
+      `The marker of producer ${producerId} has coordinator epoch ${coordinatorEpoch}, but the log has ${knownEpoch} already. The newer coordinator ends the transaction.`,
+    )
+  }
+}
+
+/**
+ * Refuses a plain batch of a producer whose transaction is open, and a batch that would open a transaction beyond the limits.
+ * @throws VltavaError INVALID_TXN_STATE, POLICY_VIOLATION
+ */
+function checkDataBatch(
+  transactions: TransactionState,
+  batch: { readonly producerId: number; readonly isTransactional: boolean },
+  isOverBudget: boolean,
+): void {
+  const open = transactions.openOf(batch.producerId)
+  if (open !== undefined && !batch.isTransactional) {
+    throw new VltavaError(
+      'INVALID_TXN_STATE',
+      `The batch of producer ${batch.producerId} is not transactional, but its transaction from offset ${open.firstOffset} is open. Commit or abort that first.`,
+    )
+  }
+  if (open !== undefined || !batch.isTransactional) return
+  if (transactions.hasOpenAtLeast(OPEN_TRANSACTIONS_PER_PARTITION_MAX)) {
+    throw new VltavaError(
+      'POLICY_VIOLATION',
+      `The partition has ${OPEN_TRANSACTIONS_PER_PARTITION_MAX} open transactions, which is the limit. Try again when some have ended, or use fewer producers.`,
+    )
+  }
+  if (isOverBudget && transactions.hasOpenAtLeast(OPEN_TRANSACTIONS_GUARANTEED)) {
+    throw new VltavaError(
+      'POLICY_VIOLATION',
+      'The broker has no memory for another open transaction in this partition. Try again when some have ended, or raise log.producer.state.bytes.',
+    )
+  }
+}
+
+export interface EvictedIdRange {
+  firstProducerId: number
+  lastProducerId: number
+  maxTimestampMs: number
+  /** When the log last saw one of these producers, in monotonic milliseconds. */
+  seenAtMs: number
+}
+
+/** The most producer id ranges that may still be widened. Each broker's block of ids usually makes one range. */
+const GROWABLE_ID_RANGES_MAX = 64
+/** An evicted producer whose timestamp is further than this from every id range gets a new range, in case its clock is wrong. */
+const RANGE_MERGE_TIMESTAMP_GAP_MAX_MS = 3_600_000
+/** Estimate for an object with four boxed numbers, plus its array slot. */
+const ID_RANGE_MEMORY_BYTES = 128
+
+/**
+ * When memory is short, a log evicts the state of idempotent producers before they expire. It can then no longer recognise their retries as
+ * duplicates, and must refuse any batch that may be one (ADR 37).
+ *
+ * For that, it summarises the evicted producers as a few id ranges, each with the largest record timestamp of its producers. A retry has
+ * the id and timestamps of its original, so every retry of an evicted producer falls into a range. A new batch almost never does: a new
+ * producer has a higher id, and an idle one returns with later timestamps.
+ */
+class EvictedProducers {
+  #growableIdRanges: EvictedIdRange[] = []
+  /** Ranges that are no longer widened, so that they expire even while evictions continue. */
+  #frozenIdRanges: EvictedIdRange[] = []
+
+  constructor(ranges: readonly EvictedIdRange[] = []) {
+    for (const range of ranges) {
+      if (this.#frozenIdRanges.length < GROWABLE_ID_RANGES_MAX) this.#frozenIdRanges.push({ ...range })
+      else this.#addRange({ ...range })
+    }
+  }
+
+  get ranges(): readonly EvictedIdRange[] {
+    return [...this.#frozenIdRanges, ...this.#growableIdRanges].map((range) => ({ ...range }))
+  }
+
+  get isEmpty(): boolean {
+    return this.sizeBytes === 0
+  }
+
+  get sizeBytes(): number {
+    return (this.#growableIdRanges.length + this.#frozenIdRanges.length) * ID_RANGE_MEMORY_BYTES
+  }
+
+  add(producerId: number, { maxTimestampMs, seenAtMs }: ProducerEntry): void {
+    this.#addRange({ firstProducerId: producerId, lastProducerId: producerId, maxTimestampMs, seenAtMs })
+  }
+
+  /** Whether a batch with this producer id and timestamp could be the retry of an evicted producer. */
+  mayBeRetry(producerId: number, timestampMs: number): boolean {
+    const covers = (range: EvictedIdRange): boolean =>
+      range.firstProducerId <= producerId &&
+      producerId <= range.lastProducerId &&
+      timestampMs <= range.maxTimestampMs
+    return this.#growableIdRanges.some(covers) || this.#frozenIdRanges.some(covers)
+  }
+
+  /** Drops the ranges whose producers were all last seen before this time. Once no frozen range is left, the growable ones are frozen. */
+  expire(beforeMs: number): void {
+    if (this.isEmpty) return
+    const isCurrent = ({ seenAtMs }: EvictedIdRange): boolean => seenAtMs >= beforeMs
+    this.#growableIdRanges = this.#growableIdRanges.filter(isCurrent)
+    this.#frozenIdRanges = this.#frozenIdRanges.filter(isCurrent)
+    if (this.#frozenIdRanges.length > 0) return
+    this.#frozenIdRanges = this.#growableIdRanges
+    this.#growableIdRanges = []
+  }
+
+  /** Adds a producer id range, or widens the nearest one, which is safe: it only makes more batches look like retries. */
+  #addRange(added: EvictedIdRange): void {
+    let nearest: EvictedIdRange | null = null
+    for (const range of this.#growableIdRanges) {
+      if (nearest === null || idRangeMergeCost(range, added) < idRangeMergeCost(nearest, added))
+        nearest = range
+    }
+    const canAddRange = this.#growableIdRanges.length < GROWABLE_ID_RANGES_MAX
+    if (
+      nearest === null ||
+      (canAddRange && idRangeMergeCost(nearest, added) > RANGE_MERGE_TIMESTAMP_GAP_MAX_MS)
+    ) {
+      this.#growableIdRanges.push(added)
+      return
+    }
+    nearest.firstProducerId = Math.min(nearest.firstProducerId, added.firstProducerId)
+    nearest.lastProducerId = Math.max(nearest.lastProducerId, added.lastProducerId)
+    nearest.maxTimestampMs = Math.max(nearest.maxTimestampMs, added.maxTimestampMs)
+    nearest.seenAtMs = Math.max(nearest.seenAtMs, added.seenAtMs)
+  }
+}
+
+/**
+ * The cost of merging two ranges: the distance of their timestamps. Producer ids are allocated in blocks, and a merge across blocks costs
+ * more than any such distance, because the result would cover unassigned ids.
+ */
+function idRangeMergeCost(a: EvictedIdRange, b: EvictedIdRange): number {
+  const blocksApart = Math.abs(
+    producerIdBlockIndex(a.lastProducerId) - producerIdBlockIndex(b.lastProducerId),
   )
+  return blocksApart * Number.MAX_SAFE_INTEGER + Math.abs(a.maxTimestampMs - b.maxTimestampMs)
+}
+
+function producerIdBlockIndex(producerId: number): number {
+  return Math.floor(producerId / PRODUCER_IDS_PER_BLOCK)
+}
+
+/** An eviction pass scans every log, so it frees at least this fraction of the budget. */
+const EVICTION_MIN_FRACTION = 1 / 64
+
+/**
+ * The memory budget for the producer state of all logs of a broker. When it is exceeded, the largest states evict their least recently seen
+ * producers, so a flood of short-lived producers on one topic does not displace the few producers of another.
+ */
+export class ProducerBudget {
+  readonly limitBytes: number
+  /** The number of producers evicted before they expired, because of this memory budget or the per-partition producer limit. */
+  evictedProducerCount = 0
+  readonly #bytesByProducerState = new Map<ProducerState, number>()
+  #usedBytes = 0
+  /** Eviction starts above this usage. It exceeds `limitBytes` while nothing is evictable, so that appends do not all retry. */
+  #evictAboveBytes: number
+
+  constructor(limitBytes: number) {
+    this.limitBytes = limitBytes
+    this.#evictAboveBytes = limitBytes
+  }
+
+  get usedBytes(): number {
+    return this.#usedBytes
+  }
+
+  /** Whether the limit is exceeded by state that cannot be evicted. */
+  get isExhausted(): boolean {
+    return this.#usedBytes > this.limitBytes
+  }
+
+  /** Call after a log's producer state has changed in size. May evict producers from any log, including this one. */
+  onStateResized(state: ProducerState): void {
+    this.#recordStateSize(state, state.sizeBytes)
+    if (this.#usedBytes > this.#evictAboveBytes) this.#evict()
+    else if (this.#usedBytes <= this.limitBytes) this.#evictAboveBytes = this.limitBytes
+  }
+
+  release(state: ProducerState): void {
+    this.#recordStateSize(state, 0)
+  }
+
+  #recordStateSize(state: ProducerState, bytes: number): void {
+    const before = this.#bytesByProducerState.get(state) ?? 0
+    if (bytes === before) return
+    this.#usedBytes += bytes - before
+    if (bytes === 0) this.#bytesByProducerState.delete(state)
+    else this.#bytesByProducerState.set(state, bytes)
+  }
+
+  #evict(): void {
+    const targetBytes = this.limitBytes * (1 - EVICTION_MIN_FRACTION)
+    let candidates = [...this.#bytesByProducerState.keys()]
+    while (this.#usedBytes > targetBytes && candidates.length > 0) {
+      const meanBytes = candidates.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) / candidates.length
+      candidates = candidates.filter((state) => {
+        if (this.#usedBytes <= targetBytes || state.sizeBytes < meanBytes) return true
+        const hasEvicted = state.evict()
+        this.#recordStateSize(state, state.sizeBytes)
+        return hasEvicted
+      })
+    }
+    this.#evictAboveBytes = this.isExhausted ? this.#usedBytes * (1 + EVICTION_MIN_FRACTION) : this.limitBytes
+  }
 }

@@ -5,7 +5,7 @@ import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { writeBaseOffsetAndEpoch } from '../../formats/record/batch-format.ts'
 import { buildMarker } from '../../formats/record/transaction-marker.ts'
 import type { PartitionCut } from '../../model/object-storage/backup-partition.ts'
-import type { AbortedTransaction } from '../log/aborted-index.ts'
+import type { AbortedTransaction } from '../log/aborted-transactions.ts'
 import { TransactionScan } from '../log/transaction-state.ts'
 
 export interface ClosedTail {

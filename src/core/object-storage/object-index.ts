@@ -5,7 +5,7 @@ import { concatBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { baseOffsetOf, batchSizeOf, HEADER_BYTES, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { AbortedTransaction } from '../log/aborted-index.ts'
+import type { AbortedTransaction } from '../log/aborted-transactions.ts'
 import type { ManifestEntry } from './manifest.ts'
 import {
   damagedObjectError,

@@ -9,7 +9,7 @@ import {
   retentionCause,
   type TimedRetentionLimits,
   wallTimeAt,
-} from '../log/retention-plan.ts'
+} from '../log/retention.ts'
 import type { ManifestEntry } from './manifest.ts'
 
 const UNKNOWN_TIME = 0

@@ -4,19 +4,22 @@
 // The log does no I/O. The `take` methods hand new work to a Ready, the batch that the node's driver persists and applies. An entry counts
 // as written once it was handed over, and as durable once the driver reports that it is on disk.
 import { assert } from '../../base/assert.ts'
-import { APPEND_ENTRIES_MAX, ENTRY_OVERHEAD_BYTES } from './messages.ts'
-import type { Entry, EntryId, Snapshot } from './types.ts'
-import { VoterHistory, type VoterSet } from './voter-history.ts'
+import { APPEND_ENTRIES_MAX, ENTRY_OVERHEAD_BYTES, type Entry, type VoterKey } from './messages.ts'
+
+/** Two logs that contain the same index and term are identical up to that entry (Log Matching). */
+export interface EntryId {
+  readonly index: number
+  readonly term: number
+}
+
+/** The state machine's state up to and including `index`. `data` is opaque to Raft and must not be modified. */
+export interface Snapshot extends EntryId {
+  readonly data: Uint8Array
+  /** The voter set as of `index`; absent if the initial voters never changed. */
+  readonly voters?: readonly VoterKey[]
+}
 
 const BEFORE_FIRST_ENTRY: EntryId = { index: 0, term: 0 }
-
-export function entryBytes(entry: Entry): number {
-  return ENTRY_OVERHEAD_BYTES + (entry.data?.length ?? 0)
-}
-
-function snapshotEntryId(snapshot: Snapshot | null): EntryId {
-  return snapshot === null ? BEFORE_FIRST_ENTRY : { index: snapshot.index, term: snapshot.term }
-}
 
 export class RaftLog {
   #idBeforeFirstEntry: EntryId
@@ -43,7 +46,7 @@ export class RaftLog {
     this.#commitIndex = this.#idBeforeFirstEntry.index
     this.#appliedIndex = this.#idBeforeFirstEntry.index
     if (snapshot?.voters !== undefined) this.#voterHistory.add(snapshot.index, snapshot.voters)
-    for (const entry of durable) this.#push(entry)
+    for (const entry of durable) this.append(entry)
     this.#writtenIndex = this.last.index
     this.#durableIndex = this.last.index
   }
@@ -153,7 +156,14 @@ export class RaftLog {
   }
 
   append(entry: Entry): void {
-    this.#push(entry)
+    const last = this.last
+    assert(entry.index === last.index + 1, `raft: entry ${entry.index} cannot follow entry ${last.index}`)
+    assert(
+      entry.term >= last.term && entry.term > 0,
+      `raft: entry ${entry.index} of term ${entry.term} cannot follow term ${last.term}`,
+    )
+    this.#entries.push(entry)
+    if (entry.voters !== undefined) this.#voterHistory.add(entry.index, entry.voters)
   }
 
   /**
@@ -164,7 +174,7 @@ export class RaftLog {
     const firstNew = entries.findIndex((entry) => !this.hasEntry(entry))
     if (firstNew === -1) return
     this.#truncateFrom(entries[firstNew]!.index)
-    for (let i = firstNew; i < entries.length; i++) this.#push(entries[i]!)
+    for (let i = firstNew; i < entries.length; i++) this.append(entries[i]!)
   }
 
   commitTo(index: number): void {
@@ -267,17 +277,6 @@ export class RaftLog {
     return index > this.#idBeforeFirstEntry.index ? this.#entries[this.#arrayIndex(index)] : undefined
   }
 
-  #push(entry: Entry): void {
-    const last = this.last
-    assert(entry.index === last.index + 1, `raft: entry ${entry.index} cannot follow entry ${last.index}`)
-    assert(
-      entry.term >= last.term && entry.term > 0,
-      `raft: entry ${entry.index} of term ${entry.term} cannot follow term ${last.term}`,
-    )
-    this.#entries.push(entry)
-    if (entry.voters !== undefined) this.#voterHistory.add(entry.index, entry.voters)
-  }
-
   #truncateFrom(index: number): void {
     assert(
       index > this.#commitIndex,
@@ -287,5 +286,69 @@ export class RaftLog {
     this.#voterHistory.truncateFrom(index)
     this.#writtenIndex = Math.min(this.#writtenIndex, index - 1)
     this.#durableIndex = Math.min(this.#durableIndex, index - 1)
+  }
+}
+
+export function entryBytes(entry: Entry): number {
+  return ENTRY_OVERHEAD_BYTES + (entry.data?.length ?? 0)
+}
+
+function snapshotEntryId(snapshot: Snapshot | null): EntryId {
+  return snapshot === null ? BEFORE_FIRST_ENTRY : { index: snapshot.index, term: snapshot.term }
+}
+
+export interface VoterSet {
+  /** The index of the entry that made the change; 0 for the initial voters. */
+  readonly index: number
+  readonly voters: readonly VoterKey[]
+  readonly ids: readonly number[]
+}
+
+export function createVoterSet(index: number, voters: readonly VoterKey[]): VoterSet {
+  const ids = voters.map(({ id }) => id)
+  assert(ids.length > 0, 'raft: there must be at least one voter')
+  assert(new Set(ids).size === ids.length, `raft: voters must differ, got ${ids.join(', ')}`)
+  return { index, voters, ids }
+}
+
+/**
+ * The history of the voter set. A change takes effect as soon as it is appended and is reverted if its entry is truncated (RAFT-22), so the
+ * history retains every uncommitted change and the voter set before them.
+ */
+export class VoterHistory {
+  #voterSets: VoterSet[] = []
+
+  /** The latest voter set; null if the initial voters never changed. */
+  get latest(): VoterSet | null {
+    return this.#voterSets.at(-1) ?? null
+  }
+
+  /** The voter set before `latest`; null if that was the initial set or has been compacted. */
+  get previous(): VoterSet | null {
+    return this.#voterSets.at(-2) ?? null
+  }
+
+  /** The voter set as of `index`, which must not be compacted; null for the initial voters. */
+  at(index: number): VoterSet | null {
+    return this.#voterSets.findLast((set) => set.index <= index) ?? null
+  }
+
+  add(index: number, voters: readonly VoterKey[]): void {
+    assert(index > (this.latest?.index ?? 0), `raft: a change of the voters at ${index} does not follow`)
+    this.#voterSets.push(createVoterSet(index, voters))
+  }
+
+  truncateFrom(index: number): void {
+    this.#voterSets = this.#voterSets.filter((set) => set.index < index)
+  }
+
+  /** Drops the voter sets that were superseded at or before `index`. */
+  forgetBefore(index: number): void {
+    const first = this.at(index)
+    if (first !== null) this.#voterSets = this.#voterSets.filter((set) => set.index >= first.index)
+  }
+
+  clear(): void {
+    this.#voterSets = []
   }
 }

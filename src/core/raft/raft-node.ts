@@ -1,34 +1,80 @@
-// One Raft node as a synchronous state machine without I/O. Inputs are messages, time, connection events and completed writes. Outputs are
-// Ready values: batches of state to persist, messages to send and entries to apply. The Raft driver, which owns the disk and the network,
-// executes them.
+// The face of the Raft core toward its driver, which owns the disk and the network (etcd: RawNode). A `RaftNode` is synchronous and does no
+// I/O. Its inputs are messages, time, connection events and completed writes, to which it applies the rules of raft.ts.
 //
-// The hard state is the current term and the vote cast in it. A learner is a node that follows the log without a vote.
+// The node hands out its work in batches, each a `Ready`. The driver writes them to the disk, sends their messages, applies their committed
+// entries, and reports what has become durable. The *hard state* is the current term and the vote cast in it. A *learner* is a node that
+// follows the log without a vote.
 import { assert } from '../../base/assert.ts'
-import { validateConfig } from './config.ts'
-import { followerStatuses, resetProgress, sendJoinRequests } from './followers.ts'
-import type { ReceivedMessage } from './messages.ts'
-import { changeVoters, propose, type VoterProposal } from './propose.ts'
-import { RaftLog } from './raft-log.ts'
-import { RaftState, type RaftStateOptions } from './raft-state.ts'
-import { beginReadIndexHeartbeats, replicate } from './replicate.ts'
-import { advanceCommit, confirmReads, tickLeader } from './step-leader.ts'
-import { stepMessage } from './step-message.ts'
-import { advanceLeaderTransfer, resignLeadership, startLeaderTransfer } from './transfer.ts'
-import { recordVote, startPreVote } from './transitions.ts'
-import type * as types from './types.ts'
-import type { Entry, PersistToken, ProposeResult, Ready, Role, Snapshot } from './types.ts'
-import type { VoterSet } from './voter-history.ts'
+import type { Entry, Message, ReceivedMessage } from './messages.ts'
+import {
+  advanceCommit,
+  advanceLeaderTransfer,
+  beginReadIndexHeartbeats,
+  changeVoters,
+  confirmReads,
+  type FollowerStatus,
+  followerStatuses,
+  type HardState,
+  type LeaderTransferResult,
+  type NotLeader,
+  type ProposeResult,
+  propose,
+  type RaftOptions,
+  RaftState,
+  type RoleState,
+  recordVote,
+  replicate,
+  resetProgress,
+  resignLeadership,
+  sendJoinRequests,
+  startLeaderTransfer,
+  startPreVote,
+  stepMessage,
+  tickLeader,
+  type VoterChange,
+  type VoterChangeResult,
+} from './raft.ts'
+import type { Snapshot, VoterSet } from './raft-log.ts'
 
-export interface RaftNodeOptions extends Omit<RaftStateOptions, 'bootstrapNodeIds' | 'log'> {
-  /** Additional nodes to send join requests to, in case all known voters are gone. */
-  readonly bootstrapNodeIds?: readonly number[]
-  /** The latest recovered snapshot, if any, already loaded by the state machine. */
-  readonly snapshot?: Snapshot | null
-  /** The recovered log after the snapshot, or from index 1 without a snapshot. */
-  readonly entries: readonly Entry[]
-  /** An index of that log that is known to be committed. */
-  readonly commitIndex?: number
+/** Identifies the state that a Ready persists. The driver passes it to RaftNode.onPersisted once that state is durable. */
+export interface PersistToken extends HardState {
+  readonly lastIndex: number
+  readonly lastTerm: number
 }
+
+/** A batch of work for the driver. Several Readys may be in flight, but they must become durable in order. */
+export interface Ready {
+  /**
+   * Set if the term or vote changed. Persist it before or together with `entries`: a node refuses to start if its log has a
+   * higher term than its hard state, which is indistinguishable from a lost vote.
+   */
+  readonly hardState: HardState | null
+  /**
+   * A snapshot from the leader, which replaces the whole stored log. Persist it before `entries`. A crash must leave either the
+   * old log or the snapshot, never a log with a gap.
+   */
+  readonly snapshot: Snapshot | null
+  /** Entries to persist. If the first index is already stored, truncate the stored log from there first. */
+  readonly entries: readonly Entry[]
+  /** Messages to send immediately, so that the leader replicates in parallel with its own write. */
+  readonly messages: readonly Message[]
+  /** Messages to send once this Ready and all earlier ones are durable. */
+  readonly messagesAfterPersist: readonly Message[]
+  /** A durable snapshot that replaces the whole state before `committed` is applied. */
+  readonly restored: Snapshot | null
+  /** Committed, locally durable entries to apply in order. Each is returned once per process lifetime. */
+  readonly committed: readonly Entry[]
+  /** Ids from readIndex() that can be served after applying `committed`. Reads pending when leadership ends are dropped. */
+  readonly reads: readonly number[]
+  /** Pass to RaftNode.onPersisted once the data is durable; null if there is nothing to persist. */
+  readonly persistToken: PersistToken | null
+}
+
+/** `accepted`: `Ready.reads` will contain the id, unless leadership is lost. `overloaded`: too many pending reads. */
+export type ReadIndexResult =
+  | { readonly kind: 'accepted'; readonly read: number }
+  | NotLeader
+  | { readonly kind: 'overloaded' }
 
 /**
  * After each call that takes `nowMs`, call ready() until it returns null and process each Ready. `nowMs` is monotonic time;
@@ -39,21 +85,13 @@ export class RaftNode {
   #lastReadId = 0
 
   /** Throws for an invalid config or inconsistent recovered state, such as a log with a higher term than the hard state. */
-  constructor(options: RaftNodeOptions) {
-    const { hardState } = options
-    validateConfig(options.config)
-    const log = new RaftLog(options.entries, options.snapshot ?? null)
-    assert(
-      log.last.term <= hardState.term,
-      `raft: the log ends in term ${log.last.term} but the stored term is ${hardState.term}: was the vote lost?`,
-    )
-    log.commitTo(options.commitIndex ?? 0)
-    this.#raft = new RaftState({ ...options, bootstrapNodeIds: options.bootstrapNodeIds ?? [], log })
+  constructor(options: RaftOptions) {
+    this.#raft = new RaftState(options)
     // A sole voter campaigns immediately, and a learner sends its join requests immediately.
     if (this.#raft.voters.length === 1 || !this.#raft.isVoter) this.#raft.electionDueMs = options.nowMs
   }
 
-  get role(): Role {
+  get role(): RoleState['role'] {
     return this.#raft.roleState.role
   }
 
@@ -118,7 +156,7 @@ export class RaftNode {
   }
 
   /** The replication status of each follower; empty on a non-leader. */
-  get followers(): readonly types.FollowerStatus[] {
+  get followers(): readonly FollowerStatus[] {
     return this.role === 'leader' ? followerStatuses(this.#raft) : []
   }
 
@@ -171,24 +209,24 @@ export class RaftNode {
    * @param data at most config.entryMaxBytes (asserted); must not be modified afterwards
    */
   propose(data: Uint8Array, nowMs: number): ProposeResult {
-    return propose(this.#advanceTimeTo(nowMs), { data })
+    return propose(this.#advanceTimeTo(nowMs), data)
   }
 
   /**
    * Proposes adding or removing a voter. The change takes effect immediately and is complete once its entry is committed (see
    * propose). A leader that removes itself stays leader until then.
    */
-  changeVoters(proposal: VoterProposal, nowMs: number): types.VoterChangeResult {
-    return changeVoters(this.#advanceTimeTo(nowMs), proposal)
+  changeVoters(change: VoterChange, data: Uint8Array, nowMs: number): VoterChangeResult {
+    return changeVoters(this.#advanceTimeTo(nowMs), change, data)
   }
 
   /** Transfers leadership once the voter has caught up, or aborts after an election timeout. Proposals are rejected meanwhile. */
-  transferLeadership(to: number, nowMs: number): types.LeaderTransferResult {
+  transferLeadership(to: number, nowMs: number): LeaderTransferResult {
     return startLeaderTransfer(this.#advanceTimeTo(nowMs), to)
   }
 
   /** Requests a linearizable read. Serve it once `Ready.reads` contains the returned id. */
-  readIndex(nowMs: number): types.ReadIndexResult {
+  readIndex(nowMs: number): ReadIndexResult {
     const raft = this.#advanceTimeTo(nowMs)
     if (raft.roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }
     const { reads } = raft.roleState
@@ -215,8 +253,8 @@ export class RaftNode {
 
   /** A restarted peer may have come back on an old copy of its disk, so a leader forgets what that peer has acknowledged. */
   onPeerRestarted(peer: number, nowMs: number): void {
-    this.#advanceTimeTo(nowMs)
-    this.#ifLeader((raft) => resetProgress(raft, peer))
+    const raft = this.#advanceTimeTo(nowMs)
+    if (this.role === 'leader') resetProgress(raft, peer)
   }
 
   /**
@@ -246,19 +284,19 @@ export class RaftNode {
    * full election timeout before campaigning. No-op in other roles.
    */
   resign(nowMs: number): void {
-    this.#advanceTimeTo(nowMs)
-    this.#ifLeader(resignLeadership)
+    const raft = this.#advanceTimeTo(nowMs)
+    if (this.role === 'leader') resignLeadership(raft)
   }
 
   /** Returns the new work since the last call; null if there is none. */
   ready(): Ready | null {
     const raft = this.#raft
-    this.#ifLeader((leading) => {
-      replicate(leading)
-      advanceLeaderTransfer(leading)
-      beginReadIndexHeartbeats(leading)
-      confirmReads(leading)
-    })
+    if (this.role === 'leader') {
+      replicate(raft)
+      advanceLeaderTransfer(raft)
+      beginReadIndexHeartbeats(raft)
+      confirmReads(raft)
+    }
     const hardState = raft.takeHardState()
     const snapshot = raft.log.takeUnwrittenSnapshot()
     const entries = raft.log.takeUnwrittenEntries()
@@ -301,7 +339,7 @@ export class RaftNode {
     } else if (this.role === 'candidate') {
       // Restart the election timer: the vote requests waited for this write and are sent only now.
       raft.resetElectionTimer()
-      recordVote(raft, { voter: raft.id, granted: true })
+      recordVote(raft, raft.id, true)
     }
     // If storing this node's vote was slow, the other voters' disks may be slow too. So the next campaign is delayed until their votes can
     // have arrived.
@@ -321,10 +359,6 @@ export class RaftNode {
   #advanceTimeTo(nowMs: number): RaftState {
     this.#raft.nowMs = Math.max(this.#raft.nowMs, nowMs)
     return this.#raft
-  }
-
-  #ifLeader(act: (raft: RaftState) => void): void {
-    if (this.role === 'leader') act(this.#raft)
   }
 
   /** Identifies the state that a write makes durable, including the end of the whole log, not only of the new entries. */

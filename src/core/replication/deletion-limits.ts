@@ -12,7 +12,7 @@ import type { PartitionPoint } from '../../model/standby/standby-point.ts'
  */
 export type PointLimits = Pick<PartitionPoint, 'startOffset' | 'lastStableOffset' | 'endOffset'>
 
-export interface TieredLog {
+interface TieredLog {
   readonly firstReadableOffset: Offset
   readonly highWatermark: Offset
   readonly objectsEndOffset: Offset
@@ -78,7 +78,7 @@ export function doubtfulBelow(
   return log.leaderLogStartOffset > committedEnd ? log.leaderLogStartOffset : 0
 }
 
-export interface FollowerStart {
+interface FollowerStart {
   readonly localLogStartOffset: Offset
   /** At most the end of the follower's log. */
   readonly leaderLogStartOffset: Offset
@@ -94,7 +94,7 @@ export function pendingLogStartOffset(log: FollowerStart, point: PointLimits): O
   return offset > log.localLogStartOffset ? offset : null
 }
 
-export interface TruncatedLog {
+interface TruncatedLog {
   readonly compactedBelow: Offset
   readonly hasTransactions: boolean
   /** Whether an unclean election or a recovery has given up the records that go, so that they may have been committed. */
@@ -114,7 +114,7 @@ export function mustEmptyOnTruncation(offset: Offset, log: TruncatedLog): boolea
 }
 
 /** A follower as its leader sees it. */
-export interface FollowerCopy {
+interface FollowerCopy {
   /** The start of the follower's local log. */
   readonly logStartOffset: Offset
   /** Whether the follower is in the ISR, or has been proposed for it. */
@@ -123,7 +123,7 @@ export interface FollowerCopy {
   readonly mayBeInElr: boolean
 }
 
-export interface LeaderCopy {
+interface LeaderCopy {
   readonly logStartOffset: Offset
   /** Where the partition's objects in the store end; null if the leader's log has no such part. */
   readonly objectsEndOffset: Offset | null

@@ -14,8 +14,13 @@ import { assert, unreachable } from '../../base/assert.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
-import type { DivergingEpoch, FetchPosition, LogBounds, ReplicaLogBounds } from './fetch-check.ts'
-import { HighWatermark } from './high-watermark.ts'
+import {
+  type DivergingEpoch,
+  type FetchPosition,
+  HighWatermark,
+  type LogBounds,
+  type ReplicaLogBounds,
+} from './log-position.ts'
 
 export interface InitialLogState extends LogBounds {
   /** The fsynced offset (exclusive); at most the log end offset. */

@@ -8,31 +8,111 @@
 //
 // The rules are those of Kafka's Partition with KIP-841, 903 and 966, except that with flush.messages=1 only fsynced records count.
 import { assert, unreachable } from '../../base/assert.ts'
-import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import { mustCopyAgain } from './deletion-limits.ts'
+import {
+  type BrokerStates,
+  FollowerProgress,
+  type IsrCommit,
+  IsrManager,
+  type IsrManagerOptions,
+  type IsrProposal,
+  type IsrState,
+  type LeaderLogEnd,
+  type ProposalResponse,
+  UNKNOWN,
+} from './isr.ts'
 import {
   checkFetchPosition,
   checkLeaderEpoch,
   checkReadPosition,
   type DivergingEpoch,
+  HighWatermark,
   type ReadError,
-} from './fetch-check.ts'
-import { FollowerProgress, UNKNOWN } from './follower-progress.ts'
-import { HighWatermark } from './high-watermark.ts'
-import type { IsrCommit, IsrProposal, IsrState, ProposalResponse } from './isr.ts'
-import { IsrManager } from './isr-manager.ts'
-import type { BrokerStates } from './join-eligibility.ts'
-import type {
-  FollowerFetch,
-  FollowerFetchResult,
-  FollowerFlush,
-  LeaderUpdate,
-  PartitionLeaderOptions,
-  ReplicaDescription,
-  UnneededRecords,
-} from './leader-types.ts'
-import { StandbyProgress } from './standby-progress.ts'
+} from './log-position.ts'
+import type { FetchRequest, InitialLogState } from './partition-follower.ts'
+
+/** `logEndOffset` becomes the leader epoch start offset, and `epochs` must already contain this leader epoch (REP-08). */
+export interface PartitionLeaderOptions extends IsrManagerOptions, InitialLogState {
+  /** All replicas, including this broker. */
+  readonly replicas: readonly NodeId[]
+  readonly observers?: readonly NodeId[]
+  /** The eligible leader replicas when this leadership began. */
+  readonly elr?: readonly NodeId[]
+  /** The configured min.insync.replicas. The effective value is capped at the number of synchronous replicas (all but the observers). */
+  readonly minInsyncReplicas: number
+  /** flush.messages: if 1, only fsynced records count toward the high watermark; if higher, written records count too. */
+  readonly flushMessages: number
+  /**
+   * An unclean election or a forced recovery may give up committed records, which a follower may still have. This returns the leader epoch
+   * that began with the last such event, so the follower may discard records of earlier epochs. It returns -1, the default, if there was no
+   * such event, or if the follower has been in the ISR since, which shows that its log matches the new history.
+   */
+  readonly discardableBelowEpochOf?: (replicaId: NodeId) => LeaderEpoch
+}
+
+/** The effects of an event, for LeaderRole to execute. */
+export interface LeaderUpdate {
+  readonly highWatermark: Offset
+  /** If true, complete delayed produce requests, wake parked fetches and notify the followers. */
+  readonly highWatermarkAdvanced: boolean
+  /**
+   * An ISR change to send to the controller; pass the response to `onIsrResponse`. Once a request has been resent, the controller must
+   * never process the original. If it rejected the resend, the leader would stop waiting for the proposed replica. A late commit of the
+   * original would then add that replica to the ISR, although it may lack committed records.
+   */
+  readonly isrProposal: IsrProposal | null
+}
+
+export interface FollowerFetch extends FetchRequest {
+  /** Taken from the authenticated connection, never from the request body. */
+  readonly replicaId: NodeId
+  readonly brokerEpoch: BrokerEpoch
+  /** The follower's durable log start offset. Default 0. */
+  readonly logStartOffset?: Offset
+  /** Whether the follower's log is corrupt; it cannot join the ISR until repaired. Default false. */
+  readonly isDamaged?: boolean
+  readonly nowMs: number
+}
+
+/** The records at the start of the log that no follower needs, because they are deleted or in the object store. */
+interface UnneededRecords {
+  /** The start of the leader's local log. It can be ahead of `logStartMoved` while a deletion is in progress. */
+  readonly deletedBelow: Offset
+  /** The object store has the records below this offset; null if the log has no objects. */
+  readonly objectsEndOffset: Offset | null
+}
+
+/** A follower's notification of an fsync, sent while its fetch is parked. */
+export interface FollowerFlush {
+  readonly replicaId: NodeId
+  readonly brokerEpoch: BrokerEpoch
+  readonly leaderEpoch: LeaderEpoch
+  readonly flushedOffset: Offset
+  /** Set if the follower has appended batches since its fetch, and need not fetch again. */
+  readonly logEndOffset?: Offset | undefined
+  readonly nowMs: number
+}
+
+export type FollowerFetchResult =
+  | { readonly kind: 'error'; readonly code: ErrorName }
+  | DivergingEpoch
+  | ({ readonly kind: 'accepted' } & LeaderUpdate)
+
+/** The leader's view of one replica. Offsets are -1 until reported in this leader epoch. */
+export interface ReplicaDescription {
+  readonly replicaId: NodeId
+  readonly logEndOffset: Offset
+  readonly flushedOffset: Offset
+  /** The offset that counts toward the high watermark: the flushed offset, or the log end offset if flush.messages > 1. */
+  readonly replicatedOffset: Offset
+  /** When the replica was last caught up with the leader; null if never in this leader epoch. */
+  readonly caughtUpAtMs: number | null
+  readonly isObserver: boolean
+  readonly inIsr: boolean
+}
 
 const NONE_UNNEEDED: UnneededRecords = { deletedBelow: 0, objectsEndOffset: null }
 
@@ -46,7 +126,6 @@ export class PartitionLeader {
   readonly #highWatermark: HighWatermark
   /** The other replicas, in assignment order. */
   readonly #followers: readonly FollowerProgress[]
-  #brokers: BrokerStates
   readonly #isrManager: IsrManager
   readonly #discardableBelowEpochOf: PartitionLeaderOptions['discardableBelowEpochOf']
   /** As configured; `minIsr` is the effective value. */
@@ -70,7 +149,6 @@ export class PartitionLeader {
     this.leaderEpochStartOffset = options.logEndOffset
     this.epochs = options.epochs
     this.brokerId = brokerId
-    this.#brokers = options.brokers
     this.#discardableBelowEpochOf = options.discardableBelowEpochOf
     this.#highWatermark = new HighWatermark(options.highWatermark, options)
     this.#followers = options.replicas
@@ -128,6 +206,26 @@ export class PartitionLeader {
   get areOldEpochsFinal(): boolean {
     if (!this.isHighWatermarkCurrent || this.isBelowMinIsr) return false
     return this.isr.maximalIsr.every((id) => this.#followerOf(id)?.logEndOffset !== UNKNOWN)
+  }
+
+  /** Whether the ISR is too small to commit records. Replicas that leave it then remain eligible leaders (KIP-966). */
+  get isBelowMinIsr(): boolean {
+    return this.#isrManager.state.isr.length < this.minIsr
+  }
+
+  /** Whether the leader's own fsync is all that a written record needs to be committed. */
+  get commitsOnOwnFlush(): boolean {
+    return !this.#acksBeforeFsync && this.isr.maximalIsr.length === 1 && !this.isBelowMinIsr
+  }
+
+  /** Whether the ISR could still commit without this leader, so that a successor would soon reach this high watermark by itself. */
+  get canCommitAfterFailover(): boolean {
+    return this.#isrManager.state.isr.length > this.minIsr
+  }
+
+  /** min.insync.replicas, capped at the number of synchronous replicas. */
+  get minIsr(): number {
+    return Math.min(this.#minInsyncReplicas, this.#synchronousCount)
   }
 
   onLogAppended(logEndOffset: Offset, nowMs: number): LeaderUpdate {
@@ -232,7 +330,6 @@ export class PartitionLeader {
   }
 
   brokersChanged(brokers: BrokerStates): LeaderUpdate {
-    this.#brokers = brokers
     this.#isrManager.brokersChanged(brokers)
     return this.#advanceHighWatermark(this.#isrManager.proposeExpandForAnyFollower(this))
   }
@@ -267,7 +364,7 @@ export class PartitionLeader {
 
   /** Whether `tick` can pause until the next event: all synchronous replicas are caught up in the ISR and no proposal is due or open. */
   get isIdle(): boolean {
-    return this.#isrManager.isIdle(this, { mayBeUnsynced: this.#acksBeforeFsync })
+    return this.#isrManager.isIdle(this, this.#acksBeforeFsync)
   }
 
   /** Null if the produce request may be appended. acks=all (-1) requires min.insync.replicas. */
@@ -368,7 +465,7 @@ export class PartitionLeader {
     objectsEndOffset: Offset,
   ): boolean {
     if (lastFetchedEpoch >= 0 || fetchOffset <= Math.max(this.#logStartOffset, objectsEndOffset)) return false
-    if (this.#brokers.get(replicaId)?.isStandby === true) return true
+    if (this.#isrManager.isStandby(replicaId)) return true
     const lossEpoch = this.#discardableBelowEpochOf?.(replicaId) ?? -1
     return lossEpoch >= 0 && this.epochs.epochAt(fetchOffset - 1) >= lossEpoch
   }
@@ -405,7 +502,7 @@ export class PartitionLeader {
   }
 
   #addIfStandby(brokerId: NodeId): FollowerProgress | null {
-    return this.#brokers.get(brokerId)?.isStandby === true ? this.standbys.add(brokerId) : null
+    return this.#isrManager.isStandby(brokerId) ? this.standbys.add(brokerId) : null
   }
 
   #setObservers(observers: readonly NodeId[]): void {
@@ -445,26 +542,6 @@ export class PartitionLeader {
     return highWatermarkAdvanced ? { ...update, highWatermarkAdvanced } : update
   }
 
-  /** Whether the ISR is too small to commit records. Replicas that leave it then remain eligible leaders (KIP-966). */
-  get isBelowMinIsr(): boolean {
-    return this.#isrManager.state.isr.length < this.minIsr
-  }
-
-  /** Whether the leader's own fsync is all that a written record needs to be committed. */
-  get commitsOnOwnFlush(): boolean {
-    return !this.#acksBeforeFsync && this.isr.maximalIsr.length === 1 && !this.isBelowMinIsr
-  }
-
-  /** Whether the ISR could still commit without this leader, so that a successor would soon reach this high watermark by itself. */
-  get canCommitAfterFailover(): boolean {
-    return this.#isrManager.state.isr.length > this.minIsr
-  }
-
-  /** min.insync.replicas, capped at the number of synchronous replicas. */
-  get minIsr(): number {
-    return Math.min(this.#minInsyncReplicas, this.#synchronousCount)
-  }
-
   /** The lowest offset reached by the replicas that a commit requires. The high watermark may advance to it. */
   #minReplicatedOffset(): Offset {
     let lowest = this.#leaderReplicatedOffset
@@ -474,5 +551,116 @@ export class PartitionLeader {
         lowest = follower.replicatedOffset
     }
     return lowest
+  }
+}
+
+/**
+ * Tracks how far each standby has copied one partition from its leader. A standby is a node, usually in another region, that fetches like a
+ * follower but is not a replica. It never joins the ISR, so no commit depends on the progress that is kept here.
+ */
+class StandbyProgress {
+  /** The standbys that have fetched in this leader epoch. Created lazily, because most clusters have no standby. */
+  #standbys: Map<NodeId, FollowerProgress> | null = null
+
+  find(standbyId: NodeId): FollowerProgress | null {
+    return this.#standbys?.get(standbyId) ?? null
+  }
+
+  add(standbyId: NodeId): FollowerProgress {
+    const standby = new FollowerProgress(standbyId, Number.NEGATIVE_INFINITY)
+    standby.isObserver = true
+    this.#standbys ??= new Map()
+    this.#standbys.set(standbyId, standby)
+    return standby
+  }
+
+  get all(): Iterable<FollowerProgress> {
+    return this.#standbys?.values() ?? []
+  }
+
+  /** Call before the leader's log grows, so that each standby that has the whole log counts as caught up until now. */
+  beforeLeaderAppend(leader: LeaderLogEnd): void {
+    if (this.#standbys === null) return
+    for (const standby of this.#standbys.values()) standby.beforeLeaderAppend(leader)
+  }
+
+  /** Whether the standby has copied the log up to `offset`, and was caught up with the leader within the last `lagMaxMs`. */
+  isCurrent(standbyId: NodeId, offset: Offset, leader: LeaderLogEnd, lagMaxMs: number): boolean {
+    const standby = this.find(standbyId)
+    if (standby === null || standby.isDamaged) return false
+    if (offset < standby.logStartOffset || offset > standby.logEndOffset) return false
+    return standby.hasBeenCaughtUp(leader, lagMaxMs)
+  }
+}
+
+/**
+ * A read that must see every committed record cannot trust a leader that may have been replaced. The leader rules that out without clocks
+ * by hearing from its possible successors (ADR 96).
+ *
+ * Those are the replicas that a clean election could choose next. Such an election chooses from the ISR or the ELR, and only an acting
+ * leader adds a replica to their union. So if all of them still follow this leader's epoch, no other broker has led a later one. A majority
+ * would not do, because any single ISR member can be elected.
+ */
+export function possibleSuccessors(leader: PartitionLeader): readonly NodeId[] {
+  // Below min.insync.replicas there is an ELR, which the leader does not track.
+  const candidates = leader.isBelowMinIsr
+    ? leader.describeReplicas().map(({ replicaId }) => replicaId)
+    : leader.isr.maximalIsr
+  return candidates.filter((id) => id !== leader.brokerId)
+}
+
+/**
+ * Whether the high watermark covers what earlier leaders have committed. It must have reached the start of this leader epoch
+ * (`isHighWatermarkCurrent`). But a leader that started on an old copy of its disk may lack committed records without knowing it. So each
+ * in-sync follower must also have fetched without diverging (`areOldEpochsFinal`).
+ * That second check is left out in epoch 0, which has no earlier leader, and below min.insync.replicas, where it can never pass.
+ */
+export function coversEarlierEpochs(leader: PartitionLeader): boolean {
+  return leader.leaderEpoch === 0 || leader.isBelowMinIsr
+    ? leader.isHighWatermarkCurrent
+    : leader.areOldEpochsFinal
+}
+
+/**
+ * A follower is held back in at most this many leader epochs, and the leader asks for one comparison in each. One is not enough, because a
+ * comparison can miss a replica that is slow to report its log. If this broker leads again after that many, it assumes that the follower's
+ * log does not continue the leader's, and lets the follower truncate.
+ */
+const COMPARISONS_MAX = 2
+
+export interface DivergingFollower {
+  readonly replicaId: NodeId
+  readonly fetchOffset: Offset
+  /** The leader's latest epoch that is not above the follower's last one, and the offset at which it ends in the leader's log. */
+  readonly diverging: DivergingEpoch
+}
+
+/**
+ * After an unclean start, a leader's log may be an old copy, because a disk that was restored from a snapshot of a running broker looks as
+ * if it had crashed. A follower with a longer log may then have committed records that the leader lacks. If the follower crashed too, it
+ * cannot prove that, because high watermarks are checkpointed late.
+ *
+ * So such a leader *holds back* that follower (ADR 92). It answers the fetch with a retriable error instead of telling the follower to
+ * truncate, and reports the conflict to the controller. The controller ends the leadership, compares the logs, and prefers a log that
+ * continues the leader's. Otherwise the same leader can return, in a new leader epoch.
+ *
+ * The broker keeps one instance for such a log, until the replica is in the ISR together with another one.
+ */
+export class UnconfirmedLog {
+  /** The leader epochs in which each follower was held back. */
+  readonly #heldEpochs = new Map<NodeId, readonly LeaderEpoch[]>()
+
+  /** Whether the follower must wait for a comparison, because its log may continue this one. */
+  holdsBack(
+    { replicaId, fetchOffset, diverging }: DivergingFollower,
+    { leaderEpoch, logEndOffset }: { readonly leaderEpoch: LeaderEpoch; readonly logEndOffset: Offset },
+  ): boolean {
+    // The follower's log can continue the leader's only if it is longer, and the leader has no records after the diverging epoch.
+    if (diverging.endOffset !== logEndOffset || fetchOffset <= logEndOffset) return false
+    const epochs = this.#heldEpochs.get(replicaId) ?? []
+    if (epochs.includes(leaderEpoch)) return true
+    if (epochs.length === COMPARISONS_MAX) return false
+    this.#heldEpochs.set(replicaId, [...epochs, leaderEpoch])
+    return true
   }
 }

@@ -19,7 +19,7 @@ import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'
 import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
-import { ProducerBudget } from '../../core/log/producer-budget.ts'
+import { ProducerBudget } from '../../core/log/producer-state.ts'
 import type { DiskReport } from '../../model/disk-space.ts'
 import { splitFileDescriptorLimit } from '../../model/file-descriptor-limits.ts'
 import {

@@ -3,7 +3,7 @@
 import { PointFile } from '../../broker/standby/point-file.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { planRewind, type RewindPlan } from '../../core/metadata/recovery/rewind-plan.ts'
-import { endsAsPoint } from '../../core/replication/point-check.ts'
+import { endsAsPoint } from '../../core/replication/log-position.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import type { PartitionPoint, StandbyPoint } from '../../model/standby/standby-point.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { StandingWindow } from '../../../src/broker/following/standing-window.ts'
-import { PushPacing } from '../../../src/core/replication/push-pacing.ts'
+import { PushPacing } from '../../../src/core/replication/fetch-session.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 function standing() {

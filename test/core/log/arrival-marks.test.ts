@@ -2,12 +2,12 @@ import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import {
   type ArrivalMark,
+  agesFromMs,
   earliestArrivalMs,
   markAfter,
   needsMark,
   withMark,
-} from '../../../src/core/log/arrival-marks.ts'
-import { agesFromMs } from '../../../src/core/log/retention-plan.ts'
+} from '../../../src/core/log/retention.ts'
 import { ARRIVAL_MARKS_MAX } from '../../../src/model/limits.ts'
 
 const MINUTE = 60_000

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { hasMissedRemovals, removedBelowForAppend } from '../../../src/core/log/compaction-mixing.ts'
+import { hasMissedRemovals, removedBelowForAppend } from '../../../src/core/log/compaction.ts'
 
 describe('a follower whose log ends at offset 10', () => {
   it.each([

@@ -1,10 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import {
-  type CleanableSegment,
-  groupSegments,
-  planCompaction,
-} from '../../../src/core/log/compaction-plan.ts'
+import { type CleanableSegment, groupSegments, planCompaction } from '../../../src/core/log/compaction.ts'
 
 const SETTINGS = {
   minCleanableDirtyRatio: 0.5,

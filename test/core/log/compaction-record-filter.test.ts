@@ -7,7 +7,7 @@ import {
   type FinishedCompaction,
   hasCompactableKey,
   keySlice,
-} from '../../../src/core/log/compaction-record-filter.ts'
+} from '../../../src/core/log/compaction.ts'
 import { KeyMap } from '../../../src/core/log/key-map.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { visitRecords } from '../../../src/formats/record/batch-reader.ts'
@@ -198,7 +198,7 @@ describe('withCleaning', () => {
           nowMs += pauseMs
           const cleaning = { below: i + 1, atMs: nowMs }
           all.push(cleaning)
-          kept = addFinishedCompaction(kept, { cleaning, deleteRetentionMs: retentionMs })
+          kept = addFinishedCompaction(kept, cleaning, retentionMs)
           expect(kept.length).toBeLessThanOrEqual(2 * 32 + 3)
           const at = { nowMs, deleteRetentionMs: retentionMs }
           expect(expiredTombstonesEndOffset(kept, at)).toBeLessThanOrEqual(

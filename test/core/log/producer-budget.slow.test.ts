@@ -1,8 +1,7 @@
 // The producer state of several logs under one budget.
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { ProducerBudget } from '../../../src/core/log/producer-budget.ts'
-import { ProducerState } from '../../../src/core/log/producer-state.ts'
+import { ProducerBudget, ProducerState } from '../../../src/core/log/producer-state.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { PRODUCER_IDS_PER_BLOCK } from '../../../src/model/limits.ts'
 import { stamped } from '../../io/storage/fixtures.ts'

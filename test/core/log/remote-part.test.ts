@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { EpochHistory } from '../../../src/core/log/epoch-history.ts'
 import { leaderPreparation } from '../../../src/core/log/remote-part.ts'
-import { checkTokenPosition } from '../../../src/core/replication/token-check.ts'
+import { checkTokenPosition } from '../../../src/core/replication/log-position.ts'
 
 /** `2@5` is epoch 2 from offset 5. */
 function epochsOf(text: string): EpochHistory {

@@ -1,14 +1,14 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { TIMESTAMP_AHEAD_MAX_MS } from '../../../src/core/log/arrival-marks.ts'
 import {
   isExpired,
   planRetention,
   type RetentionClockReading,
   type RetentionLimits,
   type SegmentRetentionInfo,
+  TIMESTAMP_AHEAD_MAX_MS,
   wallTimeAt,
-} from '../../../src/core/log/retention-plan.ts'
+} from '../../../src/core/log/retention.ts'
 
 const NOW: RetentionClockReading = { wallMs: 1_000_000_000_000, monotonicMs: 5_000_000, isTrusted: true }
 const NO_LIMITS: RetentionLimits = { retentionMs: null, retentionBytes: null }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { segmentRollBytes, segmentRollMs } from '../../../src/core/log/segment-size.ts'
+import { segmentRollBytes, segmentRollMs } from '../../../src/core/log/retention.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/append/log-settings.ts'
 
 const MIB = 2 ** 20

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { EXACT_RANGES } from '../../../src/core/log/ended-transactions.ts'
-import { ProducerBudget } from '../../../src/core/log/producer-budget.ts'
-import { ProducerState } from '../../../src/core/log/producer-state.ts'
-import { OPEN_TRANSACTIONS_GUARANTEED } from '../../../src/core/log/transaction-checks.ts'
+import {
+  OPEN_TRANSACTIONS_GUARANTEED,
+  ProducerBudget,
+  ProducerState,
+} from '../../../src/core/log/producer-state.ts'
+import { EXACT_RANGES } from '../../../src/core/log/transaction-state.ts'
 import {
   writeBaseOffsetAndEpoch,
   writeProducerFields,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { planRetention } from '../../../src/core/log/retention-plan.ts'
+import { planRetention } from '../../../src/core/log/retention.ts'
 import type { ManifestEntry } from '../../../src/core/object-storage/manifest.ts'
 import {
   objectRetentionCause,

@@ -1,13 +1,19 @@
 // A deterministic cluster of cores: nothing happens unless a test makes it happen, and every invariant is checked after
 // each event. Messages in flight can be delivered in any order, repeated or lost; writes complete one by one, and a
 // crash loses those that did not, with the messages that waited for them.
+
 import { assert } from '../../../src/base/assert.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { RAFT_DEFAULTS, type RaftConfig } from '../../../src/core/raft/config.ts'
-import type { Message, ReceivedMessage, VoterKey } from '../../../src/core/raft/messages.ts'
-import { RaftNode } from '../../../src/core/raft/raft-node.ts'
-import type * as types from '../../../src/core/raft/types.ts'
-import type { Entry, HardState, ProposeResult, Ready, Snapshot } from '../../../src/core/raft/types.ts'
+import type { Entry, Message, ReceivedMessage, VoterKey } from '../../../src/core/raft/messages.ts'
+import type {
+  HardState,
+  LeaderTransferResult,
+  ProposeResult,
+  VoterChangeResult,
+} from '../../../src/core/raft/raft.ts'
+import type { Snapshot } from '../../../src/core/raft/raft-log.ts'
+import { RaftNode, type ReadIndexResult, type Ready } from '../../../src/core/raft/raft-node.ts'
 import { Invariants, type NodeDisk, type NodeView } from './invariants.ts'
 import { voterKeysOf } from './lone-node.ts'
 import { showEntries, showEntry, showHardState, showMessage, showSnapshot, stateOf, toData } from './show.ts'
@@ -201,25 +207,25 @@ export class Cluster {
   }
 
   /** Makes a node a voter, with the disk it has, or takes the vote of a node, or of another disk that it had. */
-  changeVoters(id: number, kind: 'add' | 'remove', disk: string): types.VoterChangeResult {
-    let result: types.VoterChangeResult | null = null
+  changeVoters(id: number, kind: 'add' | 'remove', disk: string): VoterChangeResult {
+    let result: VoterChangeResult | null = null
     const voter: VoterKey = { id: Number.parseInt(disk, 10), directoryId: disk }
     this.#act(id, (raft) => {
-      result = raft.changeVoters({ change: { kind, voter }, data: toData(`${kind} ${disk}`) }, this.nowMs)
+      result = raft.changeVoters({ kind, voter }, toData(`${kind} ${disk}`), this.nowMs)
     })
     return result!
   }
 
-  transferLeadership(id: number, to: number): types.LeaderTransferResult {
-    let result: types.LeaderTransferResult | null = null
+  transferLeadership(id: number, to: number): LeaderTransferResult {
+    let result: LeaderTransferResult | null = null
     this.#act(id, (raft) => {
       result = raft.transferLeadership(to, this.nowMs)
     })
     return result!
   }
 
-  readIndex(id: number): types.ReadIndexResult {
-    let result: types.ReadIndexResult | null = null
+  readIndex(id: number): ReadIndexResult {
+    let result: ReadIndexResult | null = null
     this.#act(id, (raft) => {
       result = raft.readIndex(this.nowMs)
       if (result.kind === 'accepted') {

@@ -2,10 +2,10 @@
 // crashes, so that a node which forgets is caught by what others, or its earlier runs, did.
 import { assert } from '../../../src/base/assert.ts'
 import { equalBytes } from '../../../src/base/bytes.ts'
-import type { Message, VoterKey } from '../../../src/core/raft/messages.ts'
-import { majority } from '../../../src/core/raft/quorum.ts'
-import type { RaftNode } from '../../../src/core/raft/raft-node.ts'
-import type { Entry, HardState, Ready, Snapshot } from '../../../src/core/raft/types.ts'
+import type { Entry, Message, VoterKey } from '../../../src/core/raft/messages.ts'
+import { type HardState, majority } from '../../../src/core/raft/raft.ts'
+import type { Snapshot } from '../../../src/core/raft/raft-log.ts'
+import type { RaftNode, Ready } from '../../../src/core/raft/raft-node.ts'
 import { showEntry, showHardState, showMessage, showSnapshot, showVoters, stateOf } from './show.ts'
 
 /** The durable state of a node. */

@@ -1,9 +1,9 @@
 // One core without a cluster: a test speaks for all the others, and for the disk.
 import { seededRandom } from '../../../src/base/random.ts'
 import { RAFT_DEFAULTS, type RaftConfig } from '../../../src/core/raft/config.ts'
-import type { Message, MessageOf, ReceivedMessage, VoterKey } from '../../../src/core/raft/messages.ts'
-import { RaftNode } from '../../../src/core/raft/raft-node.ts'
-import type { Entry, HardState, PersistToken, Ready, VoterChange } from '../../../src/core/raft/types.ts'
+import type { Entry, Message, MessageOf, ReceivedMessage, VoterKey } from '../../../src/core/raft/messages.ts'
+import type { HardState, VoterChange } from '../../../src/core/raft/raft.ts'
+import { type PersistToken, RaftNode, type Ready } from '../../../src/core/raft/raft-node.ts'
 import { toData } from './show.ts'
 
 export interface LoneNodeOptions {
@@ -101,7 +101,7 @@ export class LoneNode {
   }
 
   changeVoters(change: VoterChange): ReturnType<RaftNode['changeVoters']> {
-    const result = this.raft.changeVoters({ change, data: toData('voters') }, this.nowMs)
+    const result = this.raft.changeVoters(change, toData('voters'), this.nowMs)
     this.#drain()
     return result
   }

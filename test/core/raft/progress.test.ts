@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Progress } from '../../../src/core/raft/progress.ts'
+import { Progress } from '../../../src/core/raft/leader-state.ts'
 
 function progressAt(nextIndex: number): Progress {
   return new Progress({ directoryId: '2', nextIndex, inflightAppendsMax: 2, nowMs: 0 })

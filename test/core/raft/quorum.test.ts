@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { majority, majorityValue, voteOutcome } from '../../../src/core/raft/quorum.ts'
+import { majority, majorityValue, voteOutcome } from '../../../src/core/raft/raft.ts'
 
 const votersArbitrary = fc.uniqueArray(fc.integer({ min: 0, max: 20 }), { minLength: 1, maxLength: 9 })
 

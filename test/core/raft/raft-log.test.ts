@@ -1,9 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { AssertionError } from '../../../src/base/assert.ts'
-import { ENTRY_OVERHEAD_BYTES } from '../../../src/core/raft/messages.ts'
-import { entryBytes, RaftLog } from '../../../src/core/raft/raft-log.ts'
-import type { Entry, Snapshot } from '../../../src/core/raft/types.ts'
+import { ENTRY_OVERHEAD_BYTES, type Entry } from '../../../src/core/raft/messages.ts'
+import { entryBytes, RaftLog, type Snapshot } from '../../../src/core/raft/raft-log.ts'
 import { entriesOf } from './lone-node.ts'
 
 const termsArbitrary = fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 30 }).map((steps) => {

@@ -1,10 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { RAFT_DEFAULTS } from '../../../src/core/raft/config.ts'
-import { RaftNode, type RaftNodeOptions } from '../../../src/core/raft/raft-node.ts'
+import type { RaftOptions } from '../../../src/core/raft/raft.ts'
+import { RaftNode } from '../../../src/core/raft/raft-node.ts'
 import { entriesOf, fromDisk, LoneNode, voterKeysOf } from './lone-node.ts'
 
-function options(changes: Partial<RaftNodeOptions>): RaftNodeOptions {
+function options(changes: Partial<RaftOptions>): RaftOptions {
   return {
     id: 1,
     directoryId: '1',

@@ -2,8 +2,7 @@
 // while. Nodes are numbers, entries are index/term.
 import { assert } from '../../../src/base/assert.ts'
 import type { RaftConfig } from '../../../src/core/raft/config.ts'
-import type { ReceivedMessage } from '../../../src/core/raft/messages.ts'
-import type { Entry } from '../../../src/core/raft/types.ts'
+import type { Entry, ReceivedMessage } from '../../../src/core/raft/messages.ts'
 import { Cluster } from './cluster.ts'
 import { showEntries, showMessage, showVoters, toData } from './show.ts'
 

@@ -1,7 +1,8 @@
 // How traces and scenarios write messages and entries. An entry is index/term and its data: 3/2 "x", 4/2 empty.
 import { unreachable } from '../../../src/base/assert.ts'
-import type { Message, VoterKey } from '../../../src/core/raft/messages.ts'
-import type { Entry, HardState, Snapshot } from '../../../src/core/raft/types.ts'
+import type { Entry, Message, VoterKey } from '../../../src/core/raft/messages.ts'
+import type { HardState } from '../../../src/core/raft/raft.ts'
+import type { Snapshot } from '../../../src/core/raft/raft-log.ts'
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()

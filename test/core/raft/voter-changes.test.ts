@@ -1,11 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { RAFT_DEFAULTS } from '../../../src/core/raft/config.ts'
-import { LEARNERS_MAX } from '../../../src/core/raft/followers.ts'
-import { VOTERS_ABSOLUTE_MAX } from '../../../src/core/raft/messages.ts'
-import { RaftLog } from '../../../src/core/raft/raft-log.ts'
-import { PENDING_READS_MAX } from '../../../src/core/raft/read-queue.ts'
-import type { Entry } from '../../../src/core/raft/types.ts'
-import { VoterHistory } from '../../../src/core/raft/voter-history.ts'
+import { PENDING_READS_MAX } from '../../../src/core/raft/leader-state.ts'
+import { type Entry, VOTERS_ABSOLUTE_MAX } from '../../../src/core/raft/messages.ts'
+import { LEARNERS_MAX } from '../../../src/core/raft/raft.ts'
+import { RaftLog, VoterHistory } from '../../../src/core/raft/raft-log.ts'
 import { LoneNode, voterKeysOf } from './lone-node.ts'
 
 function entryOf(index: number, term: number, voters?: readonly number[]): Entry {

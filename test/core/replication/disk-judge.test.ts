@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { DiskJudge, type DiskReading } from '../../../src/core/replication/disk-judge.ts'
-import { LoopDelays } from '../../../src/core/replication/loop-delays.ts'
+import { DiskJudge, type DiskReading, LoopDelays } from '../../../src/core/replication/disk-judge.ts'
 import type { DiskTimes } from '../../../src/model/vitals.ts'
 
 const QUICK: DiskTimes = { usualMs: 2, longestMs: 20, bytesPerSecond: 0, standing: 'good' }

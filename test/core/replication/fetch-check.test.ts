@@ -7,7 +7,7 @@ import {
   checkReadOffset,
   checkReadPosition,
   type LogBounds,
-} from '../../../src/core/replication/fetch-check.ts'
+} from '../../../src/core/replication/log-position.ts'
 
 /** The leader of Kafka's test: epoch 0 wrote 2 records, 3 six, 4 five, 7 one, 9 three; it leads in epoch 10. */
 function leaderLog(logStartOffset: number): LogBounds {

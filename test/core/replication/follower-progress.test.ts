@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { FollowerProgress } from '../../../src/core/replication/follower-progress.ts'
+import { FollowerProgress } from '../../../src/core/replication/isr.ts'
 
 const never = Number.NEGATIVE_INFINITY
 

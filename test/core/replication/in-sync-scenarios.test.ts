@@ -1,8 +1,6 @@
 // The replicas that count towards the high watermark or may join the in-sync set, as in the acceptance catalogue.
 import { describe, expect, it } from 'vitest'
-import type { IsrProposal } from '../../../src/core/replication/isr.ts'
-import { ISR_JOIN_WAIT_MAX_MS } from '../../../src/core/replication/isr-manager.ts'
-import { ISR_BACKOFF_MS } from '../../../src/core/replication/join-eligibility.ts'
+import { ISR_BACKOFF_MS, ISR_JOIN_WAIT_MAX_MS, type IsrProposal } from '../../../src/core/replication/isr.ts'
 import { ModelPartition } from './model-partition.ts'
 import { LAG_TIME_MAX_MS } from './model-replica.ts'
 

@@ -1,11 +1,11 @@
 // A leader of one partition, and what its followers tell it.
 import { EpochHistory } from '../../../src/core/log/epoch-history.ts'
-import type { BrokerState } from '../../../src/core/replication/join-eligibility.ts'
-import type {
-  FollowerFetchResult,
-  PartitionLeaderOptions,
-} from '../../../src/core/replication/leader-types.ts'
-import { PartitionLeader } from '../../../src/core/replication/partition-leader.ts'
+import type { BrokerState } from '../../../src/core/replication/isr.ts'
+import {
+  type FollowerFetchResult,
+  PartitionLeader,
+  type PartitionLeaderOptions,
+} from '../../../src/core/replication/partition-leader.ts'
 
 export const LAG_MS = 30_000
 

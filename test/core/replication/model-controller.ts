@@ -1,8 +1,7 @@
 // A naive controller of one partition: brokers with epochs and fencing, clean election from the ISR, and the validation
 // of AlterPartition in the order of the rule. Each change is one metadata version that brokers apply when they get it.
 import { assert } from '../../../src/base/assert.ts'
-import type { IsrProposal, IsrResponse } from '../../../src/core/replication/isr.ts'
-import type { BrokerState } from '../../../src/core/replication/join-eligibility.ts'
+import type { BrokerState, IsrProposal, IsrResponse } from '../../../src/core/replication/isr.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch } from '../../../src/model/ids.ts'
 
 export interface PartitionState {

@@ -2,7 +2,6 @@
 // call, so that a test decides what happens in between.
 import { assert } from '../../../src/base/assert.ts'
 import type { IsrProposal, IsrResponse } from '../../../src/core/replication/isr.ts'
-import type { LeaderUpdate } from '../../../src/core/replication/leader-types.ts'
 import {
   type FetchRequest,
   type FetchResponse,
@@ -10,7 +9,7 @@ import {
   type FollowerUpdate,
   PartitionFollower,
 } from '../../../src/core/replication/partition-follower.ts'
-import { PartitionLeader } from '../../../src/core/replication/partition-leader.ts'
+import { type LeaderUpdate, PartitionLeader } from '../../../src/core/replication/partition-leader.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../../src/model/ids.ts'
 import { MemoryLog, type ModelRecord } from './memory-log.ts'
 import type { MetadataVersion } from './model-controller.ts'

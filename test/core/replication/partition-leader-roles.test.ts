@@ -1,8 +1,10 @@
 // A leader with observers, and with records that counted before they were fsynced.
 import { describe, expect, it } from 'vitest'
-import { ISR_BACKOFF_MS } from '../../../src/core/replication/join-eligibility.ts'
-import type { PartitionLeaderOptions } from '../../../src/core/replication/leader-types.ts'
-import type { PartitionLeader } from '../../../src/core/replication/partition-leader.ts'
+import { ISR_BACKOFF_MS } from '../../../src/core/replication/isr.ts'
+import type {
+  PartitionLeader,
+  PartitionLeaderOptions,
+} from '../../../src/core/replication/partition-leader.ts'
 import { append, fetch, leaderWith } from './leader-fixture.ts'
 
 describe('records that counted when they were written are fsynced at last', () => {

@@ -1,10 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { AssertionError } from '../../../src/base/assert.ts'
-import { ALL_FOLLOWERS_HEALTHY } from '../../../src/core/replication/follower-progress.ts'
-import { ISR_JOIN_WAIT_MAX_MS } from '../../../src/core/replication/isr-manager.ts'
-import { ISR_BACKOFF_MS } from '../../../src/core/replication/join-eligibility.ts'
+import {
+  ALL_FOLLOWERS_HEALTHY,
+  ISR_BACKOFF_MS,
+  ISR_JOIN_WAIT_MAX_MS,
+} from '../../../src/core/replication/isr.ts'
 import type { PartitionLeader } from '../../../src/core/replication/partition-leader.ts'
-
 import { append, brokers, fetch, LAG_MS, leaderWith, up } from './leader-fixture.ts'
 
 describe('high watermark', () => {

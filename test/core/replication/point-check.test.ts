@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { checkPoint } from '../../../src/core/replication/point-check.ts'
+import { checkPoint } from '../../../src/core/replication/log-position.ts'
 import { MemoryLog } from './memory-log.ts'
 
 const POINT = {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { coversEarlierEpochs, possibleSuccessors } from '../../../src/core/replication/possible-successors.ts'
+import { coversEarlierEpochs, possibleSuccessors } from '../../../src/core/replication/partition-leader.ts'
 import { append, fetch, LAG_MS, leaderWith } from './leader-fixture.ts'
 
 describe('possible successors', () => {

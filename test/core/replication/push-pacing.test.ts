@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { PushPacing } from '../../../src/core/replication/push-pacing.ts'
+import { PushPacing } from '../../../src/core/replication/fetch-session.ts'
 
 function pacingAfter(cyclesMs: number[]) {
   const pacing = new PushPacing()

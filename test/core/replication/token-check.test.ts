@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { EpochHistory } from '../../../src/core/log/epoch-history.ts'
-import { checkTokenPosition } from '../../../src/core/replication/token-check.ts'
+import { checkTokenPosition } from '../../../src/core/replication/log-position.ts'
 
 // Epoch 1 wrote offsets 10 to 19 and epoch 3 offsets 20 to 29. The replica is in epoch 5, which has written nothing.
 const epochs = new EpochHistory([

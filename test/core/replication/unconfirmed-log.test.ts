@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { UnconfirmedLog } from '../../../src/core/replication/unconfirmed-log.ts'
+import { UnconfirmedLog } from '../../../src/core/replication/partition-leader.ts'
 
 const follower = (endOffset: number) =>
   ({ replicaId: 2, fetchOffset: 59, diverging: { kind: 'diverging', epoch: 1, endOffset } }) as const

@@ -1,7 +1,7 @@
 // Shared parts of the storage tests: batches whose content tells where they came from, and logs on an in-memory disk.
 import { type Log, silentLog } from '../../../src/base/log.ts'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
-import { ProducerBudget } from '../../../src/core/log/producer-budget.ts'
+import { ProducerBudget } from '../../../src/core/log/producer-state.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import {
   baseOffsetOf,
@@ -11,8 +11,11 @@ import {
 } from '../../../src/formats/record/batch-format.ts'
 import { visitRecords } from '../../../src/formats/record/batch-reader.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
-import type { LogObserver } from '../../../src/io/storage/append/log-settings.ts'
-import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../../src/io/storage/append/log-settings.ts'
+import {
+  LOG_SETTINGS_DEFAULT,
+  type LogObserver,
+  type LogSettings,
+} from '../../../src/io/storage/append/log-settings.ts'
 import { DelayedRemovals } from '../../../src/io/storage/files/delayed-removals.ts'
 import type { FileSystem } from '../../../src/io/storage/files/file-system.ts'
 import {

@@ -10,7 +10,7 @@ const DIFFERENT = /SIM-4\b/
  * would have it, so that in many runs the timeouts alone decide nothing and two runs with other ones are the same.
  */
 const ELECTION_RANDOM = {
-  file: 'src/core/raft/raft-state.ts',
+  file: 'src/core/raft/raft.ts',
   text: 'this.#random = options.random\n',
   replacement: `const below = (limit: number): number => Math.floor(Math.random() * limit)
     this.#random = { ...options.random, below }

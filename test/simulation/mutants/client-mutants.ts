@@ -30,7 +30,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'an offset between the high watermark and the log end is out of range',
     item: 'REP-33',
     edit: {
-      file: 'src/core/replication/fetch-check.ts',
+      file: 'src/core/replication/log-position.ts',
       text: "return offset > log.highWatermark ? 'OFFSET_NOT_AVAILABLE' : null",
       replacement: "return offset > log.highWatermark ? 'OFFSET_OUT_OF_RANGE' : null",
     },

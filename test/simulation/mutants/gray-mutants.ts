@@ -7,7 +7,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     name: 'a follower that is gone has as much time as a slow one',
     item: 'GRAY',
     edit: {
-      file: 'src/core/replication/isr-manager.ts',
+      file: 'src/core/replication/isr.ts',
       text: 'return silentMs > this.#followerHealth.silenceUntilDownMs',
       replacement: 'return silentMs > Math.max(this.#lagTimeMaxMs, this.#followerHealth.silenceUntilDownMs)',
     },
@@ -40,7 +40,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     name: 'a follower whose disk is full has as much time as a slow one',
     item: 'GRAY',
     edit: {
-      file: 'src/core/replication/isr-manager.ts',
+      file: 'src/core/replication/isr.ts',
       text: "if (this.#followerHealth.isDiskFull(replicaId)) return 'and its disk takes no records'",
       replacement: '',
     },
@@ -105,7 +105,7 @@ export const HALF_BROKEN_MUTANTS: readonly Mutant[] = [
     name: 'a sidelined follower stays in the ISR',
     item: 'PROGRESS',
     edit: {
-      file: 'src/core/replication/isr-manager.ts',
+      file: 'src/core/replication/isr.ts',
       text: 'const leaving = [...late, ...sidelined]',
       replacement: 'const leaving = late',
     },

@@ -38,7 +38,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'entries of an earlier term are committed by counting',
     item: 'RAFT-03',
     edit: {
-      file: 'src/core/raft/step-leader.ts',
+      file: 'src/core/raft/raft.ts',
       text: 'if (index <= log.commitIndex || log.termAt(index) !== raft.term) return',
       replacement: 'if (index <= log.commitIndex) return',
     },
@@ -97,7 +97,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'a follower commits up to the end of its own log',
     item: 'RAFT-07',
     edit: {
-      file: 'src/core/raft/step-follower.ts',
+      file: 'src/core/raft/raft.ts',
       text: 'log.commitTo(Math.min(message.commitIndex, lastIndex))',
       replacement: 'log.commitTo(Math.min(message.commitIndex, log.last.index))',
     },
@@ -114,7 +114,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'a change of voters before an entry of the term is committed',
     item: 'RAFT-20',
     edit: {
-      file: 'src/core/raft/propose.ts',
+      file: 'src/core/raft/raft.ts',
       text: "if (log.commitIndex < leadership.termStartIndex) return 'term-not-committed'",
       replacement: "if (log.commitIndex < 0) return 'term-not-committed'",
     },
@@ -160,7 +160,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'a read without a round of the quorum',
     item: 'RAFT-31',
     edit: {
-      file: 'src/core/raft/step-leader.ts',
+      file: 'src/core/raft/raft.ts',
       text: 'majorityValue(acknowledged)',
       replacement: 'Math.max(...acknowledged)',
     },

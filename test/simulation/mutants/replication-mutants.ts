@@ -20,7 +20,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'the high watermark does not wait for members that are proposed',
     item: 'REP-18',
     edit: {
-      file: 'src/core/replication/isr-manager.ts',
+      file: 'src/core/replication/isr.ts',
       text: 'if (this.#state.maximalIsr.includes(follower.replicaId)) return true',
       replacement: 'if (this.#state.isr.includes(follower.replicaId)) return true',
     },
@@ -103,7 +103,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'a follower joins the ISR at the high watermark, below the start of the leader epoch',
     item: 'REP-15, REP-16',
     edit: {
-      file: 'src/core/replication/isr-manager.ts',
+      file: 'src/core/replication/isr.ts',
       text: 'Math.max(leader.highWatermark, leader.leaderEpochStartOffset)',
       replacement: 'leader.highWatermark',
     },
@@ -119,7 +119,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'a follower joins the ISR at the start of the leader epoch, below the high watermark',
     item: 'REP-16',
     edit: {
-      file: 'src/core/replication/isr-manager.ts',
+      file: 'src/core/replication/isr.ts',
       text: 'Math.max(leader.highWatermark, leader.leaderEpochStartOffset)',
       replacement: 'leader.leaderEpochStartOffset',
     },
@@ -158,7 +158,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'a leader goes on with what it knew of an earlier run of a follower',
     item: 'REP-24, REP-25',
     edit: {
-      file: 'src/core/replication/follower-progress.ts',
+      file: 'src/core/replication/isr.ts',
       text: `    this.#brokerEpoch = brokerEpoch
     this.#fetchOffset = UNKNOWN
     this.#flushedOffset = UNKNOWN

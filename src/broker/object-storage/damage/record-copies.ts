@@ -6,7 +6,7 @@
 // they are. A copy is the same batch in any of the sources.
 
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { EpochHistory } from '../../../core/log/epoch-history.ts'
 import { sharedEpochs } from '../../../core/log/remote-part.ts'
 import { TransactionScan } from '../../../core/log/transaction-state.ts'

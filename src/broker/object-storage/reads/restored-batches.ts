@@ -2,7 +2,7 @@
 // itself, so every batch depends only on the stored one, and not on where a download started.
 import { concatBytes } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { AbortedBatches } from '../../../core/log/aborted-batches.ts'
+import { AbortedBatches } from '../../../core/log/aborted-transactions.ts'
 import {
   baseOffsetOf,
   batchSizeOf,

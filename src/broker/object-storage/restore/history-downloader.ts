@@ -14,7 +14,7 @@ import {
   inPlaceTopics,
 } from '../../../core/metadata/object-storage/in-place-history.ts'
 import { downloadableBytes } from '../../../core/metadata/object-storage/restore-space.ts'
-import { UNKNOWN } from '../../../core/replication/follower-progress.ts'
+import { UNKNOWN } from '../../../core/replication/isr.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
 import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import { RELATIVE_OFFSET_MAX } from '../../../io/storage/segment/offset-index.ts'

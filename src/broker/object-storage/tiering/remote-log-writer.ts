@@ -5,7 +5,7 @@
 // The metadata has the remote log's version and its `range`: its offsets, and the manifest that lists its objects. That manifest is null
 // while there are no objects. To commit is to have the controller store a new range. Each object also has the state of the idempotent
 // producers at its end.
-import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import { uploadTimeOf } from '../../../core/object-storage/remote-retention.ts'
 import { fromWireError } from '../../../formats/protocol/error-schema.ts'

@@ -9,7 +9,7 @@ import {
   type RetentionLimits,
   type SegmentRetentionInfo,
   type TimedRetentionLimits,
-} from '../../../core/log/retention-plan.ts'
+} from '../../../core/log/retention.ts'
 import type { ManifestEntry } from '../../../core/object-storage/manifest.ts'
 import { type KnownObjects, objectRetentionCause } from '../../../core/object-storage/remote-retention.ts'
 import type { PartitionLog } from '../../../io/storage/partition-log/partition-log.ts'

@@ -9,7 +9,7 @@ import { forEachConcurrently } from '../../../base/async/for-each-concurrently.t
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
-import type { RetentionClockReading } from '../../../core/log/retention-plan.ts'
+import type { RetentionClockReading } from '../../../core/log/retention.ts'
 import { partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { type ConfigMap, isTiered, localRetentionOf } from '../../../core/metadata/settings/topic-configs.ts'
 import { SegmentRemovedError } from '../../../io/storage/segment/pooled-file.ts'

@@ -5,7 +5,7 @@
 import { andThen } from '../../../base/async/maybe-async.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'
 import {
   firstEndingAfter,

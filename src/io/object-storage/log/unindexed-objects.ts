@@ -3,7 +3,7 @@
 // committed, so the caller must check the checksum and the leader epoch of every batch.
 
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { decodeIndexAlone } from '../../../core/object-storage/object-index.ts'
 import { indexNameOf, parseObjectName } from '../../../core/object-storage/object-names.ts'
 import { batchSizeOf, HEADER_BYTES, nextOffsetOf } from '../../../formats/record/batch-format.ts'

@@ -1,7 +1,7 @@
 // The arrival marks of one log, and the file that stores them. The leader makes the marks, and its followers copy them. LogWriter saves a
 // change before it writes further records, so no crash separates an acknowledged record from its mark.
 import type { Log } from '../../../base/log.ts'
-import { type ArrivalMark, needsMark, withMark } from '../../../core/log/arrival-marks.ts'
+import { type ArrivalMark, needsMark, withMark } from '../../../core/log/retention.ts'
 import { isControl, maxTimestampOf } from '../../../formats/record/batch-format.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { ARRIVAL_MARKS_MAX } from '../../../model/limits.ts'

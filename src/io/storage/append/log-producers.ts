@@ -2,8 +2,7 @@
 // After a restart, `snapshotManager` restores that state from a snapshot file, and replays the later batches. This class connects the two:
 // it passes each append, truncation and repair to the state, and encodes and decodes the snapshots.
 import type { Clock } from '../../../base/clock.ts'
-import type { ProducerBudget } from '../../../core/log/producer-budget.ts'
-import { NO_PRODUCERS, ProducerState } from '../../../core/log/producer-state.ts'
+import { NO_PRODUCERS, type ProducerBudget, ProducerState } from '../../../core/log/producer-state.ts'
 import type { TransactionScan } from '../../../core/log/transaction-state.ts'
 import { isTransactional } from '../../../formats/record/batch-format.ts'
 import type { Offset } from '../../../model/ids.ts'

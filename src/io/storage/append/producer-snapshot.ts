@@ -2,8 +2,7 @@
 //
 // The data is JSON. Each producer is a list of rows: first its id, epoch, next sequence and idle time, and then one row for each of its
 // latest batches. `evicted` has the ranges of producer ids whose state was dropped to save memory.
-import type { EvictedIdRange } from '../../../core/log/evicted-producers.ts'
-import type { ProducerStateSnapshot } from '../../../core/log/producer-state.ts'
+import type { EvictedIdRange, ProducerStateSnapshot } from '../../../core/log/producer-state.ts'
 import { type BatchMetadata, ProducerTable } from '../../../core/log/producer-table.ts'
 import { BATCHES_IN_FLIGHT_MAX } from '../../../model/limits.ts'
 import { isNonNegativeInteger, isObject } from '../files/atomic-file.ts'

@@ -3,7 +3,7 @@
 // time that a test has skipped.
 import type { Clock } from '../../../base/clock.ts'
 import { agingTimeMs } from '../../../base/time-skips.ts'
-import { segmentRollBytes, segmentRollMs } from '../../../core/log/segment-size.ts'
+import { segmentRollBytes, segmentRollMs } from '../../../core/log/retention.ts'
 import { HEADER_BYTES } from '../../../formats/record/batch-format.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { DiskSpaceLimit } from '../files/disk-space-monitor.ts'

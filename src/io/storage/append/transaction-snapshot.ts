@@ -1,7 +1,7 @@
 // The formats of a log's transactions on disk: the `transactions` field of the `producer-state` file, and the `.txnindex` files.
 // Each list is stored as rows of integers, in the order of the columns below.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import type { AbortedIndexFile, AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import type { AbortedIndexFile, AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import type { TransactionSnapshot } from '../../../core/log/transaction-state.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'

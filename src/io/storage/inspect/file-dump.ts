@@ -3,7 +3,7 @@
 // The journal has entries with batches, and *fences*, which void the earlier entries of one log. A *saved tail* is a file of records that a
 // follower copied before it truncated them; it has the format of a segment.
 
-import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import {
   type BatchHeader,
   type RecordView,

@@ -6,7 +6,7 @@ import type {
   AbortedIndexFile,
   AbortedIndexSnapshot,
   AbortedTransaction,
-} from '../../../core/log/aborted-index.ts'
+} from '../../../core/log/aborted-transactions.ts'
 import type { ReadonlyEpochHistory } from '../../../core/log/epoch-history.ts'
 import { TransactionScan } from '../../../core/log/transaction-state.ts'
 import { isControl } from '../../../formats/record/batch-format.ts'

@@ -2,7 +2,11 @@
 // entries are in memory. The snapshot of the log's producers lists the files with their checksums, so a missing, corrupt or stale file is
 // noticed when it is read, and is then rebuilt from the batches (TX-17). That is why no crash can leave the files and the snapshot in a
 // harmful order.
-import type { AbortedIndex, AbortedIndexFile, AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import type {
+  AbortedIndex,
+  AbortedIndexFile,
+  AbortedTransaction,
+} from '../../../core/log/aborted-transactions.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { LogProducers } from '../append/log-producers.ts'
 import {

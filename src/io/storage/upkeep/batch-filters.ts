@@ -2,11 +2,7 @@
 // Two kinds of marker occur. The kind `marker` is the commit or abort marker of a transaction. An erasure marker is a record that asks for
 // the removal of all older records of its key.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import {
-  type CompactionRecordFilter,
-  hasCompactableKey,
-  keySlice,
-} from '../../../core/log/compaction-record-filter.ts'
+import { type CompactionRecordFilter, hasCompactableKey, keySlice } from '../../../core/log/compaction.ts'
 import type { KeyMap } from '../../../core/log/key-map.ts'
 import { asNonTransactional, filterRecords } from '../../../formats/record/batch-compaction.ts'
 import { baseOffsetOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'

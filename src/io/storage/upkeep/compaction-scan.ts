@@ -1,7 +1,7 @@
 // Reads the batches of sealed segments in small chunks, so that compaction never blocks the event loop or the disk for long.
 
-import { AbortedBatches } from '../../../core/log/aborted-batches.ts'
-import { hasCompactableKey, keySlice } from '../../../core/log/compaction-record-filter.ts'
+import { AbortedBatches } from '../../../core/log/aborted-transactions.ts'
+import { hasCompactableKey, keySlice } from '../../../core/log/compaction.ts'
 import type { KeyMap } from '../../../core/log/key-map.ts'
 import { isControl, isTransactional, nextOffsetOf } from '../../../formats/record/batch-format.ts'
 import { decompressStoredBatch } from '../../../formats/record/batch-validation.ts'

@@ -15,8 +15,11 @@
 //
 // A *marker* is the commit or abort of a transaction, unless it is called an erasure marker.
 import type { Log } from '../../../base/log.ts'
-import type { CompactionLevel } from '../../../core/log/compaction-mixing.ts'
-import { addFinishedCompaction, type FinishedCompaction } from '../../../core/log/compaction-record-filter.ts'
+import {
+  addFinishedCompaction,
+  type CompactionLevel,
+  type FinishedCompaction,
+} from '../../../core/log/compaction.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { type AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 
@@ -196,7 +199,7 @@ export class CompactionState {
     const cleanings =
       atMs === null || below === this.cleanings.at(-1)?.below
         ? this.cleanings
-        : addFinishedCompaction(this.cleanings, { cleaning: { below, atMs }, deleteRetentionMs })
+        : addFinishedCompaction(this.cleanings, { below, atMs }, deleteRetentionMs)
     await this.#write({ ...this.#progress, cleanedBelow: below, cleanings, firstExpiringOffset })
   }
 

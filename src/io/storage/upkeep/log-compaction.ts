@@ -10,19 +10,18 @@
 // An erasure is the same rewrite with another filter, and also runs on logs that are not compacted (ADR 100).
 //
 // A plain "marker" is the control batch that ends a transaction, and not an erasure marker.
-import { AbortedBatches } from '../../../core/log/aborted-batches.ts'
-import { type CompactionLevel, removedBelowForAppend } from '../../../core/log/compaction-mixing.ts'
+import { AbortedBatches } from '../../../core/log/aborted-transactions.ts'
 import {
   type CleanableSegment,
+  type CompactionLevel,
   type CompactionPlan,
+  CompactionRecordFilter,
+  expiredTombstonesEndOffset,
   groupSegments,
   planCompaction,
   planRemoval,
-} from '../../../core/log/compaction-plan.ts'
-import {
-  CompactionRecordFilter,
-  expiredTombstonesEndOffset,
-} from '../../../core/log/compaction-record-filter.ts'
+  removedBelowForAppend,
+} from '../../../core/log/compaction.ts'
 import { KeyMap } from '../../../core/log/key-map.ts'
 import type { RecordCursor } from '../../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../../model/errors.ts'

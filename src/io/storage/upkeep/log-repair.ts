@@ -2,7 +2,7 @@
 // written in place: a crash midway leaves the range corrupt, as it was before. Otherwise the segment is sealed and copied with
 // the valid batches to a new file, which is renamed over the old one.
 import { AssertionError } from '../../../base/assert.ts'
-import { type CompactionLevel, repairConflict } from '../../../core/log/compaction-mixing.ts'
+import { type CompactionLevel, repairConflict } from '../../../core/log/compaction.ts'
 import { HEADER_BYTES } from '../../../formats/record/batch-format.ts'
 import { clipEmptyBatch, isEmptyBatch } from '../../../formats/record/empty-batch.ts'
 import { VltavaError } from '../../../model/errors.ts'

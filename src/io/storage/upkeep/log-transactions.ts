@@ -5,7 +5,7 @@
 // offset cannot pass the start of the scan (ADR 57).
 import { AssertionError } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
-import type { AbortedIndexFile, AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import type { AbortedIndexFile, AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import {
   type OpenTransaction,
   type PendingRebuild,

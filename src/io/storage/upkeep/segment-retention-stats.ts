@@ -1,7 +1,7 @@
 // Provides the sizes and timestamps of a log's segments for retention. An intact sealed segment is opened at most once for this, and
 // only if retention needs it, so a long log is not opened as a whole.
 import type { Clock } from '../../../base/clock.ts'
-import type { SegmentRetentionInfo } from '../../../core/log/retention-plan.ts'
+import type { SegmentRetentionInfo } from '../../../core/log/retention.ts'
 import { HEADER_BYTES } from '../../../formats/record/batch-format.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { readFully } from '../files/file-io.ts'

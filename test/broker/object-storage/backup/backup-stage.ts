@@ -2,7 +2,7 @@
 import { expect, onTestFinished } from 'vitest'
 import { deferred } from '../../../../src/base/async/deferred.ts'
 import type { Client } from '../../../../src/client/client.ts'
-import { AbortedBatches } from '../../../../src/core/log/aborted-batches.ts'
+import { AbortedBatches } from '../../../../src/core/log/aborted-transactions.ts'
 import { TransactionScan } from '../../../../src/core/log/transaction-state.ts'
 import { partitionDirectory } from '../../../../src/core/object-storage/object-names.ts'
 import { forEachBatch, type RecordView, readRecords } from '../../../../src/formats/record/batch-reader.ts'

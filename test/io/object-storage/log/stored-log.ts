@@ -1,6 +1,6 @@
 // A log in memory, and its objects in a store on virtual time.
 import { seededRandom } from '../../../../src/base/random.ts'
-import type { AbortedTransaction } from '../../../../src/core/log/aborted-index.ts'
+import type { AbortedTransaction } from '../../../../src/core/log/aborted-transactions.ts'
 import { partitionDirectory, type WriterTag } from '../../../../src/core/object-storage/object-names.ts'
 import { nextOffsetOf } from '../../../../src/formats/record/batch-format.ts'
 import {

@@ -1,6 +1,6 @@
 // Deduplication in a log on a disk: across restarts, truncation, retention, compaction and repair.
 import { describe, expect, it } from 'vitest'
-import { ProducerBudget } from '../../../../src/core/log/producer-budget.ts'
+import { ProducerBudget } from '../../../../src/core/log/producer-state.ts'
 import { decodeProducers } from '../../../../src/io/storage/append/producer-snapshot.ts'
 import {
   type FileOperation,

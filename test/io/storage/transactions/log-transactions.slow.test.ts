@@ -1,7 +1,7 @@
 // Transactions in a log on a disk: across failed writes, truncation, deletion, restarts, corruption and repair.
 import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../../../src/base/bytes.ts'
-import { ABORTS_PER_FILE, RECENT_ABORTS_MIN } from '../../../../src/core/log/aborted-index.ts'
+import { ABORTS_PER_FILE, RECENT_ABORTS_MIN } from '../../../../src/core/log/aborted-transactions.ts'
 import { updateCrc, writeAttributes } from '../../../../src/formats/record/batch-format.ts'
 import { emptyBatch } from '../../../../src/formats/record/empty-batch.ts'
 import { type MemoryFileSystem, posixError } from '../../../../src/io/storage/files/memory-file-system.ts'

@@ -1,7 +1,7 @@
 // Transactional batches, and a naive model of what a log must derive from them.
 import { expect } from 'vitest'
 import { concatBytes } from '../../../../src/base/bytes.ts'
-import type { AbortedTransaction } from '../../../../src/core/log/aborted-index.ts'
+import type { AbortedTransaction } from '../../../../src/core/log/aborted-transactions.ts'
 import { lastOffsetDeltaOf, writeBaseOffsetAndEpoch } from '../../../../src/formats/record/batch-format.ts'
 import { withProducer } from '../../../../src/formats/record/batch-rewrite.ts'
 import { buildMarker } from '../../../../src/formats/record/transaction-marker.ts'

@@ -1,6 +1,6 @@
 // Transactions in compacted test logs: how they are written, copied and read.
 import { expect } from 'vitest'
-import { hasMissedRemovals } from '../../../../src/core/log/compaction-mixing.ts'
+import { hasMissedRemovals } from '../../../../src/core/log/compaction.ts'
 import {
   isControl,
   isTransactional,

@@ -1,6 +1,6 @@
 // Lookups by time and retention must not act on a timestamp that no checksum has confirmed.
 import { describe, expect, it } from 'vitest'
-import { isExpired } from '../../../../src/core/log/retention-plan.ts'
+import { isExpired } from '../../../../src/core/log/retention.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'

@@ -40,7 +40,7 @@ export const STANDBY_MUTANTS: readonly Mutant[] = [
     name: 'a standby stores its point before its logs are fsynced',
     item: 'POINT',
     edit: {
-      file: 'src/core/replication/point-check.ts',
+      file: 'src/core/replication/log-position.ts',
       text: "log.flushedOffset < endOffset ? 'unflushed' : 'reached'",
       replacement: "'reached'",
     },

@@ -51,7 +51,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'compaction removes markers and tombstones without regard to other replicas',
     item: 'TX-20',
     edit: {
-      file: 'src/core/log/compaction-record-filter.ts',
+      file: 'src/core/log/compaction.ts',
       text: 'if (offset < removableBelow) return false',
       replacement: 'if (offset < keyMapEndOffset) return false',
     },

@@ -1,13 +1,44 @@
-// The leader's view of one follower's replication progress, including its in-flight appends.
+// What a Raft node keeps only while it leads: the replication progress of each follower, the linearizable reads that wait for a majority,
+// and a leadership transfer. A *learner* is a node that follows the log without a vote.
 import { assert } from '../../base/assert.ts'
-import type { Snapshot } from './types.ts'
+import type { Snapshot } from './raft-log.ts'
+
+export interface Leadership {
+  readonly role: 'leader'
+  /** The other voters and the learners, by node id. */
+  readonly followers: Map<number, Progress>
+  /** The index of this term's no-op entry. Once it is committed, so are all earlier entries. */
+  readonly termStartIndex: number
+  /** When the last periodic heartbeats were sent. */
+  heartbeatSentMs: number
+  heartbeatDueMs: number
+  uncommittedBytes: number
+  readonly learnerCatchUpTarget: LearnerCatchUpTarget
+  /** The leadership transfer in progress; proposals are rejected meanwhile. */
+  leaderTransfer: LeaderTransfer | null
+  readonly reads: ReadQueue
+}
+
+/** A learner is caught up once its log reaches `targetIndex`, the leader's last index as of one to two election timeouts ago. */
+interface LearnerCatchUpTarget {
+  targetIndex: number
+  nextTargetIndex: number
+  /** When `nextTargetIndex` replaces `targetIndex`. */
+  advanceAtMs: number
+}
+
+interface LeaderTransfer {
+  readonly to: number
+  readonly deadlineMs: number
+  timeoutNowSent: boolean
+}
 
 /**
  * probe: searching for the last matching entry, one append at a time.
  * replicate: the logs match, and appends are pipelined up to the in-flight limit.
  * snapshot: the follower needs compacted entries, and is sent a snapshot, one chunk at a time.
  */
-export type ProgressState = 'probe' | 'replicate' | 'snapshot'
+type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
 /** A snapshot transfer in progress. Newer snapshots do not replace it, or a slow follower might never finish one. */
 interface SnapshotTransfer {
@@ -17,6 +48,7 @@ interface SnapshotTransfer {
   lastChunkSentAtMs: number
 }
 
+/** The leader's view of one follower's replication progress, including its in-flight appends. */
 export class Progress {
   readonly directoryId: string
   #state: ProgressState = 'probe'
@@ -161,5 +193,77 @@ export class Progress {
     this.#probeSent = false
     this.#inflightAppendLastIndexes = []
     this.#commitIndexSent = 0
+  }
+}
+
+export const PENDING_READS_MAX = 10_000
+
+interface ReadIndexBatch {
+  readonly heartbeatSequence: number
+  /** The commit index when the heartbeat round started; its reads are served once that index is applied. */
+  readonly readIndex: number
+  readonly readIds: readonly number[]
+}
+
+/**
+ * Linearizable reads with ReadIndex (RAFT-31). A leader may have been deposed without knowing it, so a read is served only after a majority
+ * acknowledges a heartbeat round that started after its arrival. Reads that arrive during a round share the next.
+ */
+export class ReadQueue {
+  #readIdsForNextHeartbeat: number[] = []
+  #unconfirmedBatches: ReadIndexBatch[] = []
+  /** Reads whose heartbeat round a majority acknowledged, waiting for their read index to be applied. */
+  #confirmedBatches: ReadIndexBatch[] = []
+  #heartbeatSequence = 0
+  #pendingReadCount = 0
+
+  /** The sequence number of the latest leadership check, sent in every heartbeat. */
+  get heartbeatSequence(): number {
+    return this.#heartbeatSequence
+  }
+
+  get isEmpty(): boolean {
+    return this.#pendingReadCount === 0
+  }
+
+  get isFull(): boolean {
+    return this.#pendingReadCount >= PENDING_READS_MAX
+  }
+
+  get needsLeadershipCheck(): boolean {
+    return this.#readIdsForNextHeartbeat.length > 0 && this.#unconfirmedBatches.length === 0
+  }
+
+  add(read: number): void {
+    this.#readIdsForNextHeartbeat.push(read)
+    this.#pendingReadCount += 1
+  }
+
+  /** Starts a leadership check for the waiting reads, if any. The caller must then send heartbeats. */
+  beginLeadershipCheck(commitIndex: number): void {
+    if (this.#readIdsForNextHeartbeat.length === 0) return
+    this.#heartbeatSequence += 1
+    this.#unconfirmedBatches.push({
+      heartbeatSequence: this.#heartbeatSequence,
+      readIndex: commitIndex,
+      readIds: this.#readIdsForNextHeartbeat,
+    })
+    this.#readIdsForNextHeartbeat = []
+  }
+
+  /** Records that a majority, including this node, acknowledged this heartbeat round or a later one. */
+  confirmLeadership(round: number): void {
+    while (this.#unconfirmedBatches.length > 0 && this.#unconfirmedBatches[0]!.heartbeatSequence <= round) {
+      this.#confirmedBatches.push(this.#unconfirmedBatches.shift()!)
+    }
+  }
+
+  takeServableReads(appliedIndex: number): readonly number[] {
+    const reads: number[] = []
+    while (this.#confirmedBatches.length > 0 && this.#confirmedBatches[0]!.readIndex <= appliedIndex) {
+      reads.push(...this.#confirmedBatches.shift()!.readIds)
+    }
+    this.#pendingReadCount -= reads.length
+    return reads
   }
 }
