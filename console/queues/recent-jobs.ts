@@ -6,7 +6,7 @@ import { retrySources } from '../../src/client/admin/queues/queue-description.ts
 import type { JobAddress, JobPreview, JobStatus } from '../../src/client/browser.ts'
 import type { Call } from '../../src/client/cluster/call.ts'
 import type { ClientContext } from '../../src/client/cluster/client-context.ts'
-import type { TopicPartition } from '../../src/client/common/topic-partition.ts'
+import type { TopicPartition } from '../../src/client/common/records.ts'
 import { fetchStatuses } from '../../src/client/typed/jobs/job-status.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { plural } from '../ui/format.ts'

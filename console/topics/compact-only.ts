@@ -1,7 +1,6 @@
 import { useCallback } from 'preact/hooks'
 import { Client } from '../../src/client/client.ts'
-import { Call } from '../../src/client/cluster/call.ts'
-import { fetchTopic } from '../../src/client/cluster/routes.ts'
+import { Call, fetchTopic } from '../../src/client/cluster/call.ts'
 import { useClient } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
 

@@ -8,11 +8,11 @@ import {
   configFromInput,
   configText,
   configToInput,
+  configUnit,
   requireUnit,
   throwWithReadableRange,
   withReadableRange,
 } from '../../src/client/common/config-text.ts'
-import { configUnit } from '../../src/client/common/config-units.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { Field, FormDialog } from './dialog.tsx'
 import { Badge } from './page.tsx'

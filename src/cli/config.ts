@@ -3,8 +3,12 @@ import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { Admin } from '../client/admin/admin.ts'
 import type { AlterConfigsOptions, ConfigDescription } from '../client/admin/config-calls.ts'
-import { configFromInput, configText, isTypedNoLimit } from '../client/common/config-text.ts'
-import { withPlainNumbers } from '../client/common/config-units.ts'
+import {
+  configFromInput,
+  configText,
+  isTypedNoLimit,
+  withPlainNumbers,
+} from '../client/common/config-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
 import { formatColumns } from './terminal/output.ts'

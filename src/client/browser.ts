@@ -10,9 +10,12 @@ import { createWebCpu } from '../io/platform/web/web-cpu.ts'
 import { createWebHashing } from '../io/platform/web/web-hashing.ts'
 import { createWebRandom } from '../io/platform/web/web-random.ts'
 import { Client } from './client.ts'
-import { type CreateClientOptions, resolveCreateClientOptions } from './common/client-options.ts'
-import { createDefaultLog } from './common/default-log.ts'
-import { rejectNodeOnlyTlsOptions } from './common/tls-option.ts'
+import {
+  type CreateClientOptions,
+  rejectNodeOnlyTlsOptions,
+  resolveCreateClientOptions,
+} from './common/client-options.ts'
+import { createDefaultLog } from './common/environment.ts'
 
 export type { Log, LogFields } from '../base/log.ts'
 export type { Logger } from '../base/logger-adapter.ts'
@@ -221,19 +224,18 @@ export type { BrokerView, PartitionView } from './cluster/cluster-view.ts'
 export type { StartPosition, StartPositions } from './cluster/start-position.ts'
 export type { AbortOptions } from './common/abort.ts'
 export type { Auth, PasswordAuth, TokenAuth } from './common/auth.ts'
-export type { BlockingTransaction } from './common/blocking-transaction.ts'
-export type { CreateClientOptions } from './common/client-options.ts'
-export type { OpenTelemetryApi } from './common/open-telemetry.ts'
+export type { ClientTls, CreateClientOptions, OpenTelemetryApi } from './common/client-options.ts'
 export type {
+  BlockingTransaction,
   ConsumerRecord,
   OnSettled,
   ProducerHeader,
   ProducerRecord,
   Receipt,
   ReceiptReplica,
+  TopicPartition,
 } from './common/records.ts'
-export type { ClientTls } from './common/tls-option.ts'
-export type { TopicPartition } from './common/topic-partition.ts'
+export type { DelayOptions } from './common/write-options.ts'
 export type { BatchCursor } from './consumer/batch-cursor.ts'
 export type { WaitForTransactionsOptions } from './consumer/blocked-partitions.ts'
 export type { Consumer } from './consumer/consumer.ts'
@@ -266,14 +268,13 @@ export { PermanentError } from './groups/permanent-error.ts'
 export type { HandlerContext, RecordHandler, RetryOptions, RunOptions } from './groups/run-options.ts'
 export type { AppendReceipt } from './keys/append-api.ts'
 export type { ErasureStatus, PendingErasure } from './keys/erasure-status.ts'
-export type { Producer } from './producer/producer.ts'
-export type { ProducerHealth } from './producer/producer-health.ts'
+export type { Producer, ProducerHealth } from './producer/producer.ts'
 export type { ProducerOptions } from './producer/producer-options.ts'
-export type { ProducerSendArgument, ProducerSendResult } from './producer/send-types.ts'
 export type {
   Delayed,
-  DelayOptions,
   NotDelayed,
+  ProducerSendArgument,
+  ProducerSendResult,
   TimerAddress,
 } from './producer/timer-record.ts'
 export type { JobRetryOptions } from './queues/job-retry.ts'

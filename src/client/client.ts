@@ -3,12 +3,11 @@
 import { ASYNC_DISPOSE } from '../base/async/dispose.ts'
 import { checkExistingTopicName } from '../model/topic-name.ts'
 import { Admin } from './admin/admin.ts'
-import type { ClientContext } from './cluster/client-context.ts'
-import type { ClientInit } from './cluster/client-init.ts'
-import { closeClientContext, createClientContext } from './cluster/create-client-context.ts'
+import type { ClientInit } from './cluster/bootstrap.ts'
+import { type ClientContext, closeClientContext, createClientContext } from './cluster/client-context.ts'
 import type { AnyFields } from './common/argument-inference.ts'
+import { requireOwnRequest } from './common/environment.ts'
 import { closedError, requireTopicName, resolveOptions } from './common/options.ts'
-import { requireOwnRequest } from './common/own-request.ts'
 import { Consumer } from './consumer/consumer.ts'
 import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consumer-options.ts'
 import { countPendingLetters, DeadLetters } from './dead-letters/dead-letters.ts'
@@ -162,10 +161,9 @@ export class Client {
    */
   producer(options: ProducerOptions = {}): Producer {
     this.#checkOpen()
-    const producer = new Producer(this.#context, {
-      options: resolveProducerOptions(options),
-      onClosed: (closed) => this.#producers.delete(closed),
-    })
+    const producer = new Producer({ ...this.#context, options: resolveProducerOptions(options) }, (closed) =>
+      this.#producers.delete(closed),
+    )
     this.#producers.add(producer)
     return producer
   }

@@ -14,7 +14,7 @@ import { isTracingSdkRegistered } from '../io/platform/web/open-telemetry-sdk.ts
 import { warnOnConsole } from '../io/platform/web/web-console.ts'
 import { Client } from './client.ts'
 import { type CreateClientOptions, resolveCreateClientOptions } from './common/client-options.ts'
-import { createDefaultLog } from './common/default-log.ts'
+import { createDefaultLog } from './common/environment.ts'
 
 /** Every error code by name, with its number on the wire, its default message, and whether it is `retriable` and `definite`. */
 export { ERRORS } from '../model/error-codes.ts'

@@ -10,7 +10,7 @@ import { warnOnConsole } from '../io/platform/web/web-console.ts'
 import { createWebHashing } from '../io/platform/web/web-hashing.ts'
 import { createWebRandom } from '../io/platform/web/web-random.ts'
 import { VltavaError } from '../model/errors.ts'
-import { createDefaultLog } from './common/default-log.ts'
+import { createDefaultLog } from './common/environment.ts'
 import { Reader } from './reader/reader.ts'
 import { type CreateReaderOptions, resolveCreateReaderOptions } from './reader/reader-options.ts'
 

@@ -8,9 +8,8 @@ import { TIMERS_TOPIC } from '../model/topic-name.ts'
 import { startCall } from './admin/admin-call.ts'
 import { timerPartitions } from './admin/timers/timer-queries.ts'
 import { Client } from './client.ts'
-import type { Call } from './cluster/call.ts'
+import { type Call, toLeader } from './cluster/call.ts'
 import { COORDINATOR_TIMEOUT_MS } from './cluster/coordinator.ts'
-import { toLeader } from './cluster/routes.ts'
 
 /** `sent`: the timer is not pending now, but it is unknown whether it was before. */
 export type CancellationOutcome = ResponseOf<typeof cancelPendingTimer>['outcome'] | 'sent'

@@ -8,8 +8,7 @@ import { readQuotaValue } from '../../src/cli/security/quota-value.ts'
 import { formatSeconds } from '../../src/cli/terminal/output.ts'
 import { parseDuration, parseQuantity } from '../../src/cli/terminal/text-options.ts'
 import { parseTime } from '../../src/cli/terminal/time-text.ts'
-import { configText } from '../../src/client/common/config-text.ts'
-import { withPlainNumbers } from '../../src/client/common/config-units.ts'
+import { configText, withPlainNumbers } from '../../src/client/common/config-text.ts'
 
 const MAX = Number.MAX_SAFE_INTEGER
 const THROTTLE = 'leader.replication.throttled.rate'

@@ -1,10 +1,9 @@
 // Uses a topic's key index for the key of a search. The client's own `get` batches and follows tokens, which the page has no use
 // and no room for.
 import type { ConsumerRecord, PartitionIndex } from '../../../src/client/browser.ts'
-import { Call } from '../../../src/client/cluster/call.ts'
+import { Call, fetchTopic, type TopicSnapshot } from '../../../src/client/cluster/call.ts'
 import type { ClientContext } from '../../../src/client/cluster/client-context.ts'
 import { leaderOf, noLeaderError } from '../../../src/client/cluster/cluster-view.ts'
-import { fetchTopic, type TopicSnapshot } from '../../../src/client/cluster/routes.ts'
 import { recordToken, topicIdentity } from '../../../src/client/common/token.ts'
 import { fromWireError } from '../../../src/formats/protocol/error-schema.ts'
 import { getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'

@@ -1,7 +1,7 @@
 // Reads the YAML file of `vltava apply`, which declares the desired topics, groups, ACLs, quotas and broker settings. It finds every
 // problem that can be found without a cluster. `reader.report` collects a problem and returns null, so reading goes on after one.
 
-import { withPlainNumbers } from '../../client/common/config-units.ts'
+import { withPlainNumbers } from '../../client/common/config-text.ts'
 import { checkGroupConfigValue, GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
 import {
   checkedDynamicName,

@@ -1,6 +1,6 @@
 // Formats configs and quotas with units, such as `7d` or `1GiB`. A unit is used only where it is exact, so that reading the text gives the
 // same value.
-import { configUnit } from '../../client/common/config-units.ts'
+import { configUnit } from '../../client/common/config-text.ts'
 import { isByteRate } from '../../model/quotas.ts'
 
 type Unit = readonly [suffix: string, size: number]

@@ -2,7 +2,7 @@
 // turns the command's TLS and authentication options into the `Asker`, which holds what those connections need. The addresses of the nodes
 // come from the stopped node's metadata.
 import { ClientLogin } from '../../client/cluster/client-login.ts'
-import { resolveTls as resolveClientTls } from '../../client/common/tls-option.ts'
+import { resolveTls as resolveClientTls } from '../../client/common/client-options.ts'
 import type { Environment } from '../../server/node-environment.ts'
 import type { Asker } from '../../server/recovery/running-nodes.ts'
 import { type AuthOptions, resolveAuth } from '../terminal/login-options.ts'

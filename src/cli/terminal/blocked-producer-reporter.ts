@@ -1,4 +1,4 @@
-import type { ProducerHealth } from '../../client/producer/producer-health.ts'
+import type { ProducerHealth } from '../../client/producer/producer.ts'
 import { plural } from './output.ts'
 
 const CHECK_INTERVAL_MS = 1_000

@@ -1,6 +1,6 @@
 // Parsers for the values of command-line options. Each throws a UsageError that names the option and says what is allowed.
 import { parseDurationMs, type QuantityUnit, readQuantity } from '../../base/units.ts'
-import { withPlainNumbers } from '../../client/common/config-units.ts'
+import { withPlainNumbers } from '../../client/common/config-text.ts'
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { COMPRESSION_TYPES, type CompressionType } from '../../formats/record/batch-format.ts'
 import { UsageError } from './terminal.ts'

@@ -16,8 +16,8 @@ import {
   PRINCIPAL_MAX_CHARACTERS,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
+import { CONTROLLER } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { CONTROLLER } from '../cluster/routes.ts'
 import { choiceOption, type Option, type OptionsInput, resolveOptions } from '../common/options.ts'
 import {
   fetchAllPages,

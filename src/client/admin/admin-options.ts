@@ -19,7 +19,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import type { TopicPartition } from '../common/records.ts'
 import { ISOLATION_OPTION } from '../reads/isolation-option.ts'
 
 const INT32_MIN = -(2 ** 31)

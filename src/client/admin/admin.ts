@@ -15,7 +15,7 @@ import type {
 } from '../../model/ids.ts'
 import { describeKeyCheck } from '../../model/key-check.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { Call } from '../cluster/call.ts'
+import { type Call, CONTROLLER, fetchTopic, type TopicSnapshot } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import {
@@ -25,10 +25,9 @@ import {
   queryOffsets,
 } from '../cluster/partition-offsets.ts'
 import { retryAction } from '../cluster/retry.ts'
-import { CONTROLLER, fetchTopic, type TopicSnapshot } from '../cluster/routes.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
 import { requireTopicName, resolveOptions, showValue } from '../common/options.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import type { TopicPartition } from '../common/records.ts'
 import { AclAdmin } from './acl-admin.ts'
 import { startCall } from './admin-call.ts'
 import {

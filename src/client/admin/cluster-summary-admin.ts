@@ -7,11 +7,10 @@ import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../format
 import { surveyTraffic } from '../../formats/protocol/surveys/traffic.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
-import type { Attempt, Call } from '../cluster/call.ts'
+import { ANY_BROKER, type Attempt, type Call, fetchMetadata, toBroker } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, MetadataResponse } from '../cluster/cluster-view.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
-import { ANY_BROKER, fetchMetadata, toBroker } from '../cluster/routes.ts'
 import { type AbortOptions, SIGNAL_OPTION } from '../common/abort.ts'
 import {
   booleanOption,

@@ -2,11 +2,10 @@ import { deleteRecords } from '../../formats/protocol/delete-records.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { Call } from '../cluster/call.ts'
+import { type Call, toLeader } from '../cluster/call.ts'
 import { fetchOffsets } from '../cluster/partition-offsets.ts'
-import { toLeader } from '../cluster/routes.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import type { TopicPartition } from '../common/records.ts'
 
 export interface RecordsDeletion extends TopicPartition {
   readonly before: Offset | 'end'

@@ -6,7 +6,7 @@ import { electionCommand, isAliveAmong, offlineCause, offlineRemedy } from '../.
 import { crowding, replicaLimit, topologyOf } from '../../model/replica-spread.ts'
 import { hasWorkerTopicPrefix, isCoordinatorTopic } from '../../model/topic-name.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import type { TopicPartition } from '../common/records.ts'
 import { type OngoingReassignment, partitionName, type WantedReplicas } from './reassign-calls.ts'
 
 type DrainPartition = Pick<PartitionView, 'partition' | 'replicas'> &

@@ -9,8 +9,7 @@ import { surveyBroker } from '../../formats/protocol/surveys/surveys.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import type { Call } from '../cluster/call.ts'
-import { CONTROLLER, fetchMetadata } from '../cluster/routes.ts'
+import { type Call, CONTROLLER, fetchMetadata } from '../cluster/call.ts'
 import { queryBroker } from './admin-call.ts'
 
 const SURVEY_TIMEOUT_MS = 5_000

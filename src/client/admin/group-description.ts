@@ -13,8 +13,11 @@ import {
 } from '../../model/group-lag.ts'
 import type { GroupKind, GroupState } from '../../model/group-names.ts'
 import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
-import { type BlockingTransaction, describeBlockingTransaction } from '../common/blocking-transaction.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import {
+  type BlockingTransaction,
+  describeBlockingTransaction,
+  type TopicPartition,
+} from '../common/records.ts'
 import type { MaybeStale } from './metadata-freshness.ts'
 
 /** The time lag from which a partition counts as behind: twice Kafka's default auto.commit.interval.ms. */

@@ -6,9 +6,8 @@ import type { GroupOffset } from '../../model/group-lag.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { isRetryTopicOf } from '../../model/queues/dead-letter-format.ts'
-import type { Call } from '../cluster/call.ts'
+import { ANY_BROKER, type Call, fetchTopic } from '../cluster/call.ts'
 import { type CountedOffsets, fetchOffsets, queryOffsetsOnce } from '../cluster/partition-offsets.ts'
-import { ANY_BROKER, fetchTopic } from '../cluster/routes.ts'
 import {
   isStartPosition,
   type LogBounds,
@@ -26,7 +25,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import type { TopicPartition } from '../common/records.ts'
 import { attemptWithin } from './admin-call.ts'
 import { type OffsetAt, TIMEOUT_OPTIONS } from './admin-options.ts'
 

@@ -3,8 +3,7 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { describeKeyCheck } from '../../model/key-check.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
-import type { Call } from '../cluster/call.ts'
-import { fetchTopic } from '../cluster/routes.ts'
+import { type Call, fetchTopic } from '../cluster/call.ts'
 import { awaitPropagation } from './propagation.ts'
 
 /**

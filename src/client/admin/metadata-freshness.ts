@@ -3,9 +3,8 @@
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { Call } from '../cluster/call.ts'
+import { type Call, fetchMetadata, toBroker } from '../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../cluster/cluster-view.ts'
-import { fetchMetadata, toBroker } from '../cluster/routes.ts'
 
 /** The timeout for probing brokers for fresher metadata; connecting to a dead host would hang. */
 const BROKER_METADATA_TIMEOUT_MS = 2_000

@@ -2,8 +2,7 @@
 import { listPartitionReassignments } from '../../formats/protocol/reassign.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_RANGE } from '../../model/reassignment-throttle.ts'
-import type { Call } from '../cluster/call.ts'
-import { CONTROLLER } from '../cluster/routes.ts'
+import { type Call, CONTROLLER } from '../cluster/call.ts'
 import { customOption, integerOption } from '../common/options.ts'
 
 export const THROTTLE_OPTION = customOption<number | null>({

@@ -3,9 +3,8 @@
 import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import { ERRORS } from '../../model/error-codes.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
-import type { Call } from '../cluster/call.ts'
+import { type Call, fetchMetadata, toBroker } from '../cluster/call.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
-import { fetchMetadata, toBroker } from '../cluster/routes.ts'
 
 /** How long a call waits for its change to reach the brokers before it returns anyway. */
 const PROPAGATION_WAIT_MS = 5_000

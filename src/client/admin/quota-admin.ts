@@ -7,8 +7,8 @@ import {
   quotaChangeValidationError,
   toQuotaValues,
 } from '../../model/quotas.ts'
+import { CONTROLLER } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { CONTROLLER } from '../cluster/routes.ts'
 import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
 import { fetchAllPages, optionalTextOption, throwIfInvalidArgument } from './access-calls.ts'
 import { startCall } from './admin-call.ts'

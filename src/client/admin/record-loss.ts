@@ -7,10 +7,9 @@ import {
 } from '../../formats/protocol/record-loss.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../model/ids.ts'
-import type { Call } from '../cluster/call.ts'
-import { toLeader } from '../cluster/routes.ts'
+import { type Call, toLeader } from '../cluster/call.ts'
 import { isNonNegativeInteger } from '../common/options.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import type { TopicPartition } from '../common/records.ts'
 
 /** The corrupt records of a partition, from `admin.planRecordLoss`. */
 export interface RecordLossPlan extends TopicPartition {

@@ -1,8 +1,7 @@
 import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
-import type { Call } from '../cluster/call.ts'
+import { type Call, type TopicSnapshot, toBroker } from '../cluster/call.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
-import { type TopicSnapshot, toBroker } from '../cluster/routes.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 

@@ -7,9 +7,8 @@ import {
 import { VltavaError } from '../../model/errors.ts'
 import { INT32_MAX } from '../../model/id-schemas.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
-import type { Call } from '../cluster/call.ts'
+import { type Call, CONTROLLER } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { CONTROLLER } from '../cluster/routes.ts'
 import {
   booleanOption,
   customOption,

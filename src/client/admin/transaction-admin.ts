@@ -12,10 +12,9 @@ import type { NodeId } from '../../model/ids.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { transactionalIdValidationError } from '../../model/transactions/transaction.ts'
-import type { Attempt, Call } from '../cluster/call.ts'
+import { type Attempt, type Call, fetchMetadata, toLeader } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
-import { fetchMetadata, toLeader } from '../cluster/routes.ts'
 import {
   requireNonNegativeInteger,
   requireObject,

@@ -8,7 +8,7 @@ import {
   isNonNegativeInteger,
   type OptionsInput,
 } from '../common/options.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import type { TopicPartition } from '../common/records.ts'
 import { TIMEOUT_OPTIONS } from './admin-options.ts'
 
 const idTextOption = customOption<string>({

@@ -5,8 +5,7 @@ import { electUncleanLeaders, planUncleanElections } from '../../formats/protoco
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { electionPages, electionPlanSchema } from '../../model/unclean-election.ts'
-import type { Call } from '../cluster/call.ts'
-import { CONTROLLER } from '../cluster/routes.ts'
+import { type Call, CONTROLLER } from '../cluster/call.ts'
 import { showValue } from '../common/options.ts'
 
 /** What one replica has, and what an unclean election would cost it. */

@@ -7,8 +7,8 @@ import {
   type UserListing,
   userNameValidationError,
 } from '../../model/users.ts'
+import { CONTROLLER } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { CONTROLLER } from '../cluster/routes.ts'
 import { makeScramCredential } from '../common/auth.ts'
 import {
   customOption,

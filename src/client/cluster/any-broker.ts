@@ -6,21 +6,31 @@
 // - A silent address is probed while the client uses a last resort, such as a standby. Otherwise the client would never return to it.
 // - A new client dials the other bootstrap addresses while the first is silent, because it knows nothing yet by which to rank them.
 
+import type { Clock } from '../../base/clock.ts'
+import type { Random } from '../../base/random.ts'
 import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import type { Connection, RequestChannel } from '../../io/net/connection.ts'
 import { tlsFailureCause } from '../../io/net/tls.ts'
+import { toSecureUrl } from '../../io/net/tls-transport.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { CallAbort } from '../common/abort.ts'
-import type { ClientEnvironment } from '../common/client-options.ts'
 import { stripPeriod } from '../common/options.ts'
-import type { BrokerAddress } from './address-hint.ts'
 import type { ClusterView, MetadataResponse } from './cluster-view.ts'
 import { isAuthenticationError, retryAction } from './retry.ts'
 
 const NO_RESPONSE: ReadonlySet<string> = new Set(['REQUEST_TIMED_OUT', 'CONNECTION_LOST'])
 /** A quicker failure, such as a refused connection, costs too little to change the order. */
 const SILENCE_MIN_MS = 1_000
+
+export interface BrokerAddress {
+  readonly url: string
+  /** The broker expected at the URL; null for a bootstrap server, which may be any broker. */
+  readonly brokerId: NodeId | null
+  readonly fenced?: boolean
+  /** The named listener that the metadata came from. `isMissing` means that the broker has no listener of that name. */
+  readonly listener?: { readonly name: string; readonly isMissing: boolean } | null
+}
 
 export type BrokerRequest<T, C = Connection> = (connection: C, timeoutMs: number) => Promise<T>
 
@@ -38,13 +48,15 @@ interface ConnectionPool<C> {
   isBackingOff(address: BrokerAddress): boolean
 }
 
-export interface AnyBrokerOptions<C> extends Pick<ClientEnvironment, 'clock' | 'random'> {
+export interface AnyBrokerOptions<C> {
+  readonly clock: Clock
+  readonly random: Random
   readonly connections: ConnectionPool<C>
   readonly view: ClusterView
   readonly bootstrapUrls: readonly string[]
 }
 
-export interface AnyBrokerRequest<T, C> {
+interface AnyBrokerRequest<T, C> {
   readonly request: BrokerRequest<T, C>
   /** Timeout per broker, so that one unresponsive broker does not use up the whole deadline. */
   readonly attemptTimeoutMs: number
@@ -265,4 +277,31 @@ export function metadataRequest(
     if (body.clusterId === view.clusterId) view.rejectStaleMetadata(body)
     return body
   }
+}
+
+/**
+ * Extends the error of a failed connection to a broker's advertised address by a hint, which names the setting to change. Call it only for
+ * an address at which this client has never found the broker: one that worked before is not the cause. A fenced broker is probably just
+ * down, so it gets no hint.
+ *
+ * A TLS failure at a `ws://` address is final, because the client and the broker disagree about TLS.
+ * @param wasReached whether the client has found the broker at another address, such as a proxy's, where a retry may find it again
+ */
+export function withAddressHint(
+  thrown: unknown,
+  { url, brokerId, fenced, listener }: BrokerAddress,
+  wasReached: boolean = false,
+): unknown {
+  const error = toVltavaError(thrown)
+  const { code, message, cause } = error
+  // An address such as localhost:7101 may also lead to a broker of another cluster.
+  const isWrongAddress = code === 'CONNECTION_FAILED' || code === 'INCONSISTENT_CLUSTER_ID'
+  if (!isWrongAddress || brokerId === null || fenced) return thrown
+  const tlsFailure = tlsFailureCause(error)
+  if (tlsFailure !== null && url !== toSecureUrl(url) && !wasReached) return tlsFailure
+  const setting = listener ? `${listener.name} in its advertised.listeners` : 'its advertised.url'
+  const hint = listener?.isMissing
+    ? `has no listener ${listener.name}; add that to its listeners`
+    : `advertises this address; if it is running, set ${setting} to one that this client can reach`
+  return new VltavaError(code, `${message} Broker ${brokerId} ${hint}.`, { cause })
 }

@@ -15,7 +15,7 @@ import type { LogIn } from '../../io/net/open-connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { LOGIN_TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
 import { type Auth, requireHashing, type TokenAuth } from '../common/auth.ts'
-import type { ClientEnvironment } from '../common/client-options.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import { closedError } from '../common/options.ts'
 import { ScramClient } from '../common/scram-client.ts'
 

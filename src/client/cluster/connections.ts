@@ -2,35 +2,21 @@
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { metadataChanged } from '../../formats/protocol/cluster-metadata.ts'
-import { type AwaitedOffsets, offsetsAwaited } from '../../formats/protocol/groups/await-offsets.ts'
-import { groupChanged } from '../../formats/protocol/groups/membership.ts'
-import { type CancelledJobs, jobsCancelled } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { type HelloResponse, type OpenedConnection, openConnection } from '../../io/net/open-connection.ts'
-import { Router } from '../../io/net/router.ts'
+import type { Router } from '../../io/net/router.ts'
 import { StuckConnectionReplacer } from '../../io/net/stuck-connection-replacer.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
-import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
+import type { ResolvedClientSettings } from '../common/client-options.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import { closedError } from '../common/options.ts'
-import { type BrokerAddress, withAddressHint } from './address-hint.ts'
+import { type BrokerAddress, withAddressHint } from './any-broker.ts'
+import { CLIENT_SOFTWARE } from './bootstrap.ts'
 import { ClientLogin } from './client-login.ts'
-import type { MetadataChange } from './cluster-view.ts'
+import type { ClusterView } from './cluster-view.ts'
 import { LongPolls } from './long-polls.ts'
 import { retryDelayMs } from './retry.ts'
-
-export interface ConnectionsOptions {
-  readonly environment: ClientEnvironment
-  readonly settings: ResolvedClientSettings
-  readonly software: string
-  /** Returns null until the first metadata response. */
-  readonly clusterId: () => ClusterId | null
-  readonly onMetadataChange: (change: MetadataChange) => void
-  readonly onGroupChanged: (memberId: string) => void
-  readonly onOffsetsAwaited: (memberId: string, offsets: AwaitedOffsets) => void
-  readonly onJobsCancelled?: (jobs: CancelledJobs) => void
-}
 
 /** The connection state of one broker address. It is never removed from the pool. */
 interface PoolEntry {
@@ -47,7 +33,9 @@ interface PoolEntry {
 
 export class Connections {
   readonly longPolls = new LongPolls()
-  readonly #options: ConnectionsOptions
+  readonly #environment: ClientEnvironment
+  readonly #settings: ResolvedClientSettings
+  readonly #view: ClusterView
   readonly #router: Router
   readonly #entries = new Map<string, PoolEntry>()
   readonly #backoffSleeper: InterruptibleSleep
@@ -59,30 +47,21 @@ export class Connections {
    */
   readonly #recoveryCounts = new Map<ClusterId | null, number>()
 
-  constructor(options: ConnectionsOptions) {
-    this.#options = options
-    const { auth, connectTimeoutMs: timeoutMs } = options.settings
-    this.#login =
-      auth === null ? null : new ClientLogin(auth, { environment: options.environment, timeoutMs })
-    this.#stuckConnectionReplacer = new StuckConnectionReplacer(options.environment)
-    this.#backoffSleeper = new InterruptibleSleep(options.environment.clock)
-    this.#router = new Router(options.environment.log)
-    this.#router.handle(metadataChanged, ({ body }) => {
-      options.onMetadataChange(body)
-      return null
-    })
-    this.#router.handle(groupChanged, ({ body }) => {
-      options.onGroupChanged(body.memberId)
-      return null
-    })
-    this.#router.handle(jobsCancelled, ({ body }) => {
-      options.onJobsCancelled?.(body)
-      return null
-    })
-    this.#router.handle(offsetsAwaited, ({ body }) => {
-      options.onOffsetsAwaited(body.memberId, body.offsets)
-      return null
-    })
+  /** @param router handles the notifications that brokers push */
+  constructor(
+    environment: ClientEnvironment,
+    settings: ResolvedClientSettings,
+    view: ClusterView,
+    router: Router,
+  ) {
+    const { auth, connectTimeoutMs: timeoutMs } = settings
+    this.#environment = environment
+    this.#settings = settings
+    this.#view = view
+    this.#router = router
+    this.#login = auth === null ? null : new ClientLogin(auth, { environment, timeoutMs })
+    this.#stuckConnectionReplacer = new StuckConnectionReplacer(environment)
+    this.#backoffSleeper = new InterruptibleSleep(environment.clock)
   }
 
   connectedTo(address: BrokerAddress): Connection | null {
@@ -100,7 +79,7 @@ export class Connections {
 
   isBackingOff(address: BrokerAddress): boolean {
     const notBeforeMs = this.#entries.get(address.url)?.backoffUntilMs ?? Number.NEGATIVE_INFINITY
-    return notBeforeMs > this.#options.environment.clock.monotonicMs()
+    return notBeforeMs > this.#environment.clock.monotonicMs()
   }
 
   /**
@@ -169,7 +148,7 @@ export class Connections {
   }
 
   async #dial(entry: PoolEntry): Promise<Connection> {
-    const { clock, log } = this.#options.environment
+    const { clock, log } = this.#environment
     const waitMs = entry.backoffUntilMs - clock.monotonicMs()
     if (waitMs > 0) await this.#backoffSleeper.sleep(waitMs)
     if (this.#backoffSleeper.isStopped) throw closedError('client')
@@ -192,8 +171,7 @@ export class Connections {
   }
 
   async #open(entry: PoolEntry, signal: AbortSignal): Promise<OpenedConnection> {
-    const { environment, settings, software, clusterId } = this.#options
-    const { clock, log, transport } = environment
+    const { clock, log, transport } = this.#environment
     const logIn = this.#login === null ? undefined : await this.#login.prepare()
     const opened = await openConnection({
       transport,
@@ -201,12 +179,12 @@ export class Connections {
       router: this.#router,
       clock,
       log,
-      software,
-      clientId: settings.clientId,
-      clusterId: clusterId(),
+      software: CLIENT_SOFTWARE,
+      clientId: this.#settings.clientId,
+      clusterId: this.#view.clusterId,
       asPeer: null,
       logIn,
-      timeoutMs: settings.connectTimeoutMs,
+      timeoutMs: this.#settings.connectTimeoutMs,
       signal,
     })
     const error = this.#unusableBrokerError(entry, opened.helloResponse)
@@ -248,7 +226,7 @@ export class Connections {
   }
 
   #onConnectionOpened(entry: PoolEntry, connection: Connection, nodeId: NodeId): void {
-    const { clock, log } = this.#options.environment
+    const { clock, log } = this.#environment
     const openedAtMs = clock.monotonicMs()
     const handshakeResponses = connection.responseCount
     entry.connection = connection
@@ -266,7 +244,7 @@ export class Connections {
       entry.connection = null
       // Reconnect immediately after a long-lived connection, but back off in a connect-and-close loop.
       const lastedMs = clock.monotonicMs() - openedAtMs
-      if (lastedMs >= this.#options.settings.retryBackoffMaxMs) entry.failures = 0
+      if (lastedMs >= this.#settings.retryBackoffMaxMs) entry.failures = 0
       else this.#backOff(entry)
       log.debug('disconnected', { url: entry.url, nodeId, code, reason })
     })
@@ -285,10 +263,10 @@ export class Connections {
   }
 
   #backOff(entry: PoolEntry): void {
-    const { environment, settings } = this.#options
+    const { clock, random } = this.#environment
     entry.failures++
-    const pauseMs = retryDelayMs(entry.failures, settings, environment.random)
-    entry.backoffUntilMs = environment.clock.monotonicMs() + pauseMs
+    const pauseMs = retryDelayMs(entry.failures, this.#settings, random)
+    entry.backoffUntilMs = clock.monotonicMs() + pauseMs
   }
 }
 

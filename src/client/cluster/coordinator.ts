@@ -11,11 +11,10 @@ import { isSlowNetworkTimeout } from '../../io/net/request-table.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { BrokerRequest } from './any-broker.ts'
-import { Call, type RetryPolicy, type Route } from './call.ts'
+import { Call, dial, fetchMetadata, type RetryPolicy, type Route } from './call.ts'
 import type { ClientContext } from './client-context.ts'
 import type { MetadataChange } from './cluster-view.ts'
 import { retryDelayMs } from './retry.ts'
-import { dial, fetchMetadata } from './routes.ts'
 
 /** Timeout per attempt before the coordinator is rediscovered. It grows while responses are slow. */
 export const COORDINATOR_TIMEOUT_MS = 5_000

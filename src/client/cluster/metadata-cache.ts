@@ -8,7 +8,8 @@ import { tlsFailureCause } from '../../io/net/tls.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId, TopicId } from '../../model/ids.ts'
 import { TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
+import type { ResolvedClientSettings } from '../common/client-options.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import { type AnyBrokerSender, metadataRequest } from './any-broker.ts'
 import type { ClusterView, MetadataChange, TopicView } from './cluster-view.ts'
 import { isConnectionRefusal, retryDelayMs } from './retry.ts'
@@ -19,15 +20,11 @@ const ATTEMPT_TIMEOUT_MS = 5_000
 /** The backoff for a missing topic stops growing at this attempt (200 ms by default). */
 const MISSING_TOPIC_BACKOFF_STEPS_MAX = 3
 
-export interface MetadataCacheOptions extends Pick<ClientEnvironment, 'clock' | 'random' | 'log'> {
-  readonly settings: ResolvedClientSettings
-  readonly anyBroker: AnyBrokerSender
-  readonly view: ClusterView
-}
-
 export class MetadataCache {
   readonly view: ClusterView
-  readonly #options: MetadataCacheOptions
+  readonly #environment: ClientEnvironment
+  readonly #settings: ResolvedClientSettings
+  readonly #anyBroker: AnyBrokerSender
   readonly #topicRefCounts = new Map<string, number>()
   readonly #listeners = new Set<() => void>()
   readonly #notificationListeners = new Set<(change: MetadataChange) => void>()
@@ -54,10 +51,17 @@ export class MetadataCache {
   #bootstrapStartExcludingPausesMs: number | null = null
   #isClosed = false
 
-  constructor(options: MetadataCacheOptions) {
-    this.#options = options
-    this.view = options.view
-    this.#freezeDetector = new ProcessFreezeDetector(options.clock)
+  constructor(
+    environment: ClientEnvironment,
+    settings: ResolvedClientSettings,
+    anyBroker: AnyBrokerSender,
+    view: ClusterView,
+  ) {
+    this.#environment = environment
+    this.#settings = settings
+    this.#anyBroker = anyBroker
+    this.view = view
+    this.#freezeDetector = new ProcessFreezeDetector(environment.clock)
   }
 
   /** Total time that the process was paused while waiting for metadata. Metadata deadlines exclude it. */
@@ -81,8 +85,8 @@ export class MetadataCache {
     if (this.view.clusterId !== null || this.#effectiveBootstrapStartMs === null) return null
     // TLS failed with every bootstrap server, which retrying cannot fix.
     if (tlsFailureCause(this.#lastFailure) !== null) return this.#lastFailure
-    const triedMs = this.#options.clock.monotonicMs() - this.#effectiveBootstrapStartMs
-    return triedMs >= this.#options.settings.bootstrapTimeoutMs ? this.#lastFailure : null
+    const triedMs = this.#environment.clock.monotonicMs() - this.#effectiveBootstrapStartMs
+    return triedMs >= this.#settings.bootstrapTimeoutMs ? this.#lastFailure : null
   }
 
   /** Calls back after every metadata change and every completed request, successful or not. Returns an unsubscribe function. */
@@ -126,7 +130,7 @@ export class MetadataCache {
 
   /** Refreshes metadata older than `metadataMaxAgeMs`. Producers and consumers call this regularly. */
   refreshIfOld(topic: TopicView, nowMs: number): void {
-    if (nowMs - topic.refreshedAtMs > this.#options.settings.metadataMaxAgeMs) this.requestRefresh()
+    if (nowMs - topic.refreshedAtMs > this.#settings.metadataMaxAgeMs) this.requestRefresh()
   }
 
   /** Concurrent calls share one request, whose success or failure notifies the listeners. `tryLast` may have stale metadata. */
@@ -146,13 +150,13 @@ export class MetadataCache {
 
   #scheduleRefresh(): void {
     if (this.#isClosed || this.#isRefreshInFlight || this.#refreshTimer !== null) return
-    const waitMs = this.#nextRefreshAllowedAtMs - this.#options.clock.monotonicMs()
+    const waitMs = this.#nextRefreshAllowedAtMs - this.#environment.clock.monotonicMs()
     if (waitMs <= 0) {
       this.#startRefresh()
       return
     }
     this.#freezeDetector.start()
-    this.#refreshTimer = this.#options.clock.setTimer(waitMs, () => {
+    this.#refreshTimer = this.#environment.clock.setTimer(waitMs, () => {
       this.#refreshTimer = null
       this.#startRefresh()
     })
@@ -183,7 +187,10 @@ export class MetadataCache {
     const changed = this.view.applyMetadataChange(change)
     if (changed.size === 0) return
     this.#unchangedResponseCount = 0
-    this.#options.log.debug('metadata-hint', { metadataOffset: change.metadataOffset, topics: [...changed] })
+    this.#environment.log.debug('metadata-hint', {
+      metadataOffset: change.metadataOffset,
+      topics: [...changed],
+    })
     this.#notifyListeners()
   }
 
@@ -203,9 +210,9 @@ export class MetadataCache {
 
   /** Forgets old failures (say, of an earlier serverless invocation), so that a new caller gets a fresh attempt. */
   #clearStaleFailures(): void {
-    const { clock, settings } = this.#options
+    const { clock } = this.#environment
     if (this.#consecutiveFailures === 0 || this.#isRefreshInFlight || this.#refreshTimer !== null) return
-    if (clock.monotonicMs() < this.#nextRefreshAllowedAtMs + settings.retryBackoffMaxMs) return
+    if (clock.monotonicMs() < this.#nextRefreshAllowedAtMs + this.#settings.retryBackoffMaxMs) return
     this.#consecutiveFailures = 0
     this.#lastFailure = null
     this.#bootstrapStartExcludingPausesMs = null
@@ -232,15 +239,15 @@ export class MetadataCache {
   }
 
   async #refresh(): Promise<void> {
-    const { clock, settings, anyBroker } = this.#options
+    const { clock } = this.#environment
     const startedMs = clock.monotonicMs()
     this.#bootstrapStartExcludingPausesMs ??= startedMs - this.frozenMs
     const topics = this.#takeWantedTopics()
     const tryLast = new Set(this.#brokersToTryLast)
     this.#brokersToTryLast.clear()
-    const response = await anyBroker.send({
+    const response = await this.#anyBroker.send({
       request: metadataRequest(this.view, topics.length > TOPICS_PER_REQUEST_MAX ? null : topics),
-      attemptTimeoutMs: Math.min(ATTEMPT_TIMEOUT_MS, settings.requestTimeoutMs),
+      attemptTimeoutMs: Math.min(ATTEMPT_TIMEOUT_MS, this.#settings.requestTimeoutMs),
       deadlineMs: this.#requestDeadlineMs(startedMs),
       tryLast,
     })
@@ -268,7 +275,7 @@ export class MetadataCache {
 
   /** While bootstrapping, limits a request to roughly the rest of `bootstrapTimeoutMs`. */
   #requestDeadlineMs(startedMs: number): number {
-    const { requestTimeoutMs, bootstrapTimeoutMs, connectTimeoutMs } = this.#options.settings
+    const { requestTimeoutMs, bootstrapTimeoutMs, connectTimeoutMs } = this.#settings
     const deadlineMs = startedMs + requestTimeoutMs
     if (this.view.clusterId !== null) return deadlineMs
     const bootstrapDeadlineMs = (this.#effectiveBootstrapStartMs ?? startedMs) + bootstrapTimeoutMs
@@ -276,7 +283,7 @@ export class MetadataCache {
   }
 
   #onRefreshDone(failure: VltavaError | null): void {
-    const { clock, random, settings, log } = this.#options
+    const { clock, random, log } = this.#environment
     this.#isRefreshInFlight = false
     this.#uncachedChanges.clear()
     this.#freezeDetector.stop()
@@ -292,7 +299,7 @@ export class MetadataCache {
     const unchanged = isTopicMissing
       ? Math.min(this.#unchangedResponseCount, MISSING_TOPIC_BACKOFF_STEPS_MAX)
       : this.#unchangedResponseCount
-    const pauseMs = retryDelayMs(Math.max(1, this.#consecutiveFailures, unchanged), settings, random)
+    const pauseMs = retryDelayMs(Math.max(1, this.#consecutiveFailures, unchanged), this.#settings, random)
     this.#nextRefreshAllowedAtMs = clock.monotonicMs() + pauseMs
     const needsAnother = this.#needsAnotherRefresh
     this.#notifyListeners()

@@ -6,10 +6,9 @@ import { listOffsets, type shiftSchema } from '../../formats/protocol/list-offse
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
-import type { BlockingTransaction } from '../common/blocking-transaction.ts'
-import type { Call } from './call.ts'
+import type { BlockingTransaction } from '../common/records.ts'
+import { ATTEMPT_TIMEOUT_MS, type Call, fetchTopic, type TopicSnapshot, toBroker } from './call.ts'
 import { type BrokerView, leaderOf, noLeaderError, type TopicView } from './cluster-view.ts'
-import { ATTEMPT_TIMEOUT_MS, fetchTopic, type TopicSnapshot, toBroker } from './routes.ts'
 import type { LogBounds, OffsetSpec } from './start-position.ts'
 
 /** The offsets of one partition, as its leader reports them. */

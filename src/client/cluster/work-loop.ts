@@ -2,17 +2,12 @@
 
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
-import type { Clock } from '../../base/clock.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import type { ClientContext } from './client-context.ts'
 import type { BrokerView } from './cluster-view.ts'
-import type { Connections } from './connections.ts'
-import type { MetadataCache } from './metadata-cache.ts'
 
-export interface WorkLoopOptions {
-  readonly clock: Clock
-  readonly connections: Pick<Connections, 'dial'>
-  readonly metadata: Pick<MetadataCache, 'onUpdate'>
+interface Work {
   /**
    * One iteration of the loop: checks every partition and sends the requests that are ready.
    * @param metadataUpdated whether a metadata request completed or failed since the last iteration
@@ -26,7 +21,8 @@ export interface WorkLoopOptions {
  * all state, so events need no individual handlers.
  */
 export class WorkLoop {
-  readonly #options: WorkLoopOptions
+  readonly #context: ClientContext
+  readonly #work: Work
   readonly #timer: WakeTimer
   readonly #dialingBrokerIds = new Set<NodeId>()
   readonly #unsubscribeFromMetadata: () => void
@@ -34,10 +30,11 @@ export class WorkLoop {
   #metadataUpdated = false
   #isClosed = false
 
-  constructor(options: WorkLoopOptions) {
-    this.#options = options
-    this.#timer = new WakeTimer(options.clock, () => this.wake())
-    this.#unsubscribeFromMetadata = options.metadata.onUpdate(() => {
+  constructor(context: ClientContext, work: Work) {
+    this.#context = context
+    this.#work = work
+    this.#timer = new WakeTimer(context.environment.clock, () => this.wake())
+    this.#unsubscribeFromMetadata = context.metadata.onUpdate(() => {
       this.#metadataUpdated = true
       this.wake()
     })
@@ -65,7 +62,7 @@ export class WorkLoop {
     const { brokerId } = broker
     if (this.#dialingBrokerIds.has(brokerId)) return
     this.#dialingBrokerIds.add(brokerId)
-    this.#options.connections.dial(broker).then(
+    this.#context.connections.dial(broker).then(
       () => {
         this.#dialingBrokerIds.delete(brokerId)
         this.wake()
@@ -73,7 +70,7 @@ export class WorkLoop {
       (error: unknown) => {
         this.#dialingBrokerIds.delete(brokerId)
         if (this.#isClosed) return
-        this.#options.onDialFailed(broker, toVltavaError(error))
+        this.#work.onDialFailed(broker, toVltavaError(error))
         this.wake()
       },
     )
@@ -90,6 +87,6 @@ export class WorkLoop {
     if (this.#isClosed) return
     const metadataUpdated = this.#metadataUpdated
     this.#metadataUpdated = false
-    this.#options.run(this.#options.clock.monotonicMs(), metadataUpdated)
+    this.#work.run(this.#context.environment.clock.monotonicMs(), metadataUpdated)
   }
 }

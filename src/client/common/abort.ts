@@ -1,7 +1,6 @@
 // Cancellation of calls by an AbortSignal.
 import { VltavaError } from '../../model/errors.ts'
 import { checkOptionName, customOption, type Option, type OptionNames, resolveOptions } from './options.ts'
-import { SharedAbortListeners } from './shared-abort-listeners.ts'
 
 export const SIGNAL_OPTION: Option<AbortSignal | null> = customOption<AbortSignal | null>({
   fallback: null,
@@ -45,7 +44,7 @@ export function signalOf(options: AbortOptions | undefined, call: string): Abort
   return resolveOptions({ signal: SIGNAL_OPTION }, { signal }, call).signal
 }
 
-export interface AbortedCall {
+interface AbortedCall {
   /** The method's name, for the message. */
   readonly call: string
   /** What may still happen, such as `the record may still be stored`. Omit it only if the call certainly had no effect. */
@@ -124,4 +123,40 @@ export class CallAbort {
 /** For calls without a signal. */
 export function neverAborted(): CallAbort {
   return new CallAbort(new SharedAbortListeners(), null, '')
+}
+
+/** Shares one listener per AbortSignal among all calls and consumers of a client, because Node warns when a signal has more than ten. */
+export class SharedAbortListeners {
+  readonly #listenersBySignal = new Map<
+    AbortSignal,
+    { readonly callbacks: Set<() => void>; readonly listener: () => void }
+  >()
+
+  add(signal: AbortSignal, callback: () => void): () => void {
+    const { callbacks } = this.#listenersBySignal.get(signal) ?? this.#addSharedListener(signal)
+    callbacks.add(callback)
+    return () => {
+      // A repeated call must not remove the listener that later callbacks of this signal share.
+      if (callbacks.delete(callback) && callbacks.size === 0) this.#removeSharedListener(signal)
+    }
+  }
+
+  #addSharedListener(signal: AbortSignal): { readonly callbacks: Set<() => void> } {
+    const callbacks = new Set<() => void>()
+    const listener = (): void => {
+      this.#removeSharedListener(signal)
+      for (const callback of [...callbacks]) callback()
+    }
+    signal.addEventListener('abort', listener)
+    const shared = { callbacks, listener }
+    this.#listenersBySignal.set(signal, shared)
+    return shared
+  }
+
+  #removeSharedListener(signal: AbortSignal): void {
+    const shared = this.#listenersBySignal.get(signal)
+    if (shared === undefined) return
+    signal.removeEventListener('abort', shared.listener)
+    this.#listenersBySignal.delete(signal)
+  }
 }

@@ -1,44 +1,20 @@
-// The options of `createClient`, and the platform interfaces that the client depends on.
-
-import type { AsyncScope } from '../../base/async/async-scope.ts'
-import type { Clock } from '../../base/clock.ts'
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { Hashing } from '../../base/hashing.ts'
 import { type Log, silentLog } from '../../base/log.ts'
 import { isLogger, type Logger, toLog } from '../../base/logger-adapter.ts'
-import type { Random } from '../../base/random.ts'
 import { CLIENT_ID_DEFAULT } from '../../formats/protocol/hello.ts'
-import type { Transport } from '../../io/net/transport.ts'
-import type { VltavaError } from '../../model/errors.ts'
+import type { TlsCredentials } from '../../io/net/tls.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { RACK_PATTERN } from '../../model/rack.ts'
 import { AUTH_OPTION } from './auth.ts'
-import { type OpenTelemetryApi, TRACING_OPTION } from './open-telemetry.ts'
 import {
   customOption,
   integerOption,
+  type Option,
   type OptionsInput,
   type ResolvedOptions,
   requireObject,
   resolveOptions,
 } from './options.ts'
-import { type ResolvedTls, resolveTls, TLS_OPTION } from './tls-option.ts'
-
-/** The client's platform dependencies, supplied by the Node or browser entry point, or by tests. */
-export interface ClientEnvironment {
-  readonly clock: Clock
-  /** For backoff jitter, broker selection and partitioning records without a key. */
-  readonly random: Random
-  readonly log: Log
-  readonly cpu: ChecksumsAndCodecs
-  /** null if the platform has no cryptographic hashing. */
-  readonly hashing: Hashing | null
-  readonly transport: Transport
-  /** Lets a read recognize the transactions whose callback has called it. Absent in a client that only reads. */
-  readonly transactionScope?: AsyncScope<{ readonly producerId: number | null }>
-  /** Only in Cloudflare Workers: returns an error if the client belongs to another request than the caller. */
-  readonly crossRequestError?: (() => VltavaError | null) | undefined
-}
 
 export const CLIENT_OPTIONS = {
   /** Timeout for connecting to one broker, including the handshake. 100 to 60,000 ms, default 5,000. */
@@ -95,6 +71,23 @@ export const LOG_OPTION = customOption<Logger | null | undefined>({
   check: (value) => value === null || isLogger(value),
 })
 
+const TLS_OPTION: Option<boolean | ClientTls | undefined> = {
+  fallback: { value: undefined },
+  allowed: 'true, false or { ca, cert, key }',
+  check: (value) =>
+    typeof value === 'boolean' ||
+    (typeof value === 'object' && value !== null && !(Symbol.iterator in value)),
+  isSecret: true,
+}
+
+const TRACING_OPTION: Option<OpenTelemetryApi | boolean> = {
+  fallback: { value: true },
+  allowed: 'true, false, or the module @opentelemetry/api',
+  check: (value) =>
+    typeof value === 'boolean' ||
+    typeof (value as Partial<OpenTelemetryApi> | null)?.trace?.getTracer === 'function',
+}
+
 // The call lets bundlers drop the table from the reader, which they do not for a spread.
 const CREATE_CLIENT_OPTIONS = /* @__PURE__ */ (() =>
   ({
@@ -125,7 +118,7 @@ export type CreateClientOptions = OptionsInput<typeof CREATE_CLIENT_OPTIONS> & {
   readonly bootstrap: string | readonly string[]
 }
 
-export interface ResolvedCreateClientOptions {
+interface ResolvedCreateClientOptions {
   readonly tls: ResolvedTls
   readonly bootstrap: string | readonly string[]
   readonly log: Log
@@ -149,5 +142,108 @@ export function resolveCreateClientOptions(
     log: log === undefined ? defaultLog : toLog(log),
     settings,
     tracing,
+  }
+}
+
+/** The supported subset of Node's `tls.connect` options. Not available in browsers. */
+export interface ClientTls {
+  /** The root or intermediate CAs to trust, in PEM. Default: Node's CAs. */
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
+  /** The client certificate and its intermediates, in PEM. */
+  readonly cert?: string | Uint8Array | undefined
+  /** The private key of `cert`, in PEM and without a passphrase. */
+  readonly key?: string | Uint8Array | undefined
+  /** The name to verify every broker's certificate against, also sent as SNI. Default: the host connected to. */
+  readonly servername?: string | undefined
+}
+
+interface ResolvedTls {
+  /** Whether every connection must use TLS. undefined selects the client's default. */
+  readonly isRequired: boolean | undefined
+  readonly credentials: TlsCredentials
+}
+
+/** Its errors never include a value of the option, which could be a private key. */
+export function resolveTls(option: boolean | ClientTls | undefined): ResolvedTls {
+  if (option === undefined || typeof option === 'boolean') return { isRequired: option, credentials: {} }
+  const credentials: Record<string, string> = {}
+  for (const [name, value] of Object.entries(option)) {
+    if (value === undefined) continue
+    if (!['ca', 'cert', 'key', 'servername'].includes(name))
+      throw invalidTlsOptionError(`there is no option "tls.${name}"; there are ca, cert, key, servername`)
+    credentials[name] = name === 'servername' ? checkedServername(value) : pemText(name, value)
+  }
+  return { isRequired: true, credentials }
+}
+
+function checkedServername(value: unknown): string {
+  if (typeof value === 'string' && /^(?:[\w.-]{0,253}|[\da-f]*:[\da-f]*:[\da-f:.]*)$/i.test(value))
+    return value
+  throw invalidTlsOptionError(
+    'option "tls.servername" must be a host name without a scheme or port, such as broker.example.com',
+  )
+}
+
+/** Concatenates PEM entries. Each is checked, because a file path among them would be silently skipped like a comment. */
+function pemText(name: string, value: unknown): string {
+  const isList = Array.isArray(value) && value.length > 0
+  const texts = (isList ? value : [value]).map((entry: unknown, i) => {
+    const text = ArrayBuffer.isView(entry) ? new TextDecoder().decode(entry as Uint8Array) : entry
+    // Zero bytes are ignored so that a UTF-16 PEM file is recognized too.
+    if (typeof text === 'string' && /[-\u2010-\u2015\u2212]BEGIN/.test(text.replaceAll('\0', ''))) return text
+    const option = isList ? `tls.${name}[${i}]` : `tls.${name}`
+    throw invalidTlsOptionError(
+      `option "${option}" must be the content of a PEM file, as readFileSync(path) gives it`,
+    )
+  })
+  return texts.join('\n')
+}
+
+export function rejectNodeOnlyTlsOptions({ credentials }: ResolvedTls): void {
+  if (Object.keys(credentials).length === 0) return
+  throw invalidTlsOptionError(
+    'only Node takes tls.ca, tls.cert, tls.key and tls.servername; give tls: true, and install the certificates in the browser (Bun: NODE_EXTRA_CA_CERTS)',
+  )
+}
+
+function invalidTlsOptionError(problem: string): VltavaError {
+  return new VltavaError('INVALID_ARGUMENT', `createClient: ${problem}.`)
+}
+
+// The part of `@opentelemetry/api` that the client uses. The types are declared here, because the package is an optional peer and the
+// client's declarations must compile without it.
+
+export type SpanAttributes = Record<string, string | number | boolean>
+
+export interface Span {
+  setAttributes(attributes: SpanAttributes): unknown
+  setStatus(status: { code: number; message?: string }): unknown
+  recordException(exception: Error | string): unknown
+  end(): unknown
+}
+
+export interface Tracer {
+  startSpan(name: string, options: object, context?: unknown): Span
+}
+
+/** The module `@opentelemetry/api`, as imported with `import * as api`. */
+export interface OpenTelemetryApi {
+  /** The empty context. */
+  readonly ROOT_CONTEXT: unknown
+  /** The trace API. */
+  readonly trace: {
+    getTracer(name: string, version?: string): Tracer
+    setSpan(context: unknown, span: Span): unknown
+    getSpanContext(context: unknown): unknown
+  }
+  /** The context API. */
+  readonly context: {
+    active(): unknown
+    with<T>(context: unknown, run: () => T): T
+  }
+  /** The propagation API. */
+  readonly propagation: {
+    inject(context: unknown, carrier: unknown): void
+    extract(context: unknown, carrier: unknown): unknown
   }
 }

@@ -1,9 +1,48 @@
-// Topic configs and broker settings as people read and type them. Brokers store plain integers, and write "no limit" as
-// -1 or as the largest integer, depending on the config.
-
+// Topic configs and broker settings as people read and type them, such as `7d`, `64MiB` or `no limit`. Brokers store plain integers, and
+// write "no limit" as -1 or as the largest integer, depending on the config.
+//
+// The client converts units before it sends a request, so they also work with brokers that know none, and the Kafka listener stays as
+// strict as Kafka.
 import { byteSize, count, duration } from '../../base/number-text.ts'
-import { DURATION_FORMS, type QuantityUnit, SIZE_FORMS } from '../../base/units.ts'
-import { configUnit } from './config-units.ts'
+import {
+  DURATION_FORMS,
+  plainConfigRate,
+  type QuantityUnit,
+  readQuantity,
+  SIZE_FORMS,
+} from '../../base/units.ts'
+import { VltavaError } from '../../model/errors.ts'
+
+/** Clients do not have the tables of configs, but Kafka's names contain the unit. A test compares this list with the tables. */
+const UNIT_BY_NAME: readonly (readonly [RegExp, QuantityUnit])[] = [
+  [/\.ms$/, 'ms'],
+  [/\.seconds$/, 's'],
+  [/\.minutes$/, 'minutes'],
+  [/\.hours$/, 'hours'],
+  [/\.bytes(\.|$)|\.buffer\.size$|\.throttled\.rate$/, 'bytes'],
+]
+
+/** The unit of a topic config or broker setting; null if it is neither a duration nor a size. */
+export function configUnit(name: string): QuantityUnit | null {
+  return UNIT_BY_NAME.find(([pattern]) => pattern.test(name))?.[1] ?? null
+}
+
+/**
+ * Returns the configs with every duration and size as a plain number. The broker checks names and ranges.
+ * @throws VltavaError INVALID_CONFIG if a unit does not fit its config
+ */
+export function withPlainNumbers(configs: Readonly<Record<string, string>>): Record<string, string> {
+  return Object.fromEntries(Object.entries(configs).map(([name, text]) => [name, plainValue(name, text)]))
+}
+
+function plainValue(name: string, given: string): string {
+  const text = plainConfigRate(name, given)
+  const unit = configUnit(name)
+  if (unit === null || /^-?\d+$/.test(text.trim())) return text
+  const read = readQuantity(text, unit)
+  if ('problem' in read) throw new VltavaError('INVALID_CONFIG', `${name} ${read.problem}.`)
+  return String(read.value)
+}
 
 export const NO_LIMIT = 'no limit'
 
@@ -21,11 +60,12 @@ const TIME_UNITS: readonly Unit[] = [
   ['h', 'h', 3_600_000],
   ['d', 'd', 86_400_000],
 ]
-const SIZE_UNITS: readonly Unit[] = ['B', 'KiB', 'MiB', 'GiB', 'TiB'].map((unit, i) => [
+const SIZE_UNITS: readonly Unit[] = /* @__PURE__ */ ['B', 'KiB', 'MiB', 'GiB', 'TiB'].map((unit, i) => [
   unit,
   unit,
   1024 ** i,
 ])
+
 const BASE_UNITS: Readonly<Record<QuantityUnit, number>> = {
   bytes: 1,
   ms: 1,

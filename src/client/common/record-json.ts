@@ -3,8 +3,7 @@
 import { isWellFormed } from '../../base/unicode.ts'
 import { parseBoundedJson } from '../../model/bounded-json.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { checkHeadersCount } from './header-limit.ts'
-import type { ConsumerRecord, ProducerHeader } from './records.ts'
+import { type ConsumerRecord, checkHeadersCount, type ProducerHeader } from './records.ts'
 
 /** Conversions that differ between Node and browsers. */
 export interface JsonCodecs {

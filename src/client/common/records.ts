@@ -1,8 +1,8 @@
-// The public record types of producers and consumers.
-
+// The public types of records, partitions and receipts, which producers and consumers share.
 import type { RecordHeader } from '../../formats/record/batch-builder.ts'
-import type { VltavaError } from '../../model/errors.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
+import { RECORD_HEADERS_MAX } from '../../model/limits.ts'
 
 /** A header of a record to send. */
 export interface ProducerHeader {
@@ -90,4 +90,43 @@ export interface ConsumerRecord {
   readonly value: Uint8Array | null
   /** The headers, in the order in which they were sent. */
   readonly headers: readonly RecordHeader[]
+}
+
+/** A partition of a topic. */
+export interface TopicPartition {
+  /** The name of the topic. */
+  readonly topic: string
+  /** The number of the partition, from 0. */
+  readonly partition: PartitionIndex
+}
+
+/** The open transaction that a `read_committed` consumer waits for. */
+export interface BlockingTransaction {
+  /** Its transactional id; null if ACLs hide it, its coordinator did not respond, or the transaction is hanging. */
+  readonly transactionalId: string | null
+  /** The producer id in its batches. */
+  readonly producerId: number
+  /** The offset of its first record. No record from there on is delivered until it ends. */
+  readonly firstOffset: Offset
+  /** How long it has been open. */
+  readonly ageMs: number
+}
+
+/** For example: `transaction "billing-1", open for 42 s at offset 17`. */
+export function describeBlockingTransaction(transaction: BlockingTransaction): string {
+  const { transactionalId, producerId, firstOffset, ageMs } = transaction
+  const name =
+    transactionalId === null
+      ? `a transaction of producer ${producerId}`
+      : `transaction ${JSON.stringify(transactionalId)}`
+  return `${name}, open for ${Math.round(ageMs / 1_000)} s at offset ${firstOffset}`
+}
+
+/** Call it before the headers of an outgoing record are copied or encoded. */
+export function checkHeadersCount(count: number): void {
+  if (count <= RECORD_HEADERS_MAX) return
+  throw new VltavaError(
+    'RECORD_TOO_LARGE',
+    `The record has ${count} headers; at most ${RECORD_HEADERS_MAX} are allowed. Put such data into the value.`,
+  )
 }

@@ -1,8 +1,30 @@
-// What the calls that write records say about an option or a record field that they do not have. Such a name often belongs to another
-// argument or another call, and the caller relies on its effect.
+// The options that the calls that write records have in common, and what such a call says about an option or a record field that it does
+// not have. Such a name often belongs to another argument or another call, and the caller relies on its effect.
 import { editDistance } from '../../base/edit-distance.ts'
+import type { Duration } from '../../base/units.ts'
 import { type AbortOptions, resolveSignal } from './abort.ts'
 import { checkOptionName, type OptionNames } from './options.ts'
+
+/** The options of a delayed send. Give either `delay` or `at`. */
+export interface DelayOptions {
+  /** How long the broker holds the record, from when it gets it: milliseconds, or a duration such as `'10m'`. 0 to 366 days. */
+  readonly delay?: Duration | undefined
+  /** When to publish the record: a `Date` or milliseconds since 1970, at most 366 days ahead. A time in the past means at once. */
+  readonly at?: Date | number | undefined
+  /**
+   * The id of the timer: 1 to 255 bytes of text. The record replaces the topic's pending timer with this id, if there is one.
+   * Default: a random id.
+   */
+  readonly timerId?: string | undefined
+}
+
+/** Runs for every send with options, which may be any value: programs pass `send` to `map`. */
+export function hasDelayOptions(options: unknown): options is DelayOptions {
+  // An array has a method `at`.
+  if (typeof options !== 'object' || options === null || Symbol.iterator in options) return false
+  const { delay, at, timerId } = options as DelayOptions
+  return delay !== undefined || at !== undefined || timerId !== undefined
+}
 
 /** Up to this edit distance, a name counts as misspelled. It lets kafkajs's `timestamp` match `timestampMs`. */
 const MISSPELLING_DISTANCE_MAX = 2

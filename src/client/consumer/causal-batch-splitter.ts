@@ -4,7 +4,7 @@
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { ClientEnvironment } from '../common/client-options.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor, type BatchSlice, nextRecord } from './batch-cursor.ts'
 import { CausalOrder, type CausalOrderOptions } from './causal-order.ts'

@@ -1,6 +1,6 @@
 import type { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
-import type { BlockingTransaction } from '../common/blocking-transaction.ts'
+import type { BlockingTransaction } from '../common/records.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 

@@ -128,13 +128,10 @@ export class Fetcher {
   }
 
   #startLoop(): WorkLoop {
-    const { environment, connections, metadata, fetchSessionIds } = this.#options.context
-    this.#sessionId = this.#options.keys === undefined ? fetchSessionIds.acquire() : null
+    const { context } = this.#options
+    this.#sessionId = this.#options.keys === undefined ? context.fetchSessionIds.acquire() : null
     this.#startedAtMs = this.#nowMs()
-    return new WorkLoop({
-      clock: environment.clock,
-      connections,
-      metadata,
+    return new WorkLoop(context, {
       run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
       onDialFailed: ({ brokerId }, error) => {
         for (const topic of this.#topics) topic.dialFailed(brokerId, error)

@@ -8,11 +8,10 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, TopicId } from '../../model/ids.ts'
 import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
 import { metadataRequest } from '../cluster/any-broker.ts'
-import type { Call } from '../cluster/call.ts'
+import { ANY_BROKER, type Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { MetadataChange } from '../cluster/cluster-view.ts'
 import { retryDelayMs } from '../cluster/retry.ts'
-import { ANY_BROKER } from '../cluster/routes.ts'
 
 /** The longest time between two listings. A listing carries every partition of the cluster, so it must not be frequent. */
 const POLL_INTERVAL_MAX_MS = 30_000

@@ -14,8 +14,7 @@ import {
   sourcesInName,
 } from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import { Call } from '../cluster/call.ts'
-import { ANY_BROKER, fetchMetadata } from '../cluster/routes.ts'
+import { ANY_BROKER, Call, fetchMetadata } from '../cluster/call.ts'
 import type { Selection } from './dead-letter-options.ts'
 import type { DeadLetterCall } from './letter-scan.ts'
 

@@ -2,7 +2,7 @@
 // after such a record, which the group's committed offset (`position`) must reach.
 import { VltavaError } from '../../model/errors.ts'
 import type { GroupDescription, GroupPartition } from '../admin/group-description.ts'
-import { describeBlockingTransaction } from '../common/blocking-transaction.ts'
+import { describeBlockingTransaction } from '../common/records.ts'
 import type { PartitionPosition, WaitArguments } from './wait-arguments.ts'
 
 /** The group as it is after the timeout, or why that is unknown; null if there was no response in time. */

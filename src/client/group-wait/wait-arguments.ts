@@ -7,7 +7,7 @@ import { isNonNegativeInteger, type OptionsInput, resolveOptions, showValue } fr
 import type { Receipt } from '../common/records.ts'
 import { hashTopicName, parseToken } from '../common/token.ts'
 import { durationOption, toMs } from '../common/unit-options.ts'
-import { BatchReceipt } from '../producer/receipt.ts'
+import { BatchReceipt } from '../producer/producer-batch.ts'
 
 const WAIT_FOR_GROUP_OPTIONS = {
   /** How long to wait. `'1ms'` to `'24h'`, default `'30s'`. */

@@ -1,11 +1,10 @@
 // Finds what a call of `waitForGroup` waits for: the topic's id, and the offset that the group must commit in each partition.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
-import { Call } from '../cluster/call.ts'
+import { Call, fetchTopic } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS } from '../cluster/cluster-view.ts'
 import { queryOffsets } from '../cluster/partition-offsets.ts'
-import { fetchTopic } from '../cluster/routes.ts'
 import { SharedLookups } from './shared-lookups.ts'
 import { invalidArgument, type PartitionPosition, type WaitArguments } from './wait-arguments.ts'
 

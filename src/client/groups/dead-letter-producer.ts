@@ -1,8 +1,7 @@
 // Produces records that failed their last attempt to the dead-letter topic.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { destinationHeader } from '../../model/queues/dead-letter-format.ts'
-import { Call } from '../cluster/call.ts'
-import { fetchTopic } from '../cluster/routes.ts'
+import { Call, fetchTopic } from '../cluster/call.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { deadLetterHeaders, describeThrown } from './failure-reason.ts'
 import { FittingProducer } from './fitting-producer.ts'

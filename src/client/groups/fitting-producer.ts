@@ -43,7 +43,7 @@ export class FittingProducer {
   #producerFor(compression: CompressionType): Producer {
     const producer =
       this.#producers.get(compression) ??
-      new Producer(this.#client, { options: resolveProducerOptions({ compression }), onClosed: () => {} })
+      new Producer({ ...this.#client, options: resolveProducerOptions({ compression }) })
     this.#producers.set(compression, producer)
     return producer
   }

@@ -19,9 +19,8 @@ import {
   requireObject,
   showValue,
 } from '../common/options.ts'
-import type { ConsumerRecord } from '../common/records.ts'
+import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import type { ConsumerSetup } from '../consumer/consumer-options.ts'

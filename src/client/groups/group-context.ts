@@ -1,7 +1,7 @@
 import type { VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { RetryState } from '../cluster/retry.ts'
-import type { ClientEnvironment } from '../common/client-options.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import type { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConfirmMembership } from '../consumer/partition-error-handler.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'

@@ -17,8 +17,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import type { ConsumerRecord } from '../common/records.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
 import { CONSUMER_OPTIONS, callbackOption } from '../consumer/consumer-options.ts'
 import type { BatchLimits } from '../consumer/record-delivery.ts'
 import type { TransactionOptions } from '../transactions/transaction-options.ts'

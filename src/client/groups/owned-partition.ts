@@ -10,8 +10,7 @@ import {
   type TopicId,
 } from '../../model/ids.ts'
 import type { RetryState } from '../cluster/retry.ts'
-import type { ConsumerRecord } from '../common/records.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
 import type { PartitionState } from '../consumer/partition-state.ts'
 
 /** The next offset to process in a partition, with a leader epoch as described in StartPosition. */

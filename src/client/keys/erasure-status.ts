@@ -3,8 +3,7 @@
 import { describeErasure } from '../../formats/protocol/keys/erasure-apis.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
-import type { Call } from '../cluster/call.ts'
-import { fetchTopic, toLeader } from '../cluster/routes.ts'
+import { type Call, fetchTopic, toLeader } from '../cluster/call.ts'
 
 /** A broker that may still have erased records. */
 export interface PendingErasure {

@@ -25,7 +25,7 @@ import {
 import { retryAction, retryDelayMs } from '../cluster/retry.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { closedError } from '../common/options.ts'
-import { Throttles } from '../producer/throttles.ts'
+import { Throttles } from '../producer/flow-control.ts'
 import type { KeyApi, KeyCall, MetadataCheck, SentCall, Target } from './key-call.ts'
 import { type KeyQueue, type PendingCall, PendingCalls, valuesOf } from './pending-calls.ts'
 
@@ -97,15 +97,13 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
   #nextBackoffEndMs = Number.POSITIVE_INFINITY
 
   constructor(context: ClientContext, api: KeyApi<Call, Result>) {
-    const { environment, connections, metadata } = context
     this.#context = context
     this.#api = api
     this.#pending = new PendingCalls(context)
-    this.#throttles = this.#writes ? new Throttles(environment, () => this.#loop.wake(), api.api.key) : null
-    this.#loop = new WorkLoop({
-      clock: environment.clock,
-      connections,
-      metadata,
+    this.#throttles = this.#writes
+      ? new Throttles(context.environment, () => this.#loop.wake(), api.api.key)
+      : null
+    this.#loop = new WorkLoop(context, {
       run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
       onDialFailed: (broker, error) => {
         for (const queue of valuesOf(this.#stateOf(broker).queues)) this.#couldNotSend(queue, error)

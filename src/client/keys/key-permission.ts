@@ -9,10 +9,9 @@ import { append, getKeys } from '../../formats/protocol/keys/key-apis.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
-import { Call, type Route } from '../cluster/call.ts'
+import { Call, type Route, toBroker } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { leaderOf, type TopicView } from '../cluster/cluster-view.ts'
-import { toBroker } from '../cluster/routes.ts'
 
 const ABSENT_PARTITION = { partition: 2 ** 31 - 1, currentLeaderEpoch: -1 } as const
 

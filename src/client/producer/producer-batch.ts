@@ -1,5 +1,6 @@
 // One record batch of a producer, from its first record until it is acknowledged or has failed (*settled*). It holds the encoded records
-// and their callbacks. A *sealed* batch takes no more records.
+// and their callbacks, which in the end get a `BatchReceipt`, or an error from the batch's `DeliveryHistory`. A *sealed* batch takes no
+// more records.
 import { assert } from '../../base/assert.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -13,14 +14,13 @@ import type { CompressionType } from '../../formats/record/batch-format.ts'
 import { withProducer } from '../../formats/record/batch-rewrite.ts'
 import { type ProducerHeaderFields, sequenceAfter } from '../../formats/record/batch-sequence.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
-import type { VltavaError } from '../../model/errors.ts'
-import type { PartitionIndex } from '../../model/ids.ts'
-import type { OnSettled, Receipt } from '../common/records.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
-import { DeliveryHistory } from './delivery-history.ts'
-import { type BatchAck, BatchReceipt } from './receipt.ts'
+import { type EpochPosition, VltavaError } from '../../model/errors.ts'
+import type { ClusterId, LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import { stripPeriod } from '../common/options.ts'
+import type { OnSettled, Receipt, ReceiptReplica, TopicPartition } from '../common/records.ts'
+import { formatToken, type TokenPosition, topicIdentity } from '../common/token.ts'
 
-export interface ProducerBatchOptions extends BatchBuilderOptions, TopicPartition {
+interface ProducerBatchOptions extends BatchBuilderOptions, TopicPartition {
   readonly compression: CompressionType
   readonly createdAtMs: number
   readonly deadlineMs: number
@@ -187,4 +187,165 @@ export function invokeCallback(
       throw thrown
     })
   }
+}
+
+/** The acknowledgement of a batch, with the offset of its first record. */
+export interface BatchAck extends EpochPosition {
+  /** The timestamp that the leader gave all records, on a topic with LogAppendTime. */
+  readonly logAppendTimeMs?: number | undefined
+  /** What a receipt needs for its replica list and consistency token; absent with acks 0. */
+  readonly details?:
+    | {
+        readonly clusterId: ClusterId
+        readonly topicId: TopicId
+        readonly replicas: readonly ReceiptReplica[]
+      }
+    | undefined
+}
+
+/** Only five fields are own properties, because users deep-compare receipts. `replicas` and `token` are getters. */
+export class BatchReceipt implements Receipt {
+  // `declare` avoids initializing each field to undefined first, which matters with one receipt per record.
+  declare readonly topic: string
+  declare readonly partition: PartitionIndex
+  declare readonly offset: Offset
+  declare readonly leaderEpoch: LeaderEpoch
+  declare readonly timestampMs: number
+  readonly #details: BatchAck['details']
+
+  constructor(batch: TopicPartition, ack: BatchAck, index: number, timestampMs: number) {
+    this.topic = batch.topic
+    this.partition = batch.partition
+    this.offset = ack.offset < 0 ? -1 : ack.offset + index
+    this.leaderEpoch = ack.leaderEpoch
+    this.timestampMs = ack.logAppendTimeMs ?? timestampMs
+    this.#details = ack.details
+  }
+
+  /** Returns the log position just after the record, for a consistency token. Throws INVALID_ARGUMENT with acks 0. */
+  static tokenPositionOf(receipt: Receipt): TokenPosition {
+    assert(receipt instanceof BatchReceipt, 'receipts come from a producer')
+    const details = receipt.#details
+    if (details === undefined)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'delayed' in receipt
+          ? 'The receipt of a delayed job has no token, because the job is not in the log yet.'
+          : 'A receipt of acks 0 has no token, since no broker answered; use acks 1 or "all".',
+      )
+    const { topic: name, partition, leaderEpoch, offset } = receipt
+    return {
+      topic: topicIdentity(details.clusterId, { name, topicId: details.topicId }),
+      partition,
+      leaderEpoch,
+      offset: offset + 1,
+    }
+  }
+
+  /** Returns undefined for a copy of a receipt, such as one that went through JSON. */
+  static topicIdOf(receipt: object): TopicId | undefined {
+    return #details in receipt ? receipt.#details?.topicId : undefined
+  }
+
+  get replicas(): readonly ReceiptReplica[] {
+    return this.#details?.replicas.map(({ id, flushed }) => ({ id, flushed })) ?? []
+  }
+
+  get token(): string {
+    return formatToken([BatchReceipt.tokenPositionOf(this)])
+  }
+}
+
+const NO_BROKERS: readonly string[] = []
+
+/**
+ * Tracks the delivery attempts of one batch and builds its final error. An error is definite only if no broker can have appended
+ * the batch (CHK-0).
+ */
+export class DeliveryHistory {
+  #attempts = 0
+  #isInFlight = false
+  #maybeAppended = false
+  #lastError: VltavaError | null = null
+  #unreachableBrokers = NO_BROKERS
+
+  copy(): DeliveryHistory {
+    const copy = new DeliveryHistory()
+    copy.#attempts = this.#attempts
+    copy.#isInFlight = this.#isInFlight
+    copy.#maybeAppended = this.#maybeAppended
+    copy.#lastError = this.#lastError
+    copy.#unreachableBrokers = this.#unreachableBrokers
+    return copy
+  }
+
+  get attempts(): number {
+    return this.#attempts
+  }
+
+  get lastError(): VltavaError | null {
+    return this.#lastError
+  }
+
+  get isDefinitelyNotAppended(): boolean {
+    return !this.#maybeAppended && !this.#isInFlight
+  }
+
+  attemptStarted(): void {
+    this.#attempts++
+    this.#isInFlight = true
+  }
+
+  attemptFailed(error: VltavaError): void {
+    this.#isInFlight = false
+    this.#lastError = error
+    if (!error.definite) this.#maybeAppended = true
+  }
+
+  attemptSucceeded(): void {
+    this.#isInFlight = false
+    this.#maybeAppended = true
+  }
+
+  recordFailureBeforeSend(error: VltavaError, unreachableBroker?: string): void {
+    this.#lastError = error
+    if (unreachableBroker !== undefined) this.addUnreachableBroker(unreachableBroker)
+  }
+
+  addUnreachableBroker(broker: string): void {
+    if (!this.#unreachableBrokers.includes(broker))
+      this.#unreachableBrokers = [...this.#unreachableBrokers, broker]
+  }
+
+  timeoutError(target: TopicPartition, deliveryTimeoutMs: number): VltavaError {
+    const attempts = this.#attempts === 1 ? '1 attempt' : `${this.#attempts} attempts`
+    const last = this.#lastError
+    const parts = [
+      `${describeTarget(target)}: not acknowledged within ${deliveryTimeoutMs} ms (deliveryTimeoutMs), after ${attempts}`,
+      last === null ? 'no broker answered' : `the last error was ${last.code}: ${stripPeriod(last.message)}`,
+    ]
+    if (this.#unreachableBrokers.length > 0)
+      parts.push(`not reachable: ${this.#unreachableBrokers.join(', ')}`)
+    parts.push(this.#describeOutcome())
+    const options = { definite: this.isDefinitelyNotAppended, cause: last ?? undefined }
+    return new VltavaError('DELIVERY_TIMEOUT', `${parts.join('; ')}.`, options)
+  }
+
+  /** Wraps the error that permanently failed the batch with its partition and whether the outcome is known. */
+  finalError(target: TopicPartition, error: VltavaError): VltavaError {
+    const outcome = this.isDefinitelyNotAppended ? '' : ` (${this.#describeOutcome()})`
+    const detail = `${describeTarget(target)}: ${stripPeriod(error.message)}${outcome}.`
+    const options = { definite: this.isDefinitelyNotAppended, retriable: error.retriable, cause: error }
+    return new VltavaError(error.code, detail, options)
+  }
+
+  #describeOutcome(): string {
+    if (!this.isDefinitelyNotAppended) return 'the outcome is unknown: it was sent and may still appear'
+    if (this.#attempts === 0) return 'the outcome is definite: never sent'
+    return 'the outcome is definite: every attempt was refused'
+  }
+}
+
+function describeTarget(target: TopicPartition): string {
+  return `Topic "${target.topic}" partition ${target.partition}`
 }

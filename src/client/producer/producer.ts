@@ -1,15 +1,21 @@
-// The path of a record: producer.ts applies backpressure, record-appender.ts encodes and partitions it, accumulator.ts batches
-// it, and sender.ts sends the batch.
-
+// The producer that applications use, and its backpressure: while the buffer is full, calls wait here in the order of their arrival.
+//
+// A record takes this way:
+// 1. `Producer.send` passes it to record-appender.ts, which encodes it (record-input.ts) and chooses its partition.
+// 2. accumulator.ts adds it to the last batch of that partition (producer-batch.ts).
+// 3. sender.ts takes the batch when it is due and flow-control.ts has room for it. It numbers the batch (idempotence.ts), and sends a
+//    produce request to the leader.
+// 4. sender.ts also gets the response, and retries or completes the batch. A completed batch gives each record its receipt.
 import { deferred } from '../../base/async/deferred.ts'
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
+import type { Timer } from '../../base/clock.ts'
 import { requireCompressor } from '../../formats/record/batch-compression.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
 import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../common/abort.ts'
 import { AcceptedWrites } from '../common/accepted-writes.ts'
 import type { AnyFields } from '../common/argument-inference.ts'
+import { requireOwnRequest } from '../common/environment.ts'
 import {
   closedError,
   integerOption,
@@ -18,34 +24,38 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import { requireOwnRequest } from '../common/own-request.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
-import { ONE_OPTIONS_OBJECT, resolveWriteSignal } from '../common/write-options.ts'
-import { sendAbortably } from './abortable-send.ts'
-import { Accumulator } from './accumulator.ts'
-import { BufferWaiters } from './buffer-waiters.ts'
-import type { TransactionalEpochs } from './partition-sequence.ts'
+import { hasDelayOptions, ONE_OPTIONS_OBJECT, resolveWriteSignal } from '../common/write-options.ts'
+import { Accumulator, type KeyAddress } from './accumulator.ts'
 import { invokeCallback } from './producer-batch.ts'
-import { type ProducerHealth, producerHealth } from './producer-health.ts'
-import { PRODUCER_CANCEL_NAMES, PRODUCER_SEND_NAMES } from './producer-names.ts'
+import type { ProducerContext } from './producer-context.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { type OnAwaitingMetadata, RecordAppender } from './record-appender.ts'
-import { copyRecord } from './record-input.ts'
-import type { ProducerSendArgument, ProducerSendResult } from './send-types.ts'
+import { copyRecord, PRODUCER_CANCEL_NAMES, PRODUCER_SEND_NAMES } from './record-input.ts'
 import { Sender } from './sender.ts'
 import {
   type Delayed,
-  hasDelayOptions,
+  type ProducerSendArgument,
+  type ProducerSendResult,
   resolveSchedule,
   sendDelayed,
   type TimerAddress,
   toCancellationRecord,
 } from './timer-record.ts'
-import type { KeyAddress } from './topic-queue.ts'
 
 export const CLOSE_OPTIONS = {
   timeoutMs: integerOption({ min: 0, max: 86_400_000, fallback: 30_000 }),
 } as const
+
+/** The state of a producer, for health checks and for diagnosing why records are not acknowledged. */
+export interface ProducerHealth {
+  /** Records that were accepted but are not yet acknowledged or failed. */
+  readonly bufferedRecords: number
+  /** The age of the oldest buffered record; 0 if there is none. */
+  readonly waitingForMs: number
+  /** The latest error of the oldest record's batch or topic; null if nothing has failed. */
+  readonly lastError: VltavaError | null
+}
 
 /**
  * Sends records. Created by `client.producer()`.
@@ -66,14 +76,12 @@ export const CLOSE_OPTIONS = {
  * ```
  */
 export class Producer {
-  readonly #options: ResolvedProducerOptions
-  readonly #context: ClientContext
+  readonly #context: ProducerContext
   readonly #accumulator: Accumulator
   readonly #appender: RecordAppender
   readonly #sender: Sender
-  /** The calls that wait for buffer space, in order. */
   readonly #bufferWaiters: BufferWaiters
-  readonly #onClosed: (producer: Producer) => void
+  readonly #onClosed: ((producer: Producer) => void) | undefined
   /** The sends that typed topics have accepted but not passed to this producer yet, as while an asynchronous codec encodes them. */
   readonly #accepted = new AcceptedWrites()
   #closing: Promise<void> | null = null
@@ -83,39 +91,15 @@ export class Producer {
   #isClosed = false
 
   /** Internal; use `client.producer()`. */
-  constructor(
-    context: ClientContext,
-    producer: {
-      readonly options: ResolvedProducerOptions
-      readonly onClosed: (producer: Producer) => void
-      // Set for the producer of a transaction, whose producer id and epoch come from the transaction coordinator.
-      readonly transactional?: TransactionalEpochs
-      // Whether a record that exceeds its topic's size limit is compressed with any codec that makes it fit.
-      readonly compressToFit?: boolean
-    },
-  ) {
-    const { environment, connections, metadata } = context
-    const { clock, random, cpu } = environment
-    const { options, transactional = null, compressToFit = false } = producer
-    if (options.compression !== 'none') requireCompressor(options.compression, cpu)
-    this.#options = options
+  constructor(context: ProducerContext, onClosed?: (producer: Producer) => void) {
+    const { options, environment } = context
+    if (options.compression !== 'none') requireCompressor(options.compression, environment.cpu)
     this.#context = context
-    this.#onClosed = producer.onClosed
-    const accumulator = new Accumulator({ ...options, cpu, random, compressToFit })
-    this.#accumulator = accumulator
-    this.#appender = new RecordAppender({ clock, cpu, metadata, context, accumulator, options })
-    this.#bufferWaiters = new BufferWaiters({ clock, ...options })
-    this.#sender = new Sender({
-      environment,
-      connections,
-      metadata,
-      accumulator,
-      appender: this.#appender,
-      options,
-      transactional,
-      lastPositions: context.lastPositions,
-      onBufferFreed: () => this.#bufferWaiters.wake(),
-    })
+    this.#onClosed = onClosed
+    this.#accumulator = new Accumulator(context)
+    this.#appender = new RecordAppender(context, this.#accumulator)
+    this.#bufferWaiters = new BufferWaiters(context)
+    this.#sender = new Sender(context, this.#accumulator, this.#appender, () => this.#bufferWaiters.wake())
   }
 
   /** Internal. Closes the producer without a flush, and fails its records with this error. */
@@ -147,7 +131,7 @@ export class Producer {
 
   /** The configured `acks`. */
   get acks(): ResolvedProducerOptions['acks'] {
-    return this.#options.acks
+    return this.#context.options.acks
   }
 
   /** Records that were accepted but are not yet acknowledged or failed, including those in flight. */
@@ -168,12 +152,21 @@ export class Producer {
   /** Reports the producer's state. Scans every partition with buffered records, so do not call it for each record. */
   health(): ProducerHealth {
     const { environment, metadata } = this.#context
-    return producerHealth({
-      accumulator: this.#accumulator,
-      topicsAwaitingMetadata: this.#appender.topicsAwaitingMetadata(),
-      metadata,
-      nowMs: environment.clock.monotonicMs(),
-    })
+    const nowMs = environment.clock.monotonicMs()
+    let oldestMs = nowMs
+    let lastError: VltavaError | null = null
+    for (const { batches } of this.#accumulator.nonEmptyQueues) {
+      const { createdAtMs, history } = batches[0]!
+      if (createdAtMs >= oldestMs) continue
+      oldestMs = createdAtMs
+      lastError = history.lastError
+    }
+    for (const { awaitsMetadataSinceMs } of this.#appender.topicsAwaitingMetadata()) {
+      if (awaitsMetadataSinceMs >= oldestMs) continue
+      oldestMs = awaitsMetadataSinceMs
+      lastError = metadata.lastFailure
+    }
+    return { bufferedRecords: this.bufferedRecords, waitingForMs: nowMs - oldestMs, lastError }
   }
 
   /**
@@ -228,12 +221,53 @@ export class Producer {
     if (signal?.aborted) throw abortedError(signal, { call: 'send' })
     if (signal === null || this.#isClosed) return this.#send(record)
     requireOwnRequest(this.#context)
-    return sendAbortably({
-      record,
-      signal,
-      abortListeners: this.#context.abortListeners,
-      bufferWaiters: this.#bufferWaiters,
-      append: (input, onSettled, onAwaitingMetadata) => this.#append(input, onSettled, onAwaitingMetadata),
+    return this.#sendAbortably(record, signal)
+  }
+
+  /** A record can be withdrawn until it is in a batch, which is encoded and may be in flight. */
+  #sendAbortably(record: ProducerRecord, signal: AbortSignal): Promise<Receipt> {
+    return new Promise((resolve, reject) => {
+      /**
+       * Takes the record back, and returns whether it will certainly not be sent. The function is replaced as the record moves on: from the
+       * wait for buffer space, perhaps to the wait for metadata, and then into a batch, where it is too late.
+       */
+      let withdraw = (): boolean => true
+      const stopListening = this.#context.abortListeners.add(signal, () => {
+        const possibleEffect = withdraw()
+          ? undefined
+          : 'the record was already in a batch, and may still be stored'
+        reject(abortedError(signal, { call: 'send', possibleEffect }))
+        // The records that waited behind this one may fit now.
+        this.#bufferWaiters.wake()
+      })
+      const fail = (error: VltavaError): void => {
+        stopListening()
+        reject(error)
+      }
+      const onSettled: OnSettled = (error, receipt) => {
+        if (error !== null) return fail(error)
+        stopListening()
+        resolve(receipt!)
+      }
+      const attempt = (input: ProducerRecord): boolean => {
+        // The abort of another send with the same signal has freed the space, and this send's abort listener is about to run. Returning true
+        // leaves the queue of waiters without appending.
+        if (signal.aborted) return true
+        const withdrawFromWaiters = withdraw
+        withdraw = () => false
+        const isAccepted = this.#append(input, onSettled, (withdrawFromTopic) => {
+          withdraw = withdrawFromTopic
+        })
+        if (!isAccepted) withdraw = withdrawFromWaiters
+        return isAccepted
+      }
+      if (this.#bufferWaiters.isEmpty && attempt(record)) return
+      const copy = copyRecord(record)
+      const stopWaiting = this.#bufferWaiters.add(() => attempt(copy), fail, copy?.topic)
+      withdraw = () => {
+        stopWaiting()
+        return true
+      }
     })
   }
 
@@ -278,6 +312,17 @@ export class Producer {
     return this.#bufferWaiters.isEmpty && this.#append(record, onSettled)
   }
 
+  /** @returns false if the buffer is full. Errors are passed to `onSettled` asynchronously. */
+  #append(record: ProducerRecord, onSettled: OnSettled, onAwaitingMetadata?: OnAwaitingMetadata): boolean {
+    try {
+      this.#sender.loop.wake()
+      if (!this.#appender.append(record, onSettled, onAwaitingMetadata)) return false
+    } catch (thrown) {
+      failInMicrotask(onSettled, toVltavaError(thrown))
+    }
+    return true
+  }
+
   /**
    * Resolves when the buffer has space for the record that `enqueue` last rejected, and for at least one batch or a quarter of
    * the buffer, whichever is less.
@@ -306,7 +351,7 @@ export class Producer {
   #writable(onWaiting: (stopWaiting: () => void) => void): Promise<void> {
     const refusal = this.#refusal()
     if (refusal) return Promise.reject(refusal)
-    const { batchBytes, bufferBytes } = this.#options
+    const { batchBytes, bufferBytes } = this.#context.options
     const neededBytes = Math.max(
       this.#appender.lastRejectedRecordBytes,
       Math.min(batchBytes, Math.floor(bufferBytes / 4)),
@@ -369,7 +414,7 @@ export class Producer {
     await new Promise<void>((resolve) => queue.whenMetadataWaitEnds(resolve))
     const batches = queue.lastBatchesOf(keys)
     // Without lingering, a batch leaves as soon as it can, and sealing would only make it smaller.
-    if (this.#options.lingerMs > 0) {
+    if (this.#context.options.lingerMs > 0) {
       for (const batch of batches) batch.isSealed = true
       this.#sender.loop.wake()
     }
@@ -427,7 +472,7 @@ export class Producer {
     this.#bufferWaiters.close(error)
     this.#sender.close(error)
     this.#appender.close(error)
-    this.#onClosed(this)
+    this.#onClosed?.(this)
   }
 
   /** Resolves when every call now waiting for buffer space has been accepted or has failed. */
@@ -440,17 +485,6 @@ export class Producer {
     }
     this.#bufferWaiters.add(attempt, () => resolve())
     await this.#withoutLinger(promise)
-  }
-
-  /** @returns false if the buffer is full. Errors are passed to `onSettled` asynchronously. */
-  #append(record: ProducerRecord, onSettled: OnSettled, onAwaitingMetadata?: OnAwaitingMetadata): boolean {
-    try {
-      this.#sender.loop.wake()
-      if (!this.#appender.append(record, onSettled, onAwaitingMetadata)) return false
-    } catch (thrown) {
-      failInMicrotask(onSettled, toVltavaError(thrown))
-    }
-    return true
   }
 }
 
@@ -471,4 +505,72 @@ function resolveSendSignal(
 /** Fails a record asynchronously: its callback must not run before `enqueue` returns. */
 function failInMicrotask(onSettled: OnSettled, error: VltavaError): void {
   queueMicrotask(() => invokeCallback(onSettled, error, null))
+}
+
+interface BufferSpaceWaiter {
+  /** Tries to claim buffer space; returns false while there is not enough. */
+  readonly attempt: () => boolean
+  readonly fail: (error: VltavaError) => void
+  readonly timer: Timer
+  readonly topic: string | undefined
+}
+
+/** The calls that wait because the producer's buffer is full. They get space in the order of their arrival, or fail after `maxBlockMs`. */
+class BufferWaiters {
+  readonly #context: ProducerContext
+  readonly #waiters = new Set<BufferSpaceWaiter>()
+  readonly #countsByTopic = new Map<string | undefined, number>()
+
+  constructor(context: ProducerContext) {
+    this.#context = context
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiters.size === 0
+  }
+
+  hasRecordsOf(topic: string): boolean {
+    return this.#countsByTopic.has(topic)
+  }
+
+  /**
+   * Queues the call until `attempt` returns true, or `fail` is called on timeout or close.
+   * @param topic of the record that waits, if the call has one
+   * @returns a function that removes the call from the queue
+   */
+  add(attempt: () => boolean, fail: (error: VltavaError) => void, topic?: string): () => void {
+    const { maxBlockMs, bufferBytes } = this.#context.options
+    const timer = this.#context.environment.clock.setTimer(maxBlockMs, () => {
+      this.#remove(waiter)
+      const detail = `The buffer of ${bufferBytes} bytes (bufferBytes) was full for ${maxBlockMs} ms (maxBlockMs).`
+      fail(new VltavaError('BUFFER_FULL', detail))
+    })
+    const waiter = { attempt, fail, timer, topic }
+    this.#waiters.add(waiter)
+    this.#countsByTopic.set(topic, (this.#countsByTopic.get(topic) ?? 0) + 1)
+    return () => this.#remove(waiter)
+  }
+
+  /** Retries the waiters in order, stopping at the first that does not fit. */
+  wake(): void {
+    for (const waiter of this.#waiters) {
+      if (!waiter.attempt()) return
+      this.#remove(waiter)
+    }
+  }
+
+  close(error: VltavaError): void {
+    for (const waiter of [...this.#waiters]) {
+      this.#remove(waiter)
+      waiter.fail(error)
+    }
+  }
+
+  #remove(waiter: BufferSpaceWaiter): void {
+    if (!this.#waiters.delete(waiter)) return
+    waiter.timer.cancel()
+    const count = this.#countsByTopic.get(waiter.topic)! - 1
+    if (count === 0) this.#countsByTopic.delete(waiter.topic)
+    else this.#countsByTopic.set(waiter.topic, count)
+  }
 }

@@ -1,38 +1,29 @@
 // Encodes records, chooses their partitions and appends them to the accumulator. Records of a topic without metadata wait in its
 // TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
 
+import { prepareTimers } from '../../formats/protocol/timers/timers.ts'
 import { recordSizeBytes } from '../../formats/record/batch-builder.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
+import { ANY_BROKER, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
-import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
-import { TimerTopicCreator } from '../cluster/timer-topic-creator.ts'
-import type { ClientEnvironment } from '../common/client-options.ts'
 import { showValue } from '../common/options.ts'
 import type { OnSettled, ProducerRecord } from '../common/records.ts'
 import { parseToken, requireSameCluster } from '../common/token.ts'
-import type { Accumulator } from './accumulator.ts'
+import { type Accumulator, type PendingRecord, TopicQueue } from './accumulator.ts'
 import { invokeCallback } from './producer-batch.ts'
-import { checkRecordFields } from './producer-names.ts'
-import type { ResolvedProducerOptions } from './producer-options.ts'
-import { copyCallerBytes, toRecordInput, withDependsOnHeader } from './record-input.ts'
-import { type PendingRecord, TopicQueue } from './topic-queue.ts'
-
-export interface RecordAppenderOptions extends Pick<ClientEnvironment, 'clock' | 'cpu'> {
-  readonly metadata: MetadataCache
-  readonly context: ClientContext
-  readonly accumulator: Accumulator
-  readonly options: ResolvedProducerOptions
-}
+import type { ProducerContext } from './producer-context.ts'
+import { checkRecordFields, copyCallerBytes, toRecordInput, withDependsOnHeader } from './record-input.ts'
 
 /** Receives a function that withdraws the record, and returns false if it no longer waits for metadata. */
 export type OnAwaitingMetadata = (withdraw: () => boolean) => void
 
 export class RecordAppender {
-  readonly #options: RecordAppenderOptions
+  readonly #context: ProducerContext
+  readonly #accumulator: Accumulator
   readonly #topics = new Map<string, TopicQueue>()
   readonly #topicsAwaitingMetadata = new Set<TopicQueue>()
   readonly #metadataWaitMaxMs: number
@@ -43,9 +34,10 @@ export class RecordAppender {
   /** Replaced whenever the timer topic gets a new queue, so that a record never fails because of an earlier attempt to create the topic. */
   #timerTopicCreator: TimerTopicCreator | null = null
 
-  constructor(options: RecordAppenderOptions) {
-    this.#options = options
-    this.#metadataWaitMaxMs = Math.min(options.options.maxBlockMs, options.options.deliveryTimeoutMs)
+  constructor(context: ProducerContext, accumulator: Accumulator) {
+    this.#context = context
+    this.#accumulator = accumulator
+    this.#metadataWaitMaxMs = Math.min(context.options.maxBlockMs, context.options.deliveryTimeoutMs)
   }
 
   /**
@@ -53,7 +45,8 @@ export class RecordAppender {
    * @throws VltavaError INVALID_TOPIC, INVALID_ARGUMENT, RECORD_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION (nonexistent partition)
    */
   append(input: ProducerRecord, onSettled: OnSettled, onAwaitingMetadata?: OnAwaitingMetadata): boolean {
-    const { accumulator, cpu, metadata, options } = this.#options
+    const { environment, metadata, options } = this.#context
+    const { cpu } = environment
     this.#readClocks()
     checkRecordFields(input)
     const { dependsOn = null } = input
@@ -61,7 +54,7 @@ export class RecordAppender {
     const encoded = toRecordInput(input, cpu, this.#cachedWallMs)
     const record = positions === undefined ? encoded : withDependsOnHeader(positions, encoded, cpu)
     const recordBytes = recordSizeBytes(record)
-    if (!accumulator.hasCapacity(recordBytes)) {
+    if (!this.#accumulator.hasCapacity(recordBytes)) {
       const { bufferBytes } = options
       if (recordBytes > bufferBytes) throw exceedsBufferError(input.topic, recordBytes, bufferBytes)
       this.#lastRejectedRecordBytes = recordBytes
@@ -84,7 +77,7 @@ export class RecordAppender {
     entry.record = copyCallerBytes(record, input)
     topic.holdForMetadata(entry)
     this.#topicsAwaitingMetadata.add(topic)
-    accumulator.reserve(recordBytes)
+    this.#accumulator.reserve(recordBytes)
     // Not a closure: capturing `topic` and `entry` would cost every record an allocation.
     onAwaitingMetadata?.(this.#withdraw.bind(this, topic, entry))
     metadata.requestTopic(topic.name)
@@ -103,7 +96,7 @@ export class RecordAppender {
 
   /** Applies the latest metadata, and appends or fails the records that were waiting for it. */
   applyMetadata(nowMs: number): void {
-    const { metadata, options } = this.#options
+    const { metadata, options } = this.#context
     for (const topic of this.#topics.values()) {
       topic.setView(metadata.view.topic(topic.name), options.maxRequestBytes)
     }
@@ -135,7 +128,7 @@ export class RecordAppender {
 
   /** The error for the records of a topic without metadata; null while the topic may still appear. */
   missingTopicError(topic: TopicQueue, nowMs: number): VltavaError | null {
-    const { metadata, options } = this.#options
+    const { metadata, options } = this.#context
     const unknown = metadata.view.unknownTopic(topic.name)
     if (unknown === null) return metadata.bootstrapFailure
     if (topic.name === TIMERS_TOPIC) return this.#timerTopicCreator!.poll()
@@ -146,14 +139,14 @@ export class RecordAppender {
   /** Fails the topic's records that are waiting for metadata, and drops the topic if it has no records left. */
   failRecordsAwaitingMetadata(topic: TopicQueue, error: VltavaError): void {
     this.#endMetadataWait(topic, ({ recordBytes, onSettled }) => {
-      this.#options.accumulator.unreserve(recordBytes)
+      this.#accumulator.unreserve(recordBytes)
       invokeCallback(onSettled, error, null)
     })
   }
 
   close(error: VltavaError): void {
     for (const topic of [...this.#topicsAwaitingMetadata]) this.failRecordsAwaitingMetadata(topic, error)
-    for (const name of this.#topics.keys()) this.#options.metadata.release(name)
+    for (const name of this.#topics.keys()) this.#context.metadata.release(name)
     this.#topics.clear()
   }
 
@@ -167,7 +160,7 @@ export class RecordAppender {
 
   #withdraw(topic: TopicQueue, entry: PendingRecord): boolean {
     if (!topic.withdraw(entry)) return false
-    this.#options.accumulator.unreserve(entry.recordBytes)
+    this.#accumulator.unreserve(entry.recordBytes)
     if (topic.recordsAwaitingMetadata.size === 0) this.#endMetadataWait(topic, () => {})
     return true
   }
@@ -178,12 +171,12 @@ export class RecordAppender {
     // A callback that aborts a send may have dropped the topic already.
     if (!topic.isEmpty || this.#topics.get(topic.name) !== topic) return
     this.#topics.delete(topic.name)
-    this.#options.metadata.release(topic.name)
+    this.#context.metadata.release(topic.name)
   }
 
   /** Reading a clock costs as much as encoding a record, so the records of one millisecond share their monotonic time. */
   #readClocks(): void {
-    const { clock } = this.#options
+    const { clock } = this.#context.environment
     const cachedWallMs = clock.wallMs()
     if (cachedWallMs === this.#cachedWallMs) return
     this.#cachedWallMs = cachedWallMs
@@ -194,8 +187,8 @@ export class RecordAppender {
     if (typeof name !== 'string') {
       throw new VltavaError('INVALID_ARGUMENT', `The topic of a record must be text, got ${showValue(name)}.`)
     }
-    const { metadata, options } = this.#options
-    if (name === TIMERS_TOPIC) this.#timerTopicCreator = new TimerTopicCreator(this.#options.context)
+    const { metadata, options } = this.#context
+    if (name === TIMERS_TOPIC) this.#timerTopicCreator = new TimerTopicCreator(this.#context)
     else checkTopicName(name)
     const topic = new TopicQueue(name)
     this.#topics.set(name, topic)
@@ -205,7 +198,7 @@ export class RecordAppender {
   }
 
   #partitionAndAppend(topic: TopicQueue, view: TopicView, entry: PendingRecord): void {
-    const { accumulator, metadata, options } = this.#options
+    const { metadata, options } = this.#context
     const partitionsCount = view.partitions.length
     const { record, dependsOn } = entry
     if (dependsOn !== undefined) requireSameCluster(dependsOn, metadata.view.clusterId!)
@@ -224,8 +217,8 @@ export class RecordAppender {
       partition = partitionForKey(record.key, partitionsCount)
     }
     try {
-      if (partition === null) accumulator.appendSticky(topic, entry)
-      else accumulator.append(topic.queue(partition), entry)
+      if (partition === null) this.#accumulator.appendSticky(topic, entry)
+      else this.#accumulator.append(topic.queue(partition), entry)
     } catch (thrown) {
       // The topic's size limit may have been raised since it was cached, so refresh the metadata for the next record.
       if (topic.batchMaxBytes < options.maxRequestBytes) metadata.requestRefresh()
@@ -234,7 +227,7 @@ export class RecordAppender {
   }
 
   #appendOrFail(topic: TopicQueue, view: TopicView, entry: PendingRecord): void {
-    this.#options.accumulator.unreserve(entry.recordBytes)
+    this.#accumulator.unreserve(entry.recordBytes)
     try {
       this.#partitionAndAppend(topic, view, entry)
     } catch (thrown) {
@@ -243,7 +236,7 @@ export class RecordAppender {
   }
 
   #expire(topic: TopicQueue, nowMs: number): void {
-    const { metadata, options } = this.#options
+    const { metadata, options } = this.#context
     if (topic.awaitsMetadataSinceMs + this.#metadataWaitMaxMs > nowMs) return
     const last = metadata.lastFailure
     const why = last === null ? 'no broker answered' : `the last error was ${last.code}: ${last.message}`
@@ -278,4 +271,47 @@ export function missingKeyError(topic: string): VltavaError {
 function withTopicName(topic: string, thrown: unknown): unknown {
   if (!(thrown instanceof VltavaError)) return thrown
   return new VltavaError(thrown.code, `Topic "${topic}": ${thrown.message}`, { cause: thrown })
+}
+
+/** Has the cluster create the timer topic, which does not exist before the first delayed record. */
+class TimerTopicCreator {
+  readonly #context: ClientContext
+  #isRunning = false
+  #failure: VltavaError | null = null
+
+  constructor(context: ClientContext) {
+    this.#context = context
+  }
+
+  /**
+   * Call it while the metadata lacks the topic. Each attempt ends with a metadata refresh, which wakes the caller.
+   * @returns why the last attempt failed, once; null while the topic may still appear
+   */
+  poll(): VltavaError | null {
+    const failure = this.#failure
+    this.#failure = null
+    if (failure === null && !this.#isRunning) this.#create()
+    return failure
+  }
+
+  #create(): void {
+    this.#isRunning = true
+    new Call(this.#context)
+      .exchange(ANY_BROKER, ({ send }) => send(prepareTimers, {}))
+      .then(
+        () => this.#end(null),
+        (thrown: unknown) => this.#end(toVltavaError(thrown)),
+      )
+  }
+
+  #end(cause: VltavaError | null): void {
+    this.#isRunning = false
+    this.#failure =
+      cause &&
+      new VltavaError(cause.code, `Delayed delivery is not available. ${cause.message}`, {
+        cause,
+        definite: true,
+      })
+    this.#context.metadata.requestRefresh()
+  }
 }

@@ -1,39 +1,38 @@
-// Sends a producer's batches to the leaders of their partitions. It is the counterpart of Kafka's `Sender`.
+// Sends a producer's batches to the leaders of their partitions, and handles the responses. It is the counterpart of Kafka's `Sender`.
 //
-// `producer.send()` only appends a record to a batch in the `Accumulator`, and wakes this loop. The accumulator keeps a `PartitionQueue` of
-// batches for each partition, oldest first. Each run of the loop (`#run`) does this:
-//
+// `producer.send()` only appends a record to a batch in the `Accumulator`, and wakes this loop. Each run of the loop (`#run`) does this:
 // 1. It applies new metadata, and fails the batches that have passed their delivery deadline.
 // 2. For each partition whose next batch is due, it finds the leader and checks that the connection can take more bytes.
 // 3. With idempotence, it gives the batch a sequence number, by which the leader recognizes a retry and keeps the batches in order.
-// 4. It sends the batches in produce requests, and sleeps until the next batch is due or an event wakes it.
+// 4. It sends the batches in produce requests (`#send`), and sleeps until the next batch is due or an event wakes it.
 //
-// The loop never waits for a response. `ProduceResultHandler` gets the responses, and completes, retries or fails each batch. At the
-// broker, the request arrives in src/broker/requests/produce-flow.ts.
+// The request arrives in src/broker/requests/produce-flow.ts, and the loop does not wait for it. After the response (`#handleResponse`),
+// each batch is acknowledged, retried, split in two or failed, in the order of its partition's batches. An error is *definite* if the batch
+// was certainly not appended.
 //
-// An *attempt* is one transmission of one batch. `queue.attempts` lists the current attempts of the queue's oldest batches, so the next
+// An *attempt* is one transmission of one batch. `queue.attempts` lists the current attempts of a partition's oldest batches, so the next
 // batch to send is `queue.batches[queue.attempts.length]`. A *view* is the client's cached metadata of the cluster, a topic or a partition.
+
+import { FREEZE_THRESHOLD_MS } from '../../base/async/process-freeze-detector.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
 import { produce } from '../../formats/protocol/produce.ts'
 import type { Connection } from '../../io/net/connection.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { ConnectionPool } from '../cluster/client-context.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { type BrokerView, leaderOf, noLeaderError, type PartitionView } from '../cluster/cluster-view.ts'
-import { isConnectionRefusal } from '../cluster/retry.ts'
+import { brokerTimeoutMs, isConnectionRefusal, retryAction } from '../cluster/retry.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
-import { DeliveryDeadlines } from './delivery-deadlines.ts'
-import {
-  buildProducePayload,
-  buildProduceRequest,
-  groupBatchesIntoRequests,
-  InFlightRequests,
-  type SentBatch,
-} from './produce-plan.ts'
-import { ProduceResultHandler, type ProduceResultHandlerOptions } from './produce-result-handler.ts'
-import { ProducerIds } from './producer-ids.ts'
-import { Throttles } from './throttles.ts'
-import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
+import type { Accumulator, PartitionQueue, SendAttempt } from './accumulator.ts'
+import { groupBatchesIntoRequests, InFlightRequests, type SentBatch, Throttles } from './flow-control.ts'
+import { ProducerIds } from './idempotence.ts'
+import type { BatchAck, ProducerBatch } from './producer-batch.ts'
+import type { ProducerContext } from './producer-context.ts'
+import type { RecordAppender } from './record-appender.ts'
 
 /**
  * How long an attempt still waits for its response once the metadata shows a new leader. An old leader that is alive responds within this
@@ -53,9 +52,34 @@ const BACKLOG_MAX_BYTES = 1024 * 1024
 
 const NO_BACKLOG: readonly SendAttempt[] = []
 
-export interface SenderOptions extends ProduceResultHandlerOptions {
-  readonly connections: ConnectionPool
-}
+/** While records are buffered, the sender runs at least this often, so a longer gap reveals a process pause. */
+const SENDER_LOOP_MAX_INTERVAL_MS = 1_000
+
+/** Errors caused by the batch size or by a single record, so that splitting the batch may help. */
+const SPLITTABLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'MESSAGE_TOO_LARGE',
+  'INVALID_RECORD',
+  'INVALID_TIMESTAMP',
+])
+
+/**
+ * A batch of timers is also split after these errors, which may concern only some of its records. It mixes target topics, whose ACLs
+ * differ, and has cancellations, which a full broker still takes.
+ */
+const SPLITTABLE_TIMER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  ...SPLITTABLE_ERRORS,
+  'TOPIC_AUTHORIZATION_FAILED',
+  'POLICY_VIOLATION',
+])
+
+/** Errors which mean that a batch's producer id, epoch or sequence number is not what the leader expects. */
+const SEQUENCE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'OUT_OF_ORDER_SEQUENCE_NUMBER',
+  'INVALID_PRODUCER_EPOCH',
+  'UNKNOWN_PRODUCER_ID',
+])
+
+type PartitionResult = ResponseOf<typeof produce>['partitions'][number]
 
 /** The batches that are collected for one broker before they are sent: at most one per partition, with its backlog. */
 interface BrokerBatches {
@@ -70,32 +94,39 @@ interface BrokerBatches {
 export class Sender {
   /** Calls `#run`. The loop runs in a microtask, so the records that an application sends without awaiting in between share batches. */
   readonly loop: WorkLoop
-  readonly #options: SenderOptions
+  readonly #context: ProducerContext
+  readonly #accumulator: Accumulator
+  readonly #appender: RecordAppender
+  readonly #onBufferFreed: () => void
   readonly #producerIds: ProducerIds
-  readonly #resultHandler: ProduceResultHandler
   readonly #throttles: Throttles
-  readonly #deadlines: DeliveryDeadlines
   readonly #wake = (): void => this.loop.wake()
   readonly #inFlight = new InFlightRequests()
   /** With acks 0: the connections whose socket buffer is full. Each wakes the loop when it drains or closes. */
   readonly #congestedConnections = new Set<Connection>()
   /** The attempts that are in flight to a leader that has been replaced, each with the time at which the sender gives it up. */
   readonly #oldLeaderAttemptDeadlines = new Map<SendAttempt, number>()
+  /** The errors that apply to every record of their batch. Splitting such a batch would cost two round trips per record. */
+  readonly #refusalsOfAllRecords = new WeakSet<VltavaError>()
+  /** When the loop runs again at the latest; Infinity while no records are buffered. */
+  #nextRunDueMs = Number.POSITIVE_INFINITY
 
-  constructor(options: SenderOptions) {
-    const { environment, connections, metadata } = options
-    this.#options = options
-    this.#producerIds = new ProducerIds(environment, options.options, (broker, error) => {
+  constructor(
+    context: ProducerContext,
+    accumulator: Accumulator,
+    appender: RecordAppender,
+    onBufferFreed: () => void,
+  ) {
+    this.#context = context
+    this.#accumulator = accumulator
+    this.#appender = appender
+    this.#onBufferFreed = onBufferFreed
+    this.#producerIds = new ProducerIds(context, (broker, error) => {
       if (error !== null) this.#onBrokerError(broker, error)
       this.loop.wake()
     })
-    this.#throttles = new Throttles(environment, this.#wake)
-    this.#deadlines = new DeliveryDeadlines(options)
-    this.#resultHandler = new ProduceResultHandler(options, this.#producerIds)
-    this.loop = new WorkLoop({
-      clock: environment.clock,
-      connections,
-      metadata,
+    this.#throttles = new Throttles(context.environment, this.#wake, produce.key)
+    this.loop = new WorkLoop(context, {
       run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
       onDialFailed: (broker, error) => this.#onBrokerError(broker, error),
     })
@@ -105,37 +136,37 @@ export class Sender {
   close(error: VltavaError): void {
     this.loop.close()
     this.#throttles.close()
-    for (const queue of [...this.#options.accumulator.nonEmptyQueues])
-      this.#resultHandler.failAll(queue, error)
+    for (const queue of [...this.#accumulator.nonEmptyQueues]) this.#failAll(queue, error)
   }
 
   /** One run of the loop. It ends by setting the timer for the earliest time at which anything is due. */
   #run(nowMs: number, metadataUpdated: boolean): void {
-    const { accumulator, appender, options } = this.#options
-    appender.resetClockCache()
-    this.#deadlines.extendForProcessPause(nowMs)
-    if (metadataUpdated || nowMs >= appender.nextDeadlineMs) {
-      appender.applyMetadata(nowMs)
+    const { options } = this.#context
+    this.#appender.resetClockCache()
+    this.#extendDeadlinesAfterPause(nowMs)
+    if (metadataUpdated || nowMs >= this.#appender.nextDeadlineMs) {
+      this.#appender.applyMetadata(nowMs)
       this.#handleLeaderChanges(nowMs)
     }
     this.#expireOldLeaderAttempts(nowMs)
-    for (const queue of accumulator.queuesWithExpiredBatches(nowMs))
+    for (const queue of this.#accumulator.queuesWithExpiredBatches(nowMs))
       this.#throttles.extendDeadlines(queue, options.deliveryTimeoutMs)
-    this.#resultHandler.failExpiredBatches(nowMs)
+    this.#failExpiredBatches(nowMs)
     let dueMs = Math.min(this.#sendAll(nowMs), this.#throttles.nextThrottleEndMs(nowMs))
     for (const untilMs of this.#oldLeaderAttemptDeadlines.values()) dueMs = Math.min(dueMs, untilMs)
-    dueMs = Math.min(dueMs, this.#deadlines.scheduleNextSenderLoop(nowMs))
-    this.loop.wakeAt(Math.min(dueMs, accumulator.nextDeliveryDeadlineMs, appender.nextDeadlineMs))
+    const isIdle = this.#accumulator.bufferedRecords === 0
+    this.#nextRunDueMs = isIdle ? Number.POSITIVE_INFINITY : nowMs + SENDER_LOOP_MAX_INTERVAL_MS
+    dueMs = Math.min(dueMs, this.#nextRunDueMs)
+    this.loop.wakeAt(Math.min(dueMs, this.#accumulator.nextDeliveryDeadlineMs, this.#appender.nextDeadlineMs))
   }
 
   /** Sends all ready batches. Returns when the next lingering or backed-off batch is due; Infinity if there is none. */
   #sendAll(nowMs: number): number {
-    const { accumulator } = this.#options
     // Each iteration sends at most one batch per partition, which keeps the batches of a partition in order.
-    for (let queues = [...accumulator.sendableQueues]; queues.length > 0; )
+    for (let queues = [...this.#accumulator.sendableQueues]; queues.length > 0; )
       queues = this.#sendNextBatches(queues, nowMs)
     let earliestMs = Number.POSITIVE_INFINITY
-    for (const queue of accumulator.sendableQueues) {
+    for (const queue of this.#accumulator.sendableQueues) {
       // A batch that is already due needs no timer: a new connection or freed in-flight capacity wakes the sender.
       const dueMs = Math.max(this.#nextSendAtMs(queue), this.#inFlight.sharingWaitEndMs(queue))
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs)
@@ -145,7 +176,7 @@ export class Sender {
 
   /** When the partition's next batch is due: after it has lingered for more records, or after the backoff of a retry. */
   #nextSendAtMs(queue: PartitionQueue): number {
-    return this.#options.accumulator.nextSendAtMs(queue, this.#inFlight.pipelinedLingerMaxMs(queue))
+    return this.#accumulator.nextSendAtMs(queue, this.#inFlight.pipelinedLingerMaxMs(queue))
   }
 
   /**
@@ -154,13 +185,12 @@ export class Sender {
    * @returns the partitions that sent a batch and have more
    */
   #sendNextBatches(queues: readonly PartitionQueue[], nowMs: number): PartitionQueue[] {
-    const { accumulator } = this.#options
     const byBroker = new Map<NodeId, BrokerBatches>()
     const waitingToShare: PartitionQueue[] = []
     const sending: PartitionQueue[] = []
     for (const queue of queues) {
       // The callback of a failed record may have closed the producer, which empties the queues.
-      if (!accumulator.sendableQueues.has(queue) || this.#nextSendAtMs(queue) > nowMs) continue
+      if (!this.#accumulator.sendableQueues.has(queue) || this.#nextSendAtMs(queue) > nowMs) continue
       if (this.#inFlight.sharingWaitEndMs(queue) > nowMs) waitingToShare.push(queue)
       else if (this.#addToLeaderBatches(queue, byBroker, nowMs)) sending.push(queue)
     }
@@ -169,7 +199,7 @@ export class Sender {
       const hasRequest = (byBroker.get(queue.view!.leader!)?.batches.length ?? 0) > 0
       if (
         hasRequest &&
-        accumulator.sendableQueues.has(queue) &&
+        this.#accumulator.sendableQueues.has(queue) &&
         this.#addToLeaderBatches(queue, byBroker, nowMs)
       )
         sending.push(queue)
@@ -184,7 +214,7 @@ export class Sender {
    * sequence number.
    */
   #addToLeaderBatches(queue: PartitionQueue, byBroker: Map<NodeId, BrokerBatches>, nowMs: number): boolean {
-    const { connections, options } = this.#options
+    const { connections, options } = this.#context
     const broker =
       queue.attempts.length === 0 ? this.#findLeader(queue, nowMs) : this.#leaderIfUnchanged(queue, nowMs)
     if (broker === null) return false
@@ -204,7 +234,7 @@ export class Sender {
     if (quotaBytes === 0) return false
     if (!this.#hasUploadCapacity(brokerBatches)) {
       const monitor = brokerBatches.connection.transferMonitor!
-      this.#deadlines.restart(queue, monitor.uploadProgressAtMs)
+      this.#restartDeadlines(queue, monitor.uploadProgressAtMs)
       monitor.onUploadCapacity(this.#wake)
       return false
     }
@@ -222,9 +252,9 @@ export class Sender {
    * broker can assign the id, so the first batch need not wait for that round trip after the leader is connected.
    */
   #dialLeader(leader: BrokerView): void {
-    const { connections, metadata, transactional } = this.#options
+    const { connections, metadata, transactional } = this.#context
     this.loop.dial(leader)
-    if (transactional !== null || !this.#producerIds.needsFirstId) return
+    if (transactional !== undefined || !this.#producerIds.needsFirstId) return
     for (const broker of metadata.view.brokers()) {
       const connection = broker.isStandby ? null : connections.connectedTo(broker)
       if (connection !== null) this.#producerIds.requestFirstId(broker, connection)
@@ -233,16 +263,16 @@ export class Sender {
 
   /** Marks the partition's next batch as in flight, encodes it, and adds it to `brokerBatches`. */
   #startAttempts(queue: PartitionQueue, brokerBatches: BrokerBatches, quotaBytes: number): void {
-    const { accumulator, options } = this.#options
+    const { options } = this.#context
     const { leaderEpoch } = queue.view!
-    const attempt = accumulator.startAttempt(queue, leaderEpoch)
+    const attempt = this.#accumulator.startAttempt(queue, leaderEpoch)
     let backlog = NO_BACKLOG
     // With acks 1 there are no sequence numbers, so a partition has only one request in flight. A leader without followers also responds
     // only after its fsync (ADR 80). One batch per response would be slow, so the request takes the backlog along.
     if (options.acks === 1) {
       const capacityBytes = Math.min(brokerBatches.uploadCapacityBytes, quotaBytes) - brokerBatches.sizeBytes
       const maxBytes = Math.min(BACKLOG_MAX_BYTES, options.maxRequestBytes, capacityBytes)
-      backlog = accumulator.startBacklogAttempts(queue, leaderEpoch, maxBytes)
+      backlog = this.#accumulator.startBacklogAttempts(queue, leaderEpoch, maxBytes)
     }
     let sizeBytes = attempt.batch.sealAndEncode().length
     for (const { batch } of backlog) sizeBytes += batch.sealAndEncode().length
@@ -258,7 +288,7 @@ export class Sender {
 
   /** The leader of a partition that has nothing in flight. If there is none, the partition backs off or its batches fail. */
   #findLeader(queue: PartitionQueue, nowMs: number): BrokerView | null {
-    const { metadata } = this.#options
+    const { metadata } = this.#context
     const { topic, partition } = queue
     const { name, view } = topic
     if (view === null) {
@@ -268,13 +298,13 @@ export class Sender {
     metadata.refreshIfOld(view, nowMs)
     if (queue.view === null) {
       const partitionsCount = view.partitions.length
-      this.#resultHandler.failAll(queue, noSuchPartitionError(name, { partition, partitionsCount }))
+      this.#failAll(queue, noSuchPartitionError(name, { partition, partitionsCount }))
       return null
     }
     const broker = leaderOf(metadata.view, view, partition)
     if (broker !== null) return broker
     queue.retryState.recordAttempt(queue.view.leaderEpoch)
-    this.#resultHandler.couldNotSend(queue, noLeaderError(metadata.view, name, partition))
+    this.#couldNotSend(queue, noLeaderError(metadata.view, name, partition))
     this.#dialOtherReplicas(queue.view)
     return null
   }
@@ -284,7 +314,7 @@ export class Sender {
     { topic, partition, view, retryState }: PartitionQueue,
     nowMs: number,
   ): BrokerView | null {
-    const { metadata } = this.#options
+    const { metadata } = this.#context
     if (topic.view === null || view?.leaderEpoch !== retryState.lastAttemptEpoch) return null
     metadata.refreshIfOld(topic.view, nowMs)
     return leaderOf(metadata.view, topic.view, partition)
@@ -299,17 +329,17 @@ export class Sender {
    */
   #assignSequence(queue: PartitionQueue, { broker, connection }: BrokerBatches, nowMs: number): boolean {
     const { sequence, batches, attempts } = queue
-    const { transactional } = this.#options
-    if (transactional !== null) {
+    const { transactional } = this.#context
+    if (transactional !== undefined) {
       const idAndEpoch = transactional.currentEpoch(this.#wake)
       if (idAndEpoch === null) return false
       if (!sequence.usesEpoch(idAndEpoch)) sequence.restart(idAndEpoch, batches)
-    } else if (!this.#options.options.idempotence) {
+    } else if (!this.#context.options.idempotence) {
       return attempts.length === 0
     } else if (attempts.length === 0) {
       const expired = sequence.expiryError(batches[0]!, nowMs)
       if (expired !== null) {
-        this.#resultHandler.failFirstBatch(queue, expired)
+        this.#failFirstBatch(queue, expired)
         this.loop.wake()
         return false
       }
@@ -326,12 +356,12 @@ export class Sender {
   /** Whether the network can take more bytes. One request is always allowed, so that another producer cannot starve this one. */
   #hasUploadCapacity({ broker, sizeBytes, uploadCapacityBytes }: BrokerBatches): boolean {
     if (sizeBytes < uploadCapacityBytes) return true
-    return sizeBytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
+    return sizeBytes === 0 && this.#context.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
   }
 
   /** Whether the bytes and requests in flight to the broker are below their limits, including the limit that a quota imposes. */
   #hasInFlightCapacity({ broker, connection, sizeBytes }: BrokerBatches, quotaBytes: number): boolean {
-    if (this.#options.options.acks !== 0)
+    if (this.#context.options.acks !== 0)
       return this.#inFlight.hasCapacity(broker.brokerId, sizeBytes, quotaBytes)
     return connection.bufferedBytes + sizeBytes < ACKS_0_SOCKET_BUFFER_MAX_BYTES
   }
@@ -351,8 +381,7 @@ export class Sender {
 
   /** Sends the batches that were collected for one broker, in one or more produce requests. The end of each request wakes the loop. */
   #send({ broker, connection, batches: all }: BrokerBatches, nowMs: number): void {
-    const { acks, maxRequestBytes, requestTimeoutMs } = this.#options.options
-    const transactionalId = this.#options.transactional?.transactionalId ?? null
+    const { acks, maxRequestBytes, requestTimeoutMs } = this.#context.options
     for (const batches of groupBatchesIntoRequests(all, maxRequestBytes)) {
       let bytes = 0
       let remainingMs = 0
@@ -363,8 +392,8 @@ export class Sender {
         remainingMs = Math.max(remainingMs, last.batch.deadlineMs - nowMs)
       }
       const timeoutMs = Math.max(1, Math.ceil(Math.min(requestTimeoutMs, remainingMs)))
-      const body = buildProduceRequest(batches, acks, timeoutMs, transactionalId)
-      const payload = buildProducePayload(batches)
+      const body = produceRequest(this.#context, batches, timeoutMs)
+      const payload = producePayload(batches)
       if (acks === 0) {
         this.#sendWithoutAck(batches, () => connection.notify(produce, body, payload))
         continue
@@ -377,17 +406,17 @@ export class Sender {
       }
       const onUploadProgress = (): void => {
         for (const { attempt } of batches)
-          this.#deadlines.restart(attempt.queue, connection.transferMonitor!.uploadProgressAtMs)
+          this.#restartDeadlines(attempt.queue, connection.transferMonitor!.uploadProgressAtMs)
       }
       connection.request(produce, body, { payload, timeoutMs, onUploadProgress }).then(
         ({ body: response }) => {
           if (response.partitions[0]?.error === null)
-            this.#inFlight.onRequestSucceeded(request, this.#options.environment.clock.monotonicMs())
-          this.#resultHandler.handleResponse(batches, response.partitions)
+            this.#inFlight.onRequestSucceeded(request, this.#context.environment.clock.monotonicMs())
+          this.#handleResponse(batches, response.partitions)
           ended()
         },
         (error: unknown) => {
-          this.#resultHandler.requestFailed(batches, toVltavaError(error))
+          this.#requestFailed(batches, toVltavaError(error))
           ended()
         },
       )
@@ -399,26 +428,196 @@ export class Sender {
     try {
       if (!notify())
         throw new VltavaError('CONNECTION_FAILED', 'The connection closed before the batch was sent.')
-      for (const { attempt } of batches)
-        this.#resultHandler.attemptEnded(attempt, { offset: -1, leaderEpoch: -1 })
+      for (const { attempt } of batches) this.#attemptEnded(attempt, { offset: -1, leaderEpoch: -1 })
     } catch (error) {
-      this.#resultHandler.requestFailed(batches, toVltavaError(error))
+      this.#requestFailed(batches, toVltavaError(error))
     }
     this.loop.wake()
   }
 
-  /** For a topic that the metadata lacks: the partition backs off while the topic may still appear. After that, its records fail. */
-  #handleMissingTopic(queue: PartitionQueue, nowMs: number): void {
-    const { appender } = this.#options
-    const { topic } = queue
-    const error = appender.missingTopicError(topic, nowMs)
-    if (error === null) {
-      const detail = `Topic "${topic.name}" is not known at the moment.`
-      this.#resultHandler.couldNotSend(queue, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+  #handleResponse(batches: readonly SentBatch[], results: readonly PartitionResult[]): void {
+    if (results.length !== batches.length) {
+      const detail = `The answer is about ${results.length} partitions, the request was about ${batches.length}.`
+      this.#requestFailed(batches, new VltavaError('PROTOCOL_VIOLATION', detail, { definite: false }))
       return
     }
-    this.#resultHandler.failAll(queue, error)
-    appender.failRecordsAwaitingMetadata(topic, error)
+    for (let i = 0; i < batches.length; i++) {
+      const result = results[i]!
+      const { error, baseOffset, leaderEpoch, replicas } = result
+      const { attempt, backlog, topicId } = batches[i]!
+      const details = { clusterId: this.#context.metadata.view.clusterId!, topicId, replicas }
+      const logAppendTimeMs = result.logAppendTimeMs < 0 ? undefined : result.logAppendTimeMs
+      if (error === null) {
+        let offset = baseOffset + attempt.batch.recordsCount
+        this.#attemptEnded(attempt, { offset: baseOffset, leaderEpoch, logAppendTimeMs, details })
+        for (const later of backlog) {
+          this.#attemptEnded(later, { offset, leaderEpoch, logAppendTimeMs, details })
+          offset += later.batch.recordsCount
+        }
+        this.#context.lastPositions.advance(topicId, attempt.queue.partition, { offset, leaderEpoch })
+      } else {
+        const refusal = refusalOf(error, result)
+        if (result.allRecordsInvalid) this.#refusalsOfAllRecords.add(refusal)
+        this.#requestFailed([batches[i]!], refusal)
+      }
+    }
+  }
+
+  #requestFailed(batches: readonly SentBatch[], error: VltavaError): void {
+    for (const { attempt, backlog } of batches) {
+      this.#attemptEnded(attempt, error)
+      for (const later of backlog) this.#attemptEnded(later, error)
+    }
+  }
+
+  #attemptEnded(attempt: SendAttempt, outcome: BatchAck | VltavaError): void {
+    if (this.#accumulator.endAttempt(attempt, outcome)) this.#handleResultsInOrder(attempt.queue)
+  }
+
+  /** Handles a partition's produce results in batch order. A failure waits until no later batch is in flight. */
+  #handleResultsInOrder(queue: PartitionQueue): void {
+    const { attempts } = queue
+    for (let first = attempts[0]; first !== undefined && first.outcome !== null; first = attempts[0]) {
+      if (!(first.outcome instanceof VltavaError)) this.#handleAck(queue, first.outcome)
+      else if (attempts.some(({ outcome }) => outcome === null)) return
+      else this.#handleFailure(first, first.outcome)
+    }
+  }
+
+  #handleAck(queue: PartitionQueue, ack: BatchAck): void {
+    queue.sequence.onBatchAcknowledged(queue.batches[0]!, queue.retryState.lastAttemptEpoch)
+    const { options } = this.#context
+    if (options.acks !== 0) this.#accumulator.recycleBuffer(queue.batches[0]!)
+    this.#removeFirstBatch(queue).succeed(ack)
+    this.#onBufferFreed()
+  }
+
+  #handleFailure({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
+    const { metadata, options } = this.#context
+    const splittable = queue.topic.name === TIMERS_TOPIC ? SPLITTABLE_TIMER_ERRORS : SPLITTABLE_ERRORS
+    // Only with acks 1 does a request take a partition's backlog along.
+    const wasSentWithOthers = options.acks === 1 && (isPipelined || queue.attempts.length > 1)
+    if (wasSentWithOthers && error.definite && retryAction(error) === 'fail') {
+      // The error may belong to another batch of the request. Sent one by one, each gets its own result.
+      this.#accumulator.reenqueue(queue, 0)
+    } else if (
+      splittable.has(error.code) &&
+      batch.recordsCount > 1 &&
+      !this.#refusalsOfAllRecords.has(error)
+    ) {
+      // The topic's configs may have changed since the metadata was fetched.
+      metadata.requestRefresh()
+      this.#accumulator.splitFirstBatch(queue)
+    } else if (SEQUENCE_ERRORS.has(error.code)) {
+      // A pipelined batch may simply have arrived before its predecessor.
+      if (isPipelined) this.#accumulator.reenqueue(queue, 0)
+      else if (this.#context.transactional === undefined) this.#handleSequenceError(queue, error)
+      else this.#failFirstBatch(queue, error)
+    } else {
+      const action = retryAction(error)
+      if (action === 'fail') this.#failFirstBatch(queue, error)
+      else this.#retry(queue, error, action)
+    }
+  }
+
+  /** Retries with a new sequence only if the batch was definitely not appended; otherwise that could duplicate it. */
+  #handleSequenceError(queue: PartitionQueue, rejection: VltavaError): void {
+    const { sequence, topic, partition, retryState, batches } = queue
+    const error = sequence.onSequenceRejected(rejection, retryState.lastAttemptEpoch)
+    const { isDefinitelyNotAppended } = batches[0]!.history
+    // Log at debug level if the leader merely evicted the producer's state and the batch can be resent.
+    const level = error.code === 'UNKNOWN_PRODUCER_ID' && isDefinitelyNotAppended ? 'debug' : 'warn'
+    this.#context.environment.log[level]('producer-sequence-broken', {
+      topic: topic.name,
+      partition,
+      detail: messageWithCauses(error),
+    })
+    if (error.code !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') this.#producerIds.discard()
+    if (isDefinitelyNotAppended) this.#retry(queue, error, 'retry')
+    else this.#failFirstBatch(queue, error)
+  }
+
+  #retry(queue: PartitionQueue, error: VltavaError, action: 'retry' | 'refresh'): void {
+    const { environment, metadata, options } = this.#context
+    const { log, clock, random } = environment
+    const { topic, partition, retryState, view } = queue
+    const { failures } = retryState
+    log.debug('produce-retry', {
+      topic: topic.name,
+      partition,
+      failures,
+      code: error.code,
+      detail: error.message,
+    })
+    // If a newer leader is already known, skip the backoff and the refresh.
+    const knowsNewLeader = action === 'refresh' && (view?.leaderEpoch ?? -1) > retryState.lastAttemptEpoch
+    const nowMs = clock.monotonicMs()
+    this.#accumulator.reenqueue(
+      queue,
+      knowsNewLeader ? nowMs : nowMs + retryState.nextBackoffMs(options, random),
+    )
+    topic.stickyPartitioner.switchFrom(partition)
+    if (action !== 'refresh' || knowsNewLeader) return
+    // A leader that timed out may have been deposed without knowing it, so request metadata from it last.
+    metadata.requestRefresh(error.code === 'REQUEST_TIMED_OUT' ? (view?.leader ?? null) : null)
+  }
+
+  /** Schedules a retry for a batch that could not be sent at all. */
+  #couldNotSend(queue: PartitionQueue, error: VltavaError, unreachableBroker?: string): void {
+    const { environment, metadata, options } = this.#context
+    const { clock, random } = environment
+    queue.batches[0]!.history.recordFailureBeforeSend(error, unreachableBroker)
+    this.#accumulator.reenqueue(queue, clock.monotonicMs() + queue.retryState.nextBackoffMs(options, random))
+    queue.topic.stickyPartitioner.switchFrom(queue.partition)
+    metadata.requestRefresh()
+  }
+
+  #failExpiredBatches(nowMs: number): void {
+    const { options } = this.#context
+    for (const queue of this.#accumulator.queuesWithExpiredBatches(nowMs)) {
+      while (queue.batches.length > 0 && queue.batches[0]!.deadlineMs <= nowMs) {
+        const batch = queue.batches[0]!
+        this.#removeAndFailFirstBatch(queue, batch.history.timeoutError(batch, options.deliveryTimeoutMs))
+        this.#handleResultsInOrder(queue)
+      }
+    }
+  }
+
+  #failAll(queue: PartitionQueue, error: VltavaError): void {
+    // Count the batches up front: a failed record's callback may send new records or close the producer.
+    for (let left = queue.batches.length; left > 0 && queue.batches.length > 0; left--) {
+      this.#failFirstBatch(queue, error)
+    }
+  }
+
+  #failFirstBatch(queue: PartitionQueue, error: VltavaError): void {
+    const batch = queue.batches[0]!
+    this.#removeAndFailFirstBatch(queue, batch.history.finalError(batch, error))
+  }
+
+  #removeAndFailFirstBatch(queue: PartitionQueue, error: VltavaError): void {
+    queue.sequence.onBatchFailed(queue.batches[0]!)
+    this.#removeFirstBatch(queue).fail(error)
+    this.#onBufferFreed()
+  }
+
+  /** Removes the batch, and moves keyless records on to another partition, unless a burst of them is filling this partition. */
+  #removeFirstBatch(queue: PartitionQueue): ProducerBatch {
+    if (!this.#accumulator.isInKeylessBurst(queue)) queue.topic.stickyPartitioner.switchFrom(queue.partition)
+    return this.#accumulator.removeFirstBatch(queue)
+  }
+
+  /** For a topic that the metadata lacks: the partition backs off while the topic may still appear. After that, its records fail. */
+  #handleMissingTopic(queue: PartitionQueue, nowMs: number): void {
+    const { topic } = queue
+    const error = this.#appender.missingTopicError(topic, nowMs)
+    if (error === null) {
+      const detail = `Topic "${topic.name}" is not known at the moment.`
+      this.#couldNotSend(queue, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+      return
+    }
+    this.#failAll(queue, error)
+    this.#appender.failRecordsAwaitingMetadata(topic, error)
   }
 
   /**
@@ -429,24 +628,24 @@ export class Sender {
     const name = `broker ${broker.brokerId} (${broker.url})`
     const isDenied = isConnectionRefusal(error) || error.code === 'TOPIC_AUTHORIZATION_FAILED'
     // Iterate over a copy: the application's callback for a failed record may send new records.
-    for (const queue of [...this.#options.accumulator.sendableQueues]) {
+    for (const queue of [...this.#accumulator.sendableQueues]) {
       const { view, attempts } = queue
       if (attempts.length > 0) continue
       if (view?.leader === broker.brokerId && isDenied) {
-        this.#resultHandler.failAll(queue, error)
+        this.#failAll(queue, error)
       } else if (view?.leader === broker.brokerId) {
         queue.retryState.recordAttempt(view.leaderEpoch)
-        this.#resultHandler.couldNotSend(queue, error, name)
+        this.#couldNotSend(queue, error, name)
         this.#dialOtherReplicas(view)
       } else if (view?.replicas.includes(broker.brokerId) === true) {
-        this.#resultHandler.recordUnreachableReplica(queue, name)
+        queue.batches[0]?.history.addUnreachableBroker(name)
       }
     }
   }
 
   /** Connects to an unavailable partition's other replicas, so that its error can list all unreachable brokers. */
   #dialOtherReplicas(partition: PartitionView): void {
-    const { connections, metadata } = this.#options
+    const { connections, metadata } = this.#context
     for (const id of partition.replicas) {
       const broker = metadata.view.broker(id)
       if (id === partition.leader || broker === null) continue
@@ -454,9 +653,34 @@ export class Sender {
     }
   }
 
+  /** Extends all delivery deadlines if the sender loop runs late because the process was paused. Call before expiring records. */
+  #extendDeadlinesAfterPause(nowMs: number): void {
+    const frozenMs = nowMs - this.#nextRunDueMs
+    if (frozenMs < FREEZE_THRESHOLD_MS) return
+    const { options } = this.#context
+    // Cap deadlines at one delivery timeout from now, since records enqueued after the pause lost no time to it.
+    const latestMs = nowMs + options.deliveryTimeoutMs
+    for (const { batches } of this.#accumulator.nonEmptyQueues) {
+      for (const batch of batches) batch.deadlineMs = Math.min(batch.deadlineMs + frozenMs, latestMs)
+    }
+    for (const topic of this.#appender.topicsAwaitingMetadata()) topic.extendMetadataWait(frozenMs, nowMs)
+  }
+
+  /**
+   * Restarts the delivery timeout of a partition's batches while a slow network delays them: a full buffer takes over two minutes
+   * at 2 Mbit/s. Does nothing if the first batch has had an error.
+   * @param fromMs when the broker last reported upload progress
+   */
+  #restartDeadlines({ batches }: PartitionQueue, fromMs: number): void {
+    const deadlineMs = fromMs + this.#context.options.deliveryTimeoutMs
+    const first = batches[0]
+    if (first === undefined || deadlineMs <= first.deadlineMs || first.history.lastError !== null) return
+    for (const batch of batches) batch.deadlineMs = Math.max(batch.deadlineMs, deadlineMs)
+  }
+
   /** For partitions with a new leader: cancels the backoff, and limits the wait for the old leader's responses. */
   #handleLeaderChanges(nowMs: number): void {
-    for (const queue of this.#options.accumulator.nonEmptyQueues) {
+    for (const queue of this.#accumulator.nonEmptyQueues) {
       const { attempts, retryState, view } = queue
       const leaderEpoch = view?.leaderEpoch ?? -1
       if (attempts.length === 0) retryState.endBackoffIfNewLeader(leaderEpoch, nowMs)
@@ -475,7 +699,43 @@ export class Sender {
       this.#oldLeaderAttemptDeadlines.delete(attempt)
       if (attempt.outcome !== null) continue
       const detail = `The leader of epoch ${attempt.queue.retryState.lastAttemptEpoch} was replaced while the request was in flight, and did not answer.`
-      this.#resultHandler.attemptEnded(attempt, new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
+      this.#attemptEnded(attempt, new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
     }
   }
+}
+
+/** @param timeoutMs the client's timeout for the response */
+function produceRequest(
+  { options, transactional }: ProducerContext,
+  batches: readonly SentBatch[],
+  timeoutMs: number,
+): RequestOf<typeof produce> {
+  return {
+    acks: options.acks === 'all' ? -1 : options.acks,
+    timeoutMs: brokerTimeoutMs(timeoutMs),
+    transactionalId: transactional?.transactionalId ?? null,
+    partitions: batches.map(({ topicId, attempt, leaderEpoch, sizeBytes }) => ({
+      topicId,
+      partition: attempt.queue.partition,
+      currentLeaderEpoch: leaderEpoch,
+      batchesBytes: sizeBytes,
+      pipelined: attempt.isPipelined,
+    })),
+  }
+}
+
+function producePayload(batches: readonly SentBatch[]): Uint8Array[] {
+  const payload: Uint8Array[] = []
+  for (const { attempt, backlog } of batches) {
+    payload.push(attempt.batch.sealAndEncode())
+    for (const { batch } of backlog) payload.push(batch.sealAndEncode())
+  }
+  return payload
+}
+
+function refusalOf(error: WireError, { producerEvicted, invalidTimestamp }: PartitionResult): VltavaError {
+  // The leader evicted this producer's state, so this send was definitely not appended. The batch's history tracks whether an
+  // earlier send may have been.
+  if (producerEvicted) return new VltavaError('UNKNOWN_PRODUCER_ID', error.detail, { definite: true })
+  return invalidTimestamp ? new VltavaError('INVALID_TIMESTAMP', error.detail) : fromWireError(error)
 }

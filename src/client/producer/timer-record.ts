@@ -15,8 +15,18 @@ import {
   timerIdValidationError,
 } from '../../model/timers/timer-headers.ts'
 import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
-import type { IfSet, OnlyWith, OptionType } from '../common/argument-inference.ts'
-import type { ClientEnvironment } from '../common/client-options.ts'
+import type { AbortOptions } from '../common/abort.ts'
+import type {
+  CheckedInLiterals,
+  Exclusive,
+  IfAny,
+  IfCalled,
+  IfSet,
+  Inferred,
+  OnlyWith,
+  OptionType,
+} from '../common/argument-inference.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import {
   isNonNegativeInteger,
   refuseOptions,
@@ -24,23 +34,10 @@ import {
   requireTopicName,
   showValue,
 } from '../common/options.ts'
-import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
+import type { ProducerHeader, ProducerRecord, Receipt } from '../common/records.ts'
 import { toMs } from '../common/unit-options.ts'
-import { checkRecordFields } from './producer-names.ts'
-import { invalidFieldError } from './record-input.ts'
-
-/** The options of a delayed send. Give either `delay` or `at`. */
-export interface DelayOptions {
-  /** How long the broker holds the record, from when it gets it: milliseconds, or a duration such as `'10m'`. 0 to 366 days. */
-  readonly delay?: Duration | undefined
-  /** When to publish the record: a `Date` or milliseconds since 1970, at most 366 days ahead. A time in the past means at once. */
-  readonly at?: Date | number | undefined
-  /**
-   * The id of the timer: 1 to 255 bytes of text. The record replaces the topic's pending timer with this id, if there is one.
-   * Default: a random id.
-   */
-  readonly timerId?: string | undefined
-}
+import type { DelayOptions } from '../common/write-options.ts'
+import { checkRecordFields, invalidFieldError } from './record-input.ts'
 
 /** Requires exactly one of `delay` and `at`. A send with such options returns a timer id. */
 export type Delayed = DelayOptions &
@@ -78,6 +75,41 @@ export type IfDelayed<Given, Then, Otherwise> = Given extends unknown
     >
   : never
 
+// `producer.send()` resolves to a receipt, or to a timer id if its options have `delay` or `at`, so its result type
+// depends on the type of its options. The compiler infers `Given` and `Fields` from those options; common/argument-inference.ts explains
+// how.
+
+interface ProducerSendOptions extends AbortOptions, Pick<DelayOptions, 'delay' | 'at'> {}
+
+// The options that a call may pass, where `Fields` has the properties of its argument. `{ delay: '1m', timerId: 'a' }` compiles.
+// `{ timerId: 'a' }` does not, because it has no delay, and neither does `{ delay: '1m', at: 0 }`. Outside a call, as in
+// `Parameters<Producer['send']>`, only options without a delay are accepted.
+type Expected<Fields> = IfCalled<
+  Fields,
+  CheckedInLiterals<ProducerSendOptions & TimerIdIfDelayed<Fields>, AbortOptions> &
+    Exclusive<Fields, 'delay', 'at'>,
+  AbortOptions & NotDelayed
+>
+
+/** The options of `producer.send()`: `AbortOptions` and `DelayOptions`. The compiler infers the type parameters from a call. */
+export type ProducerSendArgument<Given, Fields> = [Given] extends [unknown]
+  ? Expected<Fields> | undefined
+  : Expected<Fields> & Inferred<Given, Fields>
+
+// Names the result for each member of a union of options: 'timerId' with `delay` or `at`, 'receipt' without them, and both if the type
+// leaves that open. Options of the type `any` give a result of the type `any`.
+type ResultName<Options> = Options extends unknown
+  ? { any: 'any'; known: IfDelayed<Options, 'timerId', 'receipt'> }[IfAny<Options, 'any', 'known'>]
+  : never
+
+/** What `producer.send()` resolves to with options of this type: a receipt, the id of a timer, or either. */
+export type ProducerSendResult<Options, TimerId = string> = [Options] extends [unknown]
+  ? { any: Options; timerId: TimerId; receipt: Receipt }[ResultName<Options>]
+  : // This branch is never taken. It lets the compiler infer `TimerId` from the type that the caller expects.
+    TimerId extends unknown
+    ? never
+    : TimerId | Receipt
+
 /** Names a timer. An id is unique only within its topic. */
 export interface TimerAddress {
   /** The topic that the record is to be published to. */
@@ -86,7 +118,7 @@ export interface TimerAddress {
   readonly timerId: string
 }
 
-export type TimerEnvironment = Pick<ClientEnvironment, 'clock' | 'random' | 'cpu' | 'log'>
+type TimerEnvironment = Pick<ClientEnvironment, 'clock' | 'random' | 'cpu' | 'log'>
 
 /** The id and the due time of one delayed send. */
 export interface Schedule {
@@ -99,14 +131,6 @@ const PLAUSIBLE_TIME_MIN_MS = 1e11
 
 export const SCHEDULING_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS))
 const PUBLISHED_HEADERS: ReadonlySet<string> = new Set(Object.values(PUBLISHED_TIMER_HEADERS))
-
-/** Runs for every send with options, which may be any value: programs pass `send` to `map`. */
-export function hasDelayOptions(options: unknown): options is DelayOptions {
-  // An array has a method `at`.
-  if (typeof options !== 'object' || options === null || Symbol.iterator in options) return false
-  const { delay, at, timerId } = options as DelayOptions
-  return delay !== undefined || at !== undefined || timerId !== undefined
-}
 
 /** @throws VltavaError INVALID_ARGUMENT */
 export function resolveSchedule(

@@ -63,10 +63,7 @@ export class QueueConsumer {
   constructor(client: ClientContext, options: QueueConsumerOptions, gate: LastAttemptGate) {
     const { clock, log, cpu } = client.environment
     this.closed = this.#closed.promise
-    this.#loop = new WorkLoop({
-      clock,
-      connections: client.connections,
-      metadata: client.metadata,
+    this.#loop = new WorkLoop(client, {
       run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
       onDialFailed: (broker, error) => this.#fetcher.dialFailed(broker, error),
     })

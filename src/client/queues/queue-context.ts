@@ -2,7 +2,7 @@
 import type { VltavaError } from '../../model/errors.ts'
 import type { QueueOptions, QueueStart, ResettableOption } from '../../model/queues/queue-policy.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { ClientEnvironment } from '../common/client-options.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { RetryState } from '../groups/group-context.ts'
 import type { Stall } from '../groups/group-options.ts'

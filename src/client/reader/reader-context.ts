@@ -1,11 +1,12 @@
 // The shared state of a `Reader`, the small client for browsers that only reads.
 import type { CodecName } from '../../base/codec.ts'
 import { AnyBrokerSender } from '../cluster/any-broker.ts'
-import { type ClientInit, resolveBootstrap } from '../cluster/client-init.ts'
+import { type ClientInit, resolveBootstrap } from '../cluster/bootstrap.ts'
 import { ClusterView } from '../cluster/cluster-view.ts'
-import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
-import { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
-import { TopicWarnings } from '../common/topic-warnings.ts'
+import { TopicWarnings } from '../cluster/topic-warnings.ts'
+import { SharedAbortListeners } from '../common/abort.ts'
+import type { ResolvedClientSettings } from '../common/client-options.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import type { ReaderConnection } from './reader-connection.ts'
 import { ReaderConnections } from './reader-connections.ts'
 

@@ -11,7 +11,6 @@ import { listOffsets } from '../../formats/protocol/list-offsets.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { type BrokerView, leaderOf, noLeaderError, type TopicView } from '../cluster/cluster-view.ts'
-import { warnIfStateExpires } from '../cluster/expiring-state.ts'
 import {
   readsAllPartitions,
   resolveStartOffset,
@@ -19,6 +18,7 @@ import {
   startingPositions,
   toOffsetSpec,
 } from '../cluster/start-position.ts'
+import { warnIfStateExpires } from '../cluster/topic-warnings.ts'
 import { isFetchErrorFinal, isOutOfRangeFinal, retriableIfCorrupt } from '../consumer/fetch-error-rules.ts'
 import { type FetchedBatch, readFetchedBatches } from '../consumer/fetched-batches.ts'
 import {

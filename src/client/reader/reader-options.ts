@@ -2,9 +2,8 @@
 import type { Log } from '../../base/log.ts'
 import { toLog } from '../../base/logger-adapter.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
-import type { ClientInit } from '../cluster/client-init.ts'
+import type { ClientInit } from '../cluster/bootstrap.ts'
 import { CLIENT_OPTIONS, LOG_OPTION } from '../common/client-options.ts'
-import { resolveWithDurations, type WithDurations } from '../common/duration-names.ts'
 import {
   integerOption,
   type Option,
@@ -13,6 +12,7 @@ import {
   requireObject,
   resolveOptions,
 } from '../common/options.ts'
+import { resolveWithDurations, type WithDurations } from '../common/unit-options.ts'
 import { BASIC_CONSUMER_OPTIONS } from '../consumer/basic-consumer-options.ts'
 
 // `isSecret` keeps an invalid value out of the error message. An application may mistakenly pass the `{ cert, key }` that the full client

@@ -3,8 +3,8 @@
 
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
+import { requireOwnRequest } from '../common/environment.ts'
 import { closedError, type OptionsInput, requireTopicName, resolveOptions } from '../common/options.ts'
-import { requireOwnRequest } from '../common/own-request.ts'
 import {
   CODEC_OPTIONS,
   type TopicCodecs,

@@ -9,9 +9,8 @@ import {
   producerIdOf,
 } from '../../formats/record/batch-format.ts'
 import { READ_RECORDS_MAX } from '../../model/limits.ts'
-import { Call } from '../cluster/call.ts'
+import { Call, toLeader } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { toLeader } from '../cluster/routes.ts'
 import type { CallAbort } from '../common/abort.ts'
 import type { BlockedPartition, OwnTransactions } from './transaction-wait.ts'
 

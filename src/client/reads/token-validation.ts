@@ -4,9 +4,8 @@
 import { readMetadataLog } from '../../formats/protocol/metadata-log.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClusterId } from '../../model/ids.ts'
-import type { Call } from '../cluster/call.ts'
+import { type Call, CONTROLLER, fetchTopic } from '../cluster/call.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS } from '../cluster/cluster-view.ts'
-import { CONTROLLER, fetchTopic } from '../cluster/routes.ts'
 import { requireSameCluster, type TokenPosition, topicIdentity } from '../common/token.ts'
 import type { TokenPositions } from './token-positions.ts'
 

@@ -4,9 +4,12 @@ import type { Clock } from '../../base/clock.ts'
 import type { OpenTransactionReport } from '../../formats/protocol/fetch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { type BlockingTransaction, describeBlockingTransaction } from '../common/blocking-transaction.ts'
 import { integerOption } from '../common/options.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import {
+  type BlockingTransaction,
+  describeBlockingTransaction,
+  type TopicPartition,
+} from '../common/records.ts'
 
 export const TRANSACTION_WAIT_MS = 5_000
 export const TRANSACTION_WAIT_OPTION = integerOption({

@@ -2,8 +2,7 @@ import type { RequestOf } from '../../formats/protocol/api.ts'
 import { identifyTransactions } from '../../formats/protocol/transactions/transaction-admin.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
-import type { Call } from '../cluster/call.ts'
-import { ANY_BROKER } from '../cluster/routes.ts'
+import { ANY_BROKER, type Call } from '../cluster/call.ts'
 import type { BlockedPartition } from './transaction-wait.ts'
 
 const LOOKUP_TIMEOUT_MS = 3_000

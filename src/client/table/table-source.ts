@@ -2,10 +2,10 @@
 
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
-import type { ClientEnvironment } from '../common/client-options.ts'
+import type { TopicWarnings } from '../cluster/topic-warnings.ts'
+import type { SharedAbortListeners } from '../common/abort.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
-import type { TopicWarnings } from '../common/topic-warnings.ts'
 import type { ConsumerProblem } from '../consumer/basic-consumer-options.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'

@@ -1,7 +1,7 @@
 // Waits until a table has applied a part of the log.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { CallAbort } from '../common/abort.ts'
-import { describeBlockingTransaction } from '../common/blocking-transaction.ts'
+import { describeBlockingTransaction } from '../common/records.ts'
 import { hashTopicName, parseToken } from '../common/token.ts'
 import type { TableFeed } from './table-feed.ts'
 import type { PartitionPosition } from './table-progress.ts'

@@ -9,8 +9,8 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { isNonNegativeInteger, refuseOptions } from '../common/options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import { parseToken, requireSameCluster } from '../common/token.ts'
-import { checkRecordFields } from '../producer/producer-names.ts'
 import {
+  checkRecordFields,
   copyCallerBytes,
   invalidFieldError,
   toRecordInput,

@@ -2,12 +2,12 @@
 // fails if any has failed, so that neither a missing `await` nor a caught error lets part of a transaction commit.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { AbortOptions } from '../common/abort.ts'
-import type { ClientEnvironment } from '../common/client-options.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import { showValue } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
-import { resolveWriteSignal } from '../common/write-options.ts'
-import { TRANSACTION_SEND_NAMES } from '../producer/producer-names.ts'
-import { type Delayed, hasDelayOptions, resolveSchedule, sendDelayed } from '../producer/timer-record.ts'
+import { hasDelayOptions, resolveWriteSignal } from '../common/write-options.ts'
+import { TRANSACTION_SEND_NAMES } from '../producer/record-input.ts'
+import { type Delayed, resolveSchedule, sendDelayed } from '../producer/timer-record.ts'
 
 export class PendingWrites {
   readonly #onFailure: (() => void) | null

@@ -1,8 +1,7 @@
 // The public types of transactions.
 import type { Duration } from '../../base/units.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
-import type { TopicPartition } from '../common/topic-partition.ts'
+import type { OnSettled, ProducerRecord, Receipt, TopicPartition } from '../common/records.ts'
 import type { Delayed as LooselyDelayed, TimerAddress } from '../producer/timer-record.ts'
 
 /**

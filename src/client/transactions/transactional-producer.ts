@@ -18,8 +18,8 @@ import { type Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
 import { closedError } from '../common/options.ts'
-import type { ProducerIdAndEpoch as BatchEpoch, TransactionalEpochs } from '../producer/partition-sequence.ts'
 import { Producer } from '../producer/producer.ts'
+import type { ProducerIdAndEpoch as BatchEpoch, TransactionalEpochs } from '../producer/producer-context.ts'
 import type { ResolvedProducerOptions } from '../producer/producer-options.ts'
 import { transactionStep } from './timeout-stretcher.ts'
 import { automaticIdDeniedError, fencedError, outcomeUnknownError } from './transaction-errors.ts'
@@ -135,12 +135,7 @@ export class TransactionalProducer implements TransactionalEpochs {
     if (this.#producer !== null && isSame(this.#producer.options, options)) return this.#producer.instance
     this.#discardProducer()
     const { compressToFit } = this.#options
-    const instance = new Producer(this.#context, {
-      options,
-      transactional: this,
-      compressToFit,
-      onClosed: () => {},
-    })
+    const instance = new Producer({ ...this.#context, options, transactional: this, compressToFit })
     this.#producer = { instance, options }
     return instance
   }

@@ -19,14 +19,9 @@ import type {
   OptionType,
 } from '../common/argument-inference.ts'
 import type { Receipt } from '../common/records.ts'
+import type { DelayOptions } from '../common/write-options.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
-import type {
-  Delayed,
-  DelayOptions,
-  IfDelayed,
-  NotDelayed,
-  TimerIdIfDelayed,
-} from '../producer/timer-record.ts'
+import type { Delayed, IfDelayed, NotDelayed, TimerIdIfDelayed } from '../producer/timer-record.ts'
 import type { AnyTransaction, Transaction } from '../transactions/transaction.ts'
 import type { OutgoingRecord, SendAllOptions, SendOptions } from './codecs/record-encoder.ts'
 import type { SendWithIdOptions } from './keys/key-options.ts'

@@ -16,11 +16,14 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { type AbortOptions, abortedError, CallAbort, signalOf } from '../common/abort.ts'
 import { requireObject, showValue } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
-import { resolveWriteSignal, writeNames } from '../common/write-options.ts'
-import type { CallLimits } from '../keys/key-call.ts'
 import {
   type DelayOptions,
   hasDelayOptions,
+  resolveWriteSignal,
+  writeNames,
+} from '../common/write-options.ts'
+import type { CallLimits } from '../keys/key-call.ts'
+import {
   requireTimerId,
   resolveSchedule,
   type Schedule,

@@ -9,7 +9,6 @@ import type { JobAddress } from '../admin/queues/job-types.ts'
 import { LIST_TIMERS_OPTIONS, type ListTimersOptions, type TimerList } from '../admin/timers/timer-types.ts'
 import type { AbortOptions } from '../common/abort.ts'
 import type { AnyFields } from '../common/argument-inference.ts'
-import { resolveWithDurations } from '../common/duration-names.ts'
 import {
   customOption,
   type OptionsInput,
@@ -18,6 +17,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
+import { resolveWithDurations } from '../common/unit-options.ts'
 import { ONE_OPTIONS_OBJECT } from '../common/write-options.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'

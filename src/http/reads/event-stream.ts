@@ -2,7 +2,7 @@
 // have changed. This class sends each page that has news as server-sent events, and a comment while there is none, to keep the connection
 // open. It asks for the next page only once the last one has been sent.
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { ClientEnvironment } from '../../client/common/client-options.ts'
+import type { ClientEnvironment } from '../../client/common/environment.ts'
 import { toLoggedFailure } from '../common/reply.ts'
 import type { LiveRead, PageListener } from './live-read.ts'
 import { type BodyListener, PacedBody } from './response-body.ts'

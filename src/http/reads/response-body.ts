@@ -1,7 +1,7 @@
 // A response body that hands its data to the server only as fast as the server sends it. The data counts toward the memory budget until
 // then, so a reader that has stopped taking data is cut off (HTTP-12).
 import type { Timer } from '../../base/clock.ts'
-import type { ClientEnvironment } from '../../client/common/client-options.ts'
+import type { ClientEnvironment } from '../../client/common/environment.ts'
 import { type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
 import type { BodyPart, BodySink, Reply, StreamedBody } from '../common/reply.ts'
 

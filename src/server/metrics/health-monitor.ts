@@ -6,8 +6,11 @@ import { silentLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { checkHealth } from '../../client/admin/health/check-health.ts'
 import type { ClusterHealth, ClusterProblem } from '../../client/admin/health/health-report.ts'
-import type { ConnectionPool } from '../../client/cluster/client-context.ts'
-import { closeClientContext, createClientContext } from '../../client/cluster/create-client-context.ts'
+import {
+  type ConnectionPool,
+  closeClientContext,
+  createClientContext,
+} from '../../client/cluster/client-context.ts'
 import { LongPolls } from '../../client/cluster/long-polls.ts'
 import { resolveCreateClientOptions } from '../../client/common/client-options.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { withFlagNames } from '../../../src/cli/terminal/flag-names.ts'
 import { parseBootstrap } from '../../../src/client/cluster/bootstrap.ts'
-import { DeliveryHistory } from '../../../src/client/producer/delivery-history.ts'
+import { DeliveryHistory } from '../../../src/client/producer/producer-batch.ts'
 
 function messageOf(action: () => unknown): string {
   try {

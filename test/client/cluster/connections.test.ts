@@ -1,8 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { seededRandom } from '../../../src/base/random.ts'
+import { ClusterView } from '../../../src/client/cluster/cluster-view.ts'
 import { Connections } from '../../../src/client/cluster/connections.ts'
+import { metadataChanged } from '../../../src/formats/protocol/cluster-metadata.ts'
 import { MemoryNetwork } from '../../../src/io/net/memory-transport.ts'
+import { Router } from '../../../src/io/net/router.ts'
 import type { Transport } from '../../../src/io/net/transport.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { resolveClientSettings } from '../client-settings.ts'
@@ -23,22 +26,20 @@ async function setUp(brokers = 2) {
     },
   }
   const hints: unknown[] = []
-  const connections = new Connections({
-    environment: {
-      clock,
-      random: seededRandom(1),
-      log: silentLog,
-      cpu: createNodeCpu(null),
-      hashing: null,
-      transport,
-    },
-    settings: resolveClientSettings({}),
-    software: 'test',
-    clusterId: () => null,
-    onGroupChanged: () => {},
-    onOffsetsAwaited: () => {},
-    onMetadataChange: (hint) => hints.push(hint),
+  const router = new Router(silentLog)
+  router.handle(metadataChanged, ({ body }) => {
+    hints.push(body)
+    return null
   })
+  const environment = {
+    clock,
+    random: seededRandom(1),
+    log: silentLog,
+    cpu: createNodeCpu(null),
+    hashing: null,
+    transport,
+  }
+  const connections = new Connections(environment, resolveClientSettings({}), new ClusterView(), router)
   return { clock, network, cluster, connections, dials, hints }
 }
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { Client } from '../../../src/client/client.ts'
-import { resolveBootstrap } from '../../../src/client/cluster/client-init.ts'
+import { resolveBootstrap } from '../../../src/client/cluster/bootstrap.ts'
 import { Reader } from '../../../src/client/reader/reader.ts'
 import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import type { Transport } from '../../../src/io/net/transport.ts'

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import type { ClientContext } from '../../../src/client/cluster/client-context.ts'
 import type { BrokerView } from '../../../src/client/cluster/cluster-view.ts'
 import { WorkLoop } from '../../../src/client/cluster/work-loop.ts'
 import type { Connection } from '../../../src/io/net/connection.ts'
@@ -14,8 +15,8 @@ function newLoop() {
   const seen: unknown[] = []
   const listeners = new Set<() => void>()
   let failDial: (error: Error) => void = () => {}
-  const loop: WorkLoop = new WorkLoop({
-    clock,
+  const context = {
+    environment: { clock },
     connections: {
       dial: () => {
         seen.push('dial')
@@ -25,11 +26,13 @@ function newLoop() {
       },
     },
     metadata: {
-      onUpdate: (listener) => {
+      onUpdate: (listener: () => void) => {
         listeners.add(listener)
         return () => listeners.delete(listener)
       },
     },
+  }
+  const loop = new WorkLoop(context as unknown as ClientContext, {
     run: (nowMs, metadataUpdated) => seen.push([nowMs, metadataUpdated]),
     onDialFailed: (broker) => seen.push(`no broker ${broker.brokerId}`),
   })

@@ -5,9 +5,9 @@ import {
   configText,
   configToInput,
   requireUnit,
+  withPlainNumbers,
   withReadableRange,
 } from '../../../src/client/common/config-text.ts'
-import { withPlainNumbers } from '../../../src/client/common/config-units.ts'
 import { describeAllowedRange } from '../../../src/core/metadata/settings/allowed-range.ts'
 import { NODE_SETTINGS } from '../../../src/core/metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../../src/core/metadata/settings/topic-configs.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { isQuantityUnit } from '../../../src/base/units.ts'
-import { configUnit, withPlainNumbers } from '../../../src/client/common/config-units.ts'
+import { configUnit, withPlainNumbers } from '../../../src/client/common/config-text.ts'
 import { NODE_SETTINGS } from '../../../src/core/metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../../src/core/metadata/settings/topic-configs.ts'
 import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/core/metadata/settings/topic-default-settings.ts'

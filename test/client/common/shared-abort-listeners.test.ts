@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
-import { SharedAbortListeners } from '../../../src/client/common/shared-abort-listeners.ts'
+import { SharedAbortListeners } from '../../../src/client/common/abort.ts'
 
 describe('SharedAbortListeners', () => {
   it('many callbacks on one signal -> one listener; all are called, and none that was taken back', () => {

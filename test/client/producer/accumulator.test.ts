@@ -2,12 +2,14 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { OnSettled } from '../../../src/client/common/records.ts'
-import { Accumulator } from '../../../src/client/producer/accumulator.ts'
 import {
+  Accumulator,
   type PartitionQueue,
   type PendingRecord,
   TopicQueue,
-} from '../../../src/client/producer/topic-queue.ts'
+} from '../../../src/client/producer/accumulator.ts'
+import type { ProducerContext } from '../../../src/client/producer/producer-context.ts'
+import type { ProducerOptions } from '../../../src/client/producer/producer-options.ts'
 import { recordSizeBytes } from '../../../src/formats/record/batch-builder.ts'
 import { readRecords } from '../../../src/formats/record/batch-reader.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
@@ -15,14 +17,18 @@ import { VltavaError } from '../../../src/model/errors.ts'
 
 const cpu = createNodeCpu(null)
 const LOST = new VltavaError('CONNECTION_LOST')
-const OPTIONS = {
-  cpu,
-  random: seededRandom(1),
-  compression: 'none' as const,
-  batchBytes: 512,
-  bufferBytes: 100_000,
-  lingerMs: 0,
-  deliveryTimeoutMs: 10_000,
+const random = seededRandom(1)
+
+function newAccumulator(given: ProducerOptions = {}): Accumulator {
+  const options = {
+    compression: 'none',
+    batchBytes: 512,
+    bufferBytes: 100_000,
+    lingerMs: 0,
+    deliveryTimeoutMs: 10_000,
+    ...given,
+  }
+  return new Accumulator({ environment: { cpu, random }, options } as ProducerContext)
 }
 
 function taken(value: string, enqueuedAtMs = 0, onSettled: OnSettled = () => {}): PendingRecord {
@@ -52,7 +58,7 @@ const valuesOf = (bytes: Uint8Array): readonly string[] =>
 
 describe('accumulator', () => {
   it('append: fills a batch, then the next', () => {
-    const accumulator = new Accumulator(OPTIONS)
+    const accumulator = newAccumulator()
     const queue = newQueue()
     for (let i = 0; i < 12; i++) accumulator.append(queue, taken(`${i}`.padEnd(80)))
     expect(queue.batches.map(({ recordsCount }) => recordsCount)).toEqual([5, 5, 2])
@@ -61,7 +67,7 @@ describe('accumulator', () => {
   })
 
   it('append: a record larger than a batch goes alone; one that is too large changes nothing', () => {
-    const accumulator = new Accumulator(OPTIONS)
+    const accumulator = newAccumulator()
     const queue = newQueue()
     accumulator.append(queue, taken('small'))
     accumulator.append(queue, taken('x'.repeat(5_000)))
@@ -75,7 +81,7 @@ describe('accumulator', () => {
   })
 
   it('append: a record that is too large leaves the open batch open', () => {
-    const accumulator = new Accumulator(OPTIONS)
+    const accumulator = newAccumulator()
     const queue = newQueue()
     accumulator.append(queue, taken('a'))
     expect(() => accumulator.append(queue, taken('y'.repeat(10_000)))).toThrowError(VltavaError)
@@ -84,7 +90,7 @@ describe('accumulator', () => {
   })
 
   it('append: a batch takes records for a twentieth of the delivery timeout, no longer', () => {
-    const accumulator = new Accumulator(OPTIONS)
+    const accumulator = newAccumulator()
     const queue = newQueue()
     for (const atMs of [0, 500, 501, 900, 1_002]) accumulator.append(queue, taken('v', atMs))
     expect(queue.batches.map(({ recordsCount, deadlineMs }) => [recordsCount, deadlineMs])).toEqual([
@@ -95,7 +101,7 @@ describe('accumulator', () => {
   })
 
   it('take: one batch without numbers at a time, sealed, with the same bytes each time', () => {
-    const accumulator = new Accumulator(OPTIONS)
+    const accumulator = newAccumulator()
     const queue = newQueue()
     accumulator.append(queue, taken('a'))
     const attempt = accumulator.startAttempt(queue, 4)
@@ -129,7 +135,7 @@ describe('accumulator', () => {
   ])(
     'recycle: acknowledged after %i attempts -> the next batch gets its buffer: %s',
     (attempts, isReused) => {
-      const accumulator = new Accumulator(OPTIONS)
+      const accumulator = newAccumulator()
       const queue = newQueue()
       for (const value of 'abc') accumulator.append(queue, taken(value.repeat(400)))
       accumulator.removeFirstBatch(queue)
@@ -145,7 +151,7 @@ describe('accumulator', () => {
   )
 
   it('remove: gives the room back and lets the next batch go', () => {
-    const accumulator = new Accumulator(OPTIONS)
+    const accumulator = newAccumulator()
     const queue = newQueue()
     accumulator.append(queue, taken('a'))
     accumulator.startAttempt(queue, 0)
@@ -165,7 +171,7 @@ describe('accumulator', () => {
     ['alone', [] as string[], 25],
     ['with a full batch', ['x'.repeat(300), 'y'.repeat(300)], 0],
   ])('dueMs: lingers %s -> %s ms', (_name, values, dueMs) => {
-    const accumulator = new Accumulator({ ...OPTIONS, lingerMs: 20 })
+    const accumulator = newAccumulator({ lingerMs: 20 })
     const queue = newQueue()
     accumulator.append(queue, taken('first', 5))
     for (const value of values) accumulator.append(queue, taken(value, 5))
@@ -173,7 +179,7 @@ describe('accumulator', () => {
   })
 
   it('dueMs: what is sealed, or tried before, does not linger', () => {
-    const accumulator = new Accumulator({ ...OPTIONS, lingerMs: 20 })
+    const accumulator = newAccumulator({ lingerMs: 20 })
     const queue = newQueue()
     accumulator.append(queue, taken('a', 5))
     queue.batches[0]!.isSealed = true
@@ -183,7 +189,7 @@ describe('accumulator', () => {
   })
 
   it('expired: the queues whose first batch is too old, once their time has come', () => {
-    const accumulator = new Accumulator(OPTIONS)
+    const accumulator = newAccumulator()
     const [a, b] = [newQueue(0), newQueue(1)]
     accumulator.append(a, taken('a', 0))
     accumulator.append(b, taken('b', 100))
@@ -202,7 +208,7 @@ describe('accumulator', () => {
   })
 
   it('reserve: counts like a record, without a batch', () => {
-    const accumulator = new Accumulator({ ...OPTIONS, bufferBytes: 1_000 })
+    const accumulator = newAccumulator({ bufferBytes: 1_000 })
     accumulator.reserve(900)
     expect([accumulator.hasCapacity(100), accumulator.hasCapacity(101), accumulator.bufferedRecords]).toEqual(
       [true, false, 1],
@@ -224,7 +230,7 @@ describe('accumulator', () => {
     )
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
-        const accumulator = new Accumulator(OPTIONS)
+        const accumulator = newAccumulator()
         const queues = [newQueue(0), newQueue(1)]
         const logs: string[][] = [[], []]
         const results = new Map<string, unknown[]>()

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { BufferPool } from '../../../src/client/producer/buffer-pool.ts'
+import { BufferPool } from '../../../src/client/producer/accumulator.ts'
 
 describe('buffer pool', () => {
   it.each([

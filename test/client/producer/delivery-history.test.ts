@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { retryAction } from '../../../src/client/cluster/retry.ts'
-import { DeliveryHistory } from '../../../src/client/producer/delivery-history.ts'
+import { DeliveryHistory } from '../../../src/client/producer/producer-batch.ts'
 import { ERRORS, type ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { StickyPartitioner } from '../../../src/client/producer/partitioner.ts'
+import { StickyPartitioner } from '../../../src/client/producer/accumulator.ts'
 import { murmur2, partitionForKey } from '../../../src/formats/record/key-partition.ts'
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text)

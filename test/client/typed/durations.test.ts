@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { resolveWithDurations } from '../../../src/client/common/duration-names.ts'
+import { resolveWithDurations } from '../../../src/client/common/unit-options.ts'
 import { CONSUMER_OPTIONS } from '../../../src/client/consumer/consumer-options.ts'
 import { resolveReaderConsumerOptions } from '../../../src/client/reader/reader-options.ts'
 import { resolveWorkerOptions, type WorkerOptions } from '../../../src/client/typed/workers/worker-options.ts'

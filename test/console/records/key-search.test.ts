@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { decodeUtf8 } from '../../../console/records/logic/formats.ts'
 import { getLatest } from '../../../console/records/logic/key-lookup.ts'
 import { Search } from '../../../console/records/logic/search.ts'
-import { createClientContext } from '../../../src/client/cluster/create-client-context.ts'
+import { createClientContext } from '../../../src/client/cluster/client-context.ts'
 import { startStage } from '../../client/table/stage.ts'
 
 it('a search by key on an indexed topic -> the brokers filter the whole history; what is unknown is not absent', async () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { WebSocket } from 'ws'
-import { withAddressHint } from '../../../src/client/cluster/address-hint.ts'
+import { withAddressHint } from '../../../src/client/cluster/any-broker.ts'
 import { type ConsumerProblem, createReader, text } from '../../../src/client/reader.ts'
 import { metadataApi } from '../../../src/formats/kafka-wire/apis/metadata.ts'
 import { VltavaError } from '../../../src/model/errors.ts'

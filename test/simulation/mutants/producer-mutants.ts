@@ -46,7 +46,7 @@ export const PRODUCER_MUTANTS: readonly Mutant[] = [
     name: 'a batch that may be stored gets new sequence numbers',
     item: 'TXN-01',
     edit: {
-      file: 'src/client/producer/partition-sequence.ts',
+      file: 'src/client/producer/idempotence.ts',
       text: 'if (mustKeepSequence(first)) return false',
       replacement: '',
     },

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../../model/ids.ts'
-import type { TopicPartition } from '../../common/topic-partition.ts'
+import type { TopicPartition } from '../../common/records.ts'
 import type { StuckPartition } from '../drain-plan.ts'
 
 /** What a broker hosts. */

@@ -2,9 +2,8 @@
 
 import { VltavaError } from '../../../model/errors.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
-import type { Call } from '../../cluster/call.ts'
+import { type Call, fetchMetadata } from '../../cluster/call.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
-import { fetchMetadata } from '../../cluster/routes.ts'
 import type { BrokerStats } from '../cluster-summary-admin.ts'
 import { readCapacity } from '../read-capacity.ts'
 import { listMoves } from '../reassign-calls.ts'

@@ -5,7 +5,7 @@
 
 import { plural } from '../../../base/number-text.ts'
 import type { Finding } from '../../../model/problems.ts'
-import { describeBlockingTransaction } from '../../common/blocking-transaction.ts'
+import { describeBlockingTransaction } from '../../common/records.ts'
 import { groupRemedy, transactionRemedy } from './conditions.ts'
 import type { BlockedGroup, ObservedCluster } from './observation.ts'
 

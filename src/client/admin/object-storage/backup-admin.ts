@@ -15,9 +15,8 @@ import {
   type BackupState,
   newBackupToken,
 } from '../../../model/object-storage/backup-state.ts'
-import type { Attempt, Call } from '../../cluster/call.ts'
+import { ANY_BROKER, type Attempt, type Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
-import { ANY_BROKER } from '../../cluster/routes.ts'
 import { resolveOptions, showValue } from '../../common/options.ts'
 import { startCall } from '../admin-call.ts'
 import { TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-options.ts'

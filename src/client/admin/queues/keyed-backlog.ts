@@ -7,7 +7,7 @@ import type { Offset } from '../../../model/ids.ts'
 import { JOB_PAGE_MAX } from '../../../model/limits.ts'
 import type { JobStatusState } from '../../../model/queues/jobs.ts'
 import type { Call } from '../../cluster/call.ts'
-import type { TopicPartition } from '../../common/topic-partition.ts'
+import type { TopicPartition } from '../../common/records.ts'
 import { OneShotReader } from '../../session/one-shot-reader.ts'
 import { atJobLeader } from './job-calls.ts'
 

@@ -3,10 +3,9 @@
 // attempts, backoff, order and limits, which joining workers set unless it is pinned.
 import { deleteQueue, listQueues, resetQueue } from '../../../formats/protocol/queues/queue-admin.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
-import type { Call } from '../../cluster/call.ts'
+import { type Call, fetchTopic } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { Coordinator } from '../../cluster/coordinator.ts'
-import { fetchTopic } from '../../cluster/routes.ts'
 import { booleanOption, customOption, type OptionsInput, resolveOptions } from '../../common/options.ts'
 import { queryGroupCoordinators, startCall } from '../admin-call.ts'
 import { TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-options.ts'

@@ -11,7 +11,7 @@ import {
 } from '../../../core/metadata/settings/topic-default-settings.ts'
 import { configResolver, type TopicDefaults } from '../../../core/metadata/settings/topic-defaults.ts'
 import { type MetadataResponse, overridesOf } from '../../cluster/cluster-view.ts'
-import { withPlainNumbers } from '../../common/config-units.ts'
+import { withPlainNumbers } from '../../common/config-text.ts'
 import type { Admin } from '../admin.ts'
 import type { AlterConfigsOptions, ConfigDescription } from '../config-calls.ts'
 

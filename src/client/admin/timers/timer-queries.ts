@@ -6,9 +6,8 @@ import { countTimers, listTimers } from '../../../formats/protocol/timers/timers
 import { partitionForKey } from '../../../formats/record/key-partition.ts'
 import type { PartitionIndex } from '../../../model/ids.ts'
 import { TIMERS_TOPIC } from '../../../model/topic-name.ts'
-import type { Call } from '../../cluster/call.ts'
+import { type Call, toLeader } from '../../cluster/call.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../../cluster/coordinator.ts'
-import { toLeader } from '../../cluster/routes.ts'
 import { freshestMetadata } from '../metadata-freshness.ts'
 import type { PendingTimer, TimerCount } from './timer-types.ts'
 

@@ -7,7 +7,6 @@ import type { Duration } from '../../../base/units.ts'
 import { isCodecUnavailable, VltavaError } from '../../../model/errors.ts'
 import type { PartitionIndex } from '../../../model/ids.ts'
 import type { AbortOptions } from '../../common/abort.ts'
-import { checkHeadersCount } from '../../common/header-limit.ts'
 import {
   checkOptionName,
   isNonNegativeInteger,
@@ -15,7 +14,7 @@ import {
   showValue,
   stripPeriod,
 } from '../../common/options.ts'
-import type { ProducerHeader, ProducerRecord } from '../../common/records.ts'
+import { checkHeadersCount, type ProducerHeader, type ProducerRecord } from '../../common/records.ts'
 import { checkConditionNames, DELAY_NAMES, writeNames } from '../../common/write-options.ts'
 import { copyIfBytes } from '../../producer/record-input.ts'
 import { type JobRetryOptions, withRetryHeader } from '../../queues/job-retry.ts'

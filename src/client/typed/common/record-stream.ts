@@ -7,7 +7,6 @@ import { isCodecUnavailable, VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { namesOffset } from '../../cluster/start-position.ts'
 import { type AbortOptions, abortedError, SIGNAL_OPTION } from '../../common/abort.ts'
-import { resolveWithDurations, type WithDurations } from '../../common/duration-names.ts'
 import {
   booleanOption,
   nestedOptions,
@@ -17,6 +16,7 @@ import {
   refuseOptions,
 } from '../../common/options.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
+import { resolveWithDurations, type WithDurations } from '../../common/unit-options.ts'
 import { BASIC_CONSUMER_OPTIONS, callbackOption } from '../../consumer/basic-consumer-options.ts'
 import type { BatchCursor } from '../../consumer/batch-cursor.ts'
 import type { Consumer } from '../../consumer/consumer.ts'

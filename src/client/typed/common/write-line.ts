@@ -15,8 +15,8 @@ import type { ProducerRecord } from '../../common/records.ts'
 import { orderKeyOf } from '../../keys/append-item.ts'
 import type { CallLimits } from '../../keys/key-call.ts'
 import type { KeyClient } from '../../keys/key-client.ts'
+import type { KeyAddress } from '../../producer/accumulator.ts'
 import { Producer } from '../../producer/producer.ts'
-import type { KeyAddress } from '../../producer/topic-queue.ts'
 import { ANY_PARTITION, HeldWrites } from './held-writes.ts'
 
 /**

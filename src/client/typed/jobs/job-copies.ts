@@ -6,8 +6,7 @@ import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { type DeadLetterInfo, retryTopicName } from '../../../model/queues/dead-letter-format.ts'
 import { jobName } from '../../admin/queues/job-text.ts'
 import type { JobAddress } from '../../admin/queues/job-types.ts'
-import { Call } from '../../cluster/call.ts'
-import { toLeader } from '../../cluster/routes.ts'
+import { Call, toLeader } from '../../cluster/call.ts'
 import { CallAbort } from '../../common/abort.ts'
 import {
   type DeadLetter,

@@ -17,10 +17,9 @@ import {
 } from '../../common/options.ts'
 import { tokenOption } from '../../common/token.ts'
 import { durationOption } from '../../common/unit-options.ts'
-import { GUARD_NAMES, writeNames } from '../../common/write-options.ts'
+import { type DelayOptions, GUARD_NAMES, writeNames } from '../../common/write-options.ts'
 import type { Condition } from '../../keys/append-item.ts'
 import { parseVersion } from '../../keys/versions.ts'
-import type { DelayOptions } from '../../producer/timer-record.ts'
 import type { JobRetryOptions } from '../../queues/job-retry.ts'
 import { type ReadFrom, readFromOption } from '../../reads/replica-choice.ts'
 

@@ -8,9 +8,8 @@ import { checkTopicName } from '../../../model/topic-name.ts'
 import { startCall } from '../../admin/admin-call.ts'
 import { resolveCreateTopic } from '../../admin/admin-options.ts'
 import { requestTopicCreation } from '../../admin/create-topic.ts'
-import { Call } from '../../cluster/call.ts'
+import { Call, fetchMetadata, fetchTopic } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
-import { fetchMetadata, fetchTopic } from '../../cluster/routes.ts'
 
 const CONFIGS = {
   // Nobody has processed these records, so the cluster's default limits must not delete them.

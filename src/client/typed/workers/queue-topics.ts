@@ -1,8 +1,8 @@
 // Prepares the topics of a queue worker, and warns about those whose retention can delete unfinished jobs.
 import { waitForQueuesCommand, waitsForQueues } from '../../../model/queues/queue-retention.ts'
 import { startCall } from '../../admin/admin-call.ts'
+import { fetchMetadata } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
-import { fetchMetadata } from '../../cluster/routes.ts'
 import { createFailureTopics, type FailureTopics } from './failure-topics.ts'
 
 export async function prepareQueueTopics(

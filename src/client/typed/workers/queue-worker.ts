@@ -1,7 +1,6 @@
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
-import { type AbortOptions, CallAbort, resolveSignal } from '../../common/abort.ts'
+import { type AbortOptions, CallAbort, resolveSignal, type SharedAbortListeners } from '../../common/abort.ts'
 import { isPlainObject, type Option, type OptionsInput, resolveOptions } from '../../common/options.ts'
-import type { SharedAbortListeners } from '../../common/shared-abort-listeners.ts'
 import { durationOption, toMs } from '../../common/unit-options.ts'
 import { RUN_OPTIONS } from '../../groups/run-options.ts'
 import type { QueueConsumer } from '../../queues/queue-consumer.ts'

@@ -4,7 +4,6 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { isStartPosition, type StartPosition } from '../../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../../common/abort.ts'
-import { resolveWithDurations, type WithDurations } from '../../common/duration-names.ts'
 import {
   booleanOption,
   choiceOption,
@@ -16,7 +15,14 @@ import {
   showValue,
 } from '../../common/options.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
-import { durationOption, sizeOption, toBytes, toMs } from '../../common/unit-options.ts'
+import {
+  durationOption,
+  resolveWithDurations,
+  sizeOption,
+  toBytes,
+  toMs,
+  type WithDurations,
+} from '../../common/unit-options.ts'
 import { callbackOption } from '../../consumer/consumer-options.ts'
 import {
   GROUP_OPTIONS,

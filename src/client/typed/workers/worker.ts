@@ -1,7 +1,6 @@
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
-import { type AbortOptions, CallAbort, resolveSignal } from '../../common/abort.ts'
+import { type AbortOptions, CallAbort, resolveSignal, type SharedAbortListeners } from '../../common/abort.ts'
 import { refuseOptions } from '../../common/options.ts'
-import type { SharedAbortListeners } from '../../common/shared-abort-listeners.ts'
 import { GroupConsumer } from '../../groups/group-consumer.ts'
 import type { GroupConsumerHealth } from '../../groups/group-health.ts'
 import type { RecordHandler, RunOptions } from '../../groups/run-options.ts'

@@ -1,6 +1,6 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
-import { type ClientTls, resolveTls } from '../../../../src/client/common/tls-option.ts'
+import { type ClientTls, resolveTls } from '../../../../src/client/common/client-options.ts'
 import { formatPem } from '../../../../src/io/net/node/pem-blocks.ts'
 import { parseCredentials, secureContextOptions } from '../../../../src/io/net/node/tls-credentials.ts'
 import type { TlsCredentials } from '../../../../src/io/net/tls.ts'

@@ -1,19 +1,19 @@
-// Decides how a producer's batches are packed into produce requests, and builds those requests. `InFlightRequests` counts what is in flight
-// to each broker. It limits that amount, and makes small batches wait briefly so that they can share a request.
+// Decides how much a producer may have in flight, and which batches share a produce request. `InFlightRequests` limits the bytes and
+// requests to each broker, and makes small batches wait briefly so that they can share a request. `Throttles` adds the limits of quotas.
 //
 // An *attempt* is one transmission of one batch, and a partition's `attempts` are those of its oldest batches. A broker is *distant* if
 // even its fastest responses take long, and its usual ones not much longer.
 import { ResponseTimes } from '../../base/response-times.ts'
-import type { RequestOf } from '../../formats/protocol/api.ts'
-import type { produce } from '../../formats/protocol/produce.ts'
+import type { Connection } from '../../io/net/connection.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
 import type { LeaderEpoch, NodeId, TopicId } from '../../model/ids.ts'
 import {
   BATCHES_IN_FLIGHT_MAX,
   DISTANT_BROKER_MIN_MS,
   PARTITIONS_PER_REQUEST_MAX,
 } from '../../model/limits.ts'
-import { brokerTimeoutMs } from '../cluster/retry.ts'
-import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
+import type { PartitionQueue, SendAttempt } from './accumulator.ts'
 
 export interface SentBatch {
   readonly attempt: SendAttempt
@@ -57,36 +57,6 @@ export function groupBatchesIntoRequests(
   return requests
 }
 
-export function buildProducePayload(batches: readonly SentBatch[]): Uint8Array[] {
-  const payload: Uint8Array[] = []
-  for (const { attempt, backlog } of batches) {
-    payload.push(attempt.batch.sealAndEncode())
-    for (const { batch } of backlog) payload.push(batch.sealAndEncode())
-  }
-  return payload
-}
-
-/** @param timeoutMs the client's timeout for the response */
-export function buildProduceRequest(
-  batches: readonly SentBatch[],
-  acks: 'all' | 1 | 0,
-  timeoutMs: number,
-  transactionalId: string | null,
-): RequestOf<typeof produce> {
-  return {
-    acks: acks === 'all' ? -1 : acks,
-    timeoutMs: brokerTimeoutMs(timeoutMs),
-    transactionalId,
-    partitions: batches.map(({ topicId, attempt, leaderEpoch, sizeBytes }) => ({
-      topicId,
-      partition: attempt.queue.partition,
-      currentLeaderEpoch: leaderEpoch,
-      batchesBytes: sizeBytes,
-      pipelined: attempt.isPipelined,
-    })),
-  }
-}
-
 /**
  * Maximum bytes in flight from one producer to one broker. 16 MiB keep a 10 Gbit/s link busy for 13 ms, longer than a broker
  * takes to respond; more would only queue up. Must stay below the connection's output buffer limit.
@@ -108,7 +78,7 @@ const REQUEST_SHARING_WAIT_MS = { first: 5, perFurtherPartition: 1, max: 500 } a
  */
 const SHARING_WAIT_RESPONSE_TIMES = 3
 
-export interface InFlightRequest {
+interface InFlightRequest {
   readonly brokerId: NodeId
   readonly bytes: number
   readonly partitionCount: number
@@ -213,4 +183,91 @@ function sharingWaitMs({ partitionCount }: InFlightRequest, responseTimes: Respo
 function spacedSendAtMs(attempts: readonly SendAttempt[], responseTimes: ResponseTimes): number {
   if (attempts.length < BATCHES_IN_FLIGHT_MAX - 1 || !responseTimes.isDistant(DISTANT_BROKER_MIN_MS)) return 0
   return (attempts.at(-1)!.sentAtMs + attempts[0]!.sentAtMs + responseTimes.shortestMs) / 2
+}
+
+/** For this long after a throttle time ends, bytes in flight are capped. More would queue at the broker and be rejected. */
+const POST_THROTTLE_COOLDOWN_MS = 1_000
+const COOLDOWN_IN_FLIGHT_MAX_BYTES = 1024 * 1024
+
+/** A quota rejection, and the sequence error that it causes for the following batches. */
+const THROTTLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'SERVER_BUSY',
+  'OUT_OF_ORDER_SEQUENCE_NUMBER',
+])
+
+interface ThrottleState {
+  throttledUntilMs: number
+  readonly removeListeners: () => void
+}
+
+/** Honors brokers' throttle times. Records stay in the producer's buffer meanwhile, which applies backpressure. */
+export class Throttles {
+  readonly #environment: ClientEnvironment
+  readonly #apiKey: number
+  readonly #onChange: () => void
+  readonly #stateByConnection = new Map<Connection, ThrottleState>()
+
+  constructor(environment: ClientEnvironment, onChange: () => void, apiKey: number) {
+    this.#apiKey = apiKey
+    this.#environment = environment
+    this.#onChange = onChange
+  }
+
+  /** The maximum bytes in flight on this connection; 0 while it is throttled. */
+  allowedInFlightBytes(connection: Connection, nowMs: number): number {
+    const { throttledUntilMs } =
+      this.#stateByConnection.get(connection) ?? this.#listenForThrottles(connection)
+    if (nowMs < throttledUntilMs) return 0
+    return nowMs < throttledUntilMs + POST_THROTTLE_COOLDOWN_MS
+      ? COOLDOWN_IN_FLIGHT_MAX_BYTES
+      : Number.POSITIVE_INFINITY
+  }
+
+  nextThrottleEndMs(nowMs: number): number {
+    let endMs = Number.POSITIVE_INFINITY
+    for (const { throttledUntilMs } of this.#stateByConnection.values())
+      if (throttledUntilMs > nowMs) endMs = Math.min(endMs, throttledUntilMs)
+    return endMs
+  }
+
+  /**
+   * Restarts a partition's delivery timeout from the end of the last throttle time, unless its first batch has had an error
+   * unrelated to throttling. Sending a full buffer takes five minutes at 100 KiB/s, so a quota would otherwise fail most records.
+   */
+  extendDeadlines({ batches }: PartitionQueue, deliveryTimeoutMs: number): void {
+    let deadlineMs = Number.NEGATIVE_INFINITY
+    for (const { throttledUntilMs } of this.#stateByConnection.values())
+      deadlineMs = Math.max(deadlineMs, throttledUntilMs + deliveryTimeoutMs)
+    const first = batches[0]!
+    const { lastError } = first.history
+    if (deadlineMs <= first.deadlineMs || (lastError !== null && !THROTTLE_ERRORS.has(lastError.code))) return
+    for (const batch of batches) batch.deadlineMs = Math.max(batch.deadlineMs, deadlineMs)
+  }
+
+  close(): void {
+    for (const { removeListeners } of this.#stateByConnection.values()) removeListeners()
+  }
+
+  #listenForThrottles(connection: Connection): ThrottleState {
+    const { clock, log } = this.#environment
+    const stopListening = connection.onThrottle((apiKey, throttleMs) => {
+      if (apiKey !== this.#apiKey) return
+      const nowMs = clock.monotonicMs()
+      if (nowMs >= state.throttledUntilMs + POST_THROTTLE_COOLDOWN_MS)
+        log.info('producer-throttled', { remoteAddress: connection.remoteAddress, throttleMs })
+      state.throttledUntilMs = nowMs + throttleMs
+      this.#onChange()
+    })
+    const stopWaiting = connection.onClose(() => {
+      if (this.allowedInFlightBytes(connection, clock.monotonicMs()) === 0) this.#onChange()
+      this.#stateByConnection.delete(connection)
+    })
+    const removeListeners = (): void => {
+      stopListening()
+      stopWaiting()
+    }
+    const state: ThrottleState = { throttledUntilMs: Number.NEGATIVE_INFINITY, removeListeners }
+    this.#stateByConnection.set(connection, state)
+    return state
+  }
 }
