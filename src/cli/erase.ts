@@ -1,7 +1,7 @@
 // `vltava erase` erases all records of a key in a topic with a key index. The erasure is a marker record in the log, and the brokers remove
 // the bytes of the earlier records from their disks later. `--status` reports which brokers may still have them.
 import type { Command } from 'commander'
-import type { ErasureStatus, PendingErasure } from '../client/keys/erasure-status.ts'
+import type { ErasureStatus, PendingErasure } from '../client/keys/erasures.ts'
 import { bytes } from '../client/typed/codecs/codec.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { type Paint, painter } from './terminal/colors.ts'

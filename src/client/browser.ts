@@ -267,7 +267,7 @@ export type { TopicPosition } from './groups/owned-partition.ts'
 export { PermanentError } from './groups/permanent-error.ts'
 export type { HandlerContext, RecordHandler, RetryOptions, RunOptions } from './groups/run-options.ts'
 export type { AppendReceipt } from './keys/append-api.ts'
-export type { ErasureStatus, PendingErasure } from './keys/erasure-status.ts'
+export type { ErasureStatus, PendingErasure } from './keys/erasures.ts'
 export type { Producer, ProducerHealth } from './producer/producer.ts'
 export type { ProducerOptions } from './producer/producer-options.ts'
 export type {
@@ -294,9 +294,9 @@ export type {
   OffsetToCommit,
   Transaction,
   TransactionCallback,
+  TransactionOptions,
   WorkerTransaction,
 } from './transactions/transaction.ts'
-export type { TransactionOptions } from './transactions/transaction-options.ts'
 export { bytes, type Codec } from './typed/codecs/codec.ts'
 export {
   type ContextualCodecFunctions,

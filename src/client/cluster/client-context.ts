@@ -169,7 +169,7 @@ export class CommitTimes {
 const TOPICS_MAX = 10_000
 
 /** The latest log position that this client has written or read by key in each partition. `get` returns nothing older. */
-export class LastPositions {
+class LastPositions {
   readonly #byTopic = new Map<TopicId, Map<PartitionIndex, EpochPosition>>()
 
   get(topicId: TopicId, partition: PartitionIndex): EpochPosition | undefined {

@@ -23,7 +23,7 @@ import { ScramClient } from '../common/scram-client.ts'
 const RENEW_AT_LIFETIME_FRACTION = 0.7
 const RENEWAL_DELAY_MIN_MS = 250
 
-export interface ClientLoginOptions {
+interface ClientLoginOptions {
   readonly environment: ClientEnvironment
   /** Timeout for the token provider function, and for a re-authentication. */
   readonly timeoutMs: number

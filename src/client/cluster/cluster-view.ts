@@ -87,7 +87,7 @@ export interface TopicView {
   readonly configs: ReadonlyMap<string, string>
   /** With the cluster-wide defaults of PRODUCER_CONFIGS. */
   readonly allConfigs: ReadonlyMap<string, string>
-  readonly replication?: MetadataResponse['topics'][number]['replication']
+  readonly replication?: TopicMetadata['replication']
   /** Whether retention deletes records of the topic. */
   readonly expiresRecords?: boolean | undefined
   /** The state of the check of its keys that an existing topic must pass before it gets a key index. */
@@ -100,7 +100,7 @@ export interface TopicView {
 }
 
 /** A topic whose metadata request returned an error, usually because it does not exist. */
-export interface UnknownTopic {
+interface UnknownTopic {
   readonly error: VltavaError
   /** When metadata requests for this topic began to fail. */
   readonly sinceMs: number
@@ -257,7 +257,7 @@ export class ClusterView {
       return
     }
     if (known !== undefined) this.#namesById.delete(known.topicId)
-    const topic = toTopicView(response, { known, metadataOffset, nowMs })
+    const topic = toTopicView(response, known, metadataOffset, nowMs)
     this.#unknownTopics.delete(topic.name)
     this.#topics.set(topic.name, topic)
     this.#namesById.set(topic.topicId, topic.name)
@@ -304,13 +304,10 @@ function checkTopicMetadata(topic: TopicMetadata): void {
 
 function toTopicView(
   response: TopicMetadata,
-  context: {
-    readonly known: TopicView | undefined
-    readonly metadataOffset: MetadataOffset
-    readonly nowMs: number
-  },
+  known: TopicView | undefined,
+  metadataOffset: MetadataOffset,
+  nowMs: number,
 ): TopicView {
-  const { known, metadataOffset, nowMs } = context
   const sameTopic = known !== undefined && known.topicId === response.topicId ? known : null
   const partitions = response.partitions
     .toSorted((a, b) => a.partition - b.partition)
@@ -342,7 +339,7 @@ function toTopicView(
  * The configs that are set on the topic itself, without the inherited defaults. `configured` is the value as it was set, where a lower
  * `value` is in effect, as for a `max.message.bytes` above 8 MiB.
  */
-export function overridesOf({ configs }: MetadataResponse['topics'][number]): ReadonlyMap<string, string> {
+export function overridesOf({ configs }: TopicMetadata): ReadonlyMap<string, string> {
   return new Map(
     configs
       .filter(({ isInherited }) => !isInherited)

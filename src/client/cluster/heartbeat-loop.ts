@@ -17,7 +17,7 @@ import { Coordinator } from './coordinator.ts'
 export const LEAVE_TIMEOUT_MS = 2_000
 
 /** The part that differs between consumer groups and share groups: it builds the requests, and acts on their results. */
-export interface HeartbeatSender<Response> {
+interface HeartbeatSender<Response> {
   /** The timeout for finding the coordinator, and the least one for a heartbeat. */
   readonly timeoutMs: () => number
   readonly hasJoined: () => boolean

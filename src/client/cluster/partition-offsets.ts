@@ -32,7 +32,7 @@ export interface CountedOffsets extends PartitionOffsets {
 
 type Shift = Infer<typeof shiftSchema> & { readonly type: 'shift' }
 
-export type OffsetQueries = ReadonlyMap<PartitionIndex, OffsetSpec | Shift>
+type OffsetQueries = ReadonlyMap<PartitionIndex, OffsetSpec | Shift>
 export type OffsetResults = ReadonlyMap<PartitionIndex, CountedOffsets | VltavaError>
 
 /**

@@ -7,7 +7,7 @@ import type { LeaderEpoch } from '../../model/ids.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
 
 /** `fail`: not retriable. `retry`: back off, then try the same broker. `refresh`: refresh metadata, back off, then retry. */
-export type RetryAction = 'fail' | 'retry' | 'refresh'
+type RetryAction = 'fail' | 'retry' | 'refresh'
 
 /** Retriable errors that do not indicate a leader change, so a metadata refresh would not help. */
 const RETRY_ON_SAME_BROKER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
@@ -38,7 +38,7 @@ export function isConnectionRefusal(error: VltavaError | null): boolean {
   return isAuthenticationError(error) || error?.code === 'UNSUPPORTED_VERSION' || error?.code === 'TLS_FAILED'
 }
 
-export type BackoffSettings = Pick<ResolvedClientSettings, 'retryBackoffMs' | 'retryBackoffMaxMs'>
+type BackoffSettings = Pick<ResolvedClientSettings, 'retryBackoffMs' | 'retryBackoffMaxMs'>
 
 /** @param failures consecutive failed attempts, from 1 */
 export function retryDelayMs(failures: number, settings: BackoffSettings, random: Random): number {

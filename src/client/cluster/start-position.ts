@@ -149,12 +149,13 @@ export function requirePartitionExists(
   partition: PartitionIndex,
   partitionsCount: number,
 ): void {
-  if (partition >= partitionsCount) throw noSuchPartitionError(topic, { partition, partitionsCount })
+  if (partition >= partitionsCount) throw noSuchPartitionError(topic, partition, partitionsCount)
 }
 
 export function noSuchPartitionError(
   topic: string,
-  { partition, partitionsCount }: { readonly partition: PartitionIndex; readonly partitionsCount: number },
+  partition: PartitionIndex,
+  partitionsCount: number,
 ): VltavaError {
   return new VltavaError(
     'UNKNOWN_TOPIC_OR_PARTITION',

@@ -61,7 +61,7 @@ export type IfSet<Option, Expected, Set, Unset> = Option extends unknown
   : never
 
 /** No value has this type. Its name explains the compiler's error. */
-export interface NotTogetherWith<Other> {
+interface NotTogetherWith<Other> {
   readonly '~notTogetherWith': Other
 }
 

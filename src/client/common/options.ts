@@ -76,7 +76,7 @@ export function nestedOptions<T extends object>(excluded: readonly string[]): Op
 }
 
 /** An API method's name for error messages, optionally with its required options. */
-export type MethodSignature = string | { readonly call: string; readonly required: readonly string[] }
+type MethodSignature = string | { readonly call: string; readonly required: readonly string[] }
 
 function normalizeSignature(name: MethodSignature): Exclude<MethodSignature, string> {
   return typeof name === 'string' ? { call: name, required: [] } : name

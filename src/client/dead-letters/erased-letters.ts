@@ -7,7 +7,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import type { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { cachingTopicLookup, findErasedCopies, type TopicLookup } from '../keys/erased-copies.ts'
+import { cachingTopicLookup, findErasedCopies, type TopicLookup } from '../keys/erasures.ts'
 
 interface ScanCall {
   readonly context: ClientContext

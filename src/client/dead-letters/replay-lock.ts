@@ -14,7 +14,7 @@ import { type Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
-import { transactionStep } from '../transactions/timeout-stretcher.ts'
+import { transactionStep } from '../transactions/transactional-producer.ts'
 
 const INSTANCE_ID = 'replay'
 /** How long `release` tries to leave the group. Failing that, the coordinator removes the member by itself. */

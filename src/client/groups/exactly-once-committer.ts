@@ -10,7 +10,7 @@
 import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { TransactionOptions } from '../transactions/transaction-options.ts'
+import type { TransactionOptions } from '../transactions/transaction.ts'
 import { TransactionPool } from '../transactions/transaction-pool.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import { FINAL_COMMIT_TIMEOUT_MS } from './offset-committer.ts'

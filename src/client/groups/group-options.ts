@@ -20,7 +20,7 @@ import {
 import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
 import { CONSUMER_OPTIONS, callbackOption } from '../consumer/consumer-options.ts'
 import type { BatchLimits } from '../consumer/record-delivery.ts'
-import type { TransactionOptions } from '../transactions/transaction-options.ts'
+import type { TransactionOptions } from '../transactions/transaction.ts'
 import type { TopicPosition } from './owned-partition.ts'
 
 /** The reason a consumer is stalled. */

@@ -6,11 +6,18 @@ import { toByteString } from '../../base/byte-string.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { read } from '../../formats/protocol/fetch.ts'
 import { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
 import { append } from '../../formats/protocol/keys/key-apis.ts'
+import {
+  baseOffsetOf,
+  baseSequenceOf,
+  HEADER_BYTES,
+  leaderEpochOf,
+} from '../../formats/record/batch-format.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { Connection } from '../../io/net/connection.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { idleQueueError } from '../../model/queues/jobs.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -22,9 +29,14 @@ import type { Receipt } from '../common/records.ts'
 import { requireSameCluster } from '../common/token.ts'
 import { BatchReceipt } from '../producer/producer-batch.ts'
 import type { AppendItem } from './append-item.ts'
-import { type Author, findAuthors, unknownAuthorError } from './duplicate-authors.ts'
-import { byPartition, type KeyApi, type MetadataCheck, type SentCall, type Target } from './key-call.ts'
-import { mismatchedResponseError } from './key-errors.ts'
+import {
+  byPartition,
+  type KeyApi,
+  type MetadataCheck,
+  mismatchedResponseError,
+  type SentCall,
+  type Target,
+} from './key-call.ts'
 import { fetchFreshTopic, Versions, versionError } from './versions.ts'
 
 /** The receipt of the last record of an append. Its timestamp is the leader's time, and its `replicas` are empty. */
@@ -264,5 +276,76 @@ function toWireItem({ call: { key, batch, isIdGenerated, condition, job } }: Sen
     expectedOffset: condition.type === 'end-offset' ? condition.offset : (version?.offset ?? 0),
     expectedEpoch: version?.leaderEpoch ?? -1,
     job,
+  }
+}
+
+/**
+ * Who stored the *original*, the record that has an item's id. The leader calls an item a duplicate whenever the log has its id, even if an
+ * earlier attempt of the same call put it there. The call number of the original (see `CALL_NUMBER_MAX`) tells the two apart.
+ */
+type Author = 'this-call' | 'other-call' | 'unknown'
+
+/**
+ * Returns the authors of the duplicates that their own calls may have stored. The leader has already decided this for a delayed job.
+ * @param groups the items of a request by partition, in the order of `results`
+ */
+async function findAuthors(
+  connection: Connection,
+  groups: readonly (readonly Sent[])[],
+  results: Response['body']['partitions'],
+  timeoutMs: number,
+): Promise<ReadonlyMap<Sent, Author>> {
+  const authors = new Map<Sent, Author>()
+  for (const [i, { error, items }] of results.entries())
+    for (const [j, result] of error === null ? items.entries() : []) {
+      if (result.outcome !== 'duplicate' || result.dueMs !== undefined) continue
+      const sent = groups[i]![j]!
+      const { callNumber, earlier, isErasure } = sent.call
+      if (callNumber === undefined || !(sent.mayBeStored || earlier !== undefined)) continue
+      // A broker of 0.6.0 returns no call number, and stores none in the erasure markers that it builds.
+      const stored =
+        result.callNumber ?? (isErasure ? -1 : await readCallNumber(connection, sent, result, timeoutMs))
+      if (stored === null || (isErasure && stored < 0)) authors.set(sent, 'unknown')
+      else authors.set(sent, stored === callNumber ? 'this-call' : 'other-call')
+    }
+  return authors
+}
+
+/** It is retriable, because a repeat of the call gets the receipt. */
+function unknownAuthorError({ call }: Sent): VltavaError {
+  const detail = `${call.limits.method}: the id is stored, but a response was lost, and release 0.6.0 does not tell whether this call stored it. Repeat the call to get the receipt, and upgrade the cluster.`
+  return new VltavaError('UNSUPPORTED_VERSION', detail, { definite: false, retriable: true })
+}
+
+/** Resolves to null if the original is gone, or the client may not read it. After a retriable error, the whole request is repeated. */
+async function readCallNumber(
+  connection: Connection,
+  { call, target: { topic, partition } }: Sent,
+  { baseOffset, leaderEpoch }: ItemResult,
+  timeoutMs: number,
+): Promise<number | null> {
+  const request = {
+    topicId: topic.topicId,
+    partition,
+    currentLeaderEpoch: topic.partitions[partition]!.leaderEpoch,
+    after: [],
+    maxWaitMs: 0,
+    from: { type: 'place', offset: baseOffset, leaderEpoch: -1 },
+    limit: 1,
+    maxBytes: call.batch.length,
+    isolation: 'read_uncommitted',
+  } as const
+  try {
+    const { payload } = await connection.request(read, request, { timeoutMs })
+    const isOriginal =
+      payload.length >= HEADER_BYTES &&
+      baseOffsetOf(payload, 0) === baseOffset &&
+      leaderEpochOf(payload, 0) === leaderEpoch
+    return isOriginal ? baseSequenceOf(payload, 0) : null
+  } catch (thrown) {
+    const cause = toVltavaError(thrown)
+    if (!cause.retriable) return null
+    // Other items of the request may be stored.
+    throw new VltavaError(cause.code, cause.message, { cause, definite: false })
   }
 }

@@ -12,7 +12,7 @@ import { CALL_NUMBER_MAX, ID_HEADER, ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { SEND_ID_HEADER } from '../../model/queues/jobs.ts'
 import type { ClientEnvironment } from '../common/environment.ts'
-import type { ProducerRecord } from '../common/records.ts'
+import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import { parseToken, type TokenPosition } from '../common/token.ts'
 import { toRecordInput, withDependsOnHeader } from '../producer/record-input.ts'
 import type { CallLimits, KeyCall, Target } from './key-call.ts'
@@ -145,4 +145,47 @@ export function orderKeyOf(key: Uint8Array): string {
 /** Items without a key keep their order only if they name a partition, or have a condition on the end offset. */
 function keylessOrderKey(partition: PartitionIndex | undefined, { condition }: ItemOptions): string | null {
   return partition !== undefined || condition.type === 'end-offset' ? `p${partition ?? 0}` : null
+}
+
+/** Enough to fill the requests in flight, and a small part of the client's limit for appends. */
+const WINDOW_ITEMS_MAX = 4096
+const WINDOW_MAX_BYTES = 4 * 1024 * 1024
+
+/**
+ * Limits how many records of one `sendAll` call are in flight if they have ids. Such records bypass the producer and its buffer: each is
+ * sent as an append of its own, called an *item*. `enqueue` returns false while the window is full, and `writable` resolves when the next
+ * item has settled.
+ */
+export class ItemWindow {
+  readonly #append: (item: AppendItem) => Promise<Receipt>
+  #count = 0
+  #sizeBytes = 0
+  #onSettled: (() => void) | null = null
+
+  constructor(append: (item: AppendItem) => Promise<Receipt>) {
+    this.#append = append
+  }
+
+  enqueue(item: AppendItem, onSettled: OnSettled): boolean {
+    if (this.#count >= WINDOW_ITEMS_MAX || this.#sizeBytes >= WINDOW_MAX_BYTES) return false
+    const settle: OnSettled = (error, receipt) => {
+      this.#count--
+      this.#sizeBytes -= item.sizeBytes
+      onSettled(error, receipt)
+      this.#onSettled?.()
+    }
+    this.#append(item).then(
+      (receipt) => settle(null, receipt),
+      (error: VltavaError) => settle(error, null),
+    )
+    this.#count++
+    this.#sizeBytes += item.sizeBytes
+    return true
+  }
+
+  writable(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onSettled = resolve
+    })
+  }
 }

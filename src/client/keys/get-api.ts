@@ -29,10 +29,10 @@ import {
   type KeyApi,
   type KeyCall,
   type MetadataCheck,
+  mismatchedResponseError,
   type SentCall,
   type Target,
 } from './key-call.ts'
-import { mismatchedResponseError } from './key-errors.ts'
 import { fetchFreshTopic, Versions } from './versions.ts'
 
 /** How long a follower may take beyond the request's wait, if the leader can take its place. */

@@ -1,9 +1,8 @@
 // The contract between `KeyDispatcher`, which queues, batches and retries the calls by key, and the two APIs that it sends them with:
-// `AppendApi` and `GetApi`. A call is one append or one `get`.
-
+// `AppendApi` and `GetApi`. A call is one append or one `get`. Its error is `definite` if it is known to have had no effect.
 import { groupBy } from '../../base/group-by.ts'
 import type { Connection } from '../../io/net/connection.ts'
-import type { VltavaError } from '../../model/errors.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 
@@ -71,4 +70,26 @@ export interface KeyApi<Call extends KeyCall, Result> {
 /** Groups the calls of a request by partition, in their order. */
 export function byPartition<Sent extends { readonly target: Target }>(calls: readonly Sent[]): Sent[][] {
   return [...groupBy(calls, ({ target }) => target.topic.partitions[target.partition]).values()]
+}
+
+/** A copy with another message or `definite`, which keeps what a failed condition has found. */
+export function restated(error: VltavaError, detail: string, definite: boolean): VltavaError {
+  const { code, retriable, cause, currentVersion, endOffset } = error
+  return Object.assign(
+    new VltavaError(code, detail, { definite, retriable, cause }),
+    currentVersion !== undefined && { currentVersion },
+    endOffset !== undefined && { endOffset },
+  )
+}
+
+/** Sets `definite` to what the attempts of the call have shown, which overrides the default of the error's code. */
+export function withDefinite(error: VltavaError, definite: boolean): VltavaError {
+  if (definite) return error.definite ? error : restated(error, error.message, true)
+  const detail = `${error.message} The outcome is unknown: an attempt was not confirmed, and may be stored.`
+  return restated(error, detail, false)
+}
+
+export function mismatchedResponseError(api: string): VltavaError {
+  const detail = `The response to ${api} does not match its request.`
+  return new VltavaError('PROTOCOL_VIOLATION', detail, { definite: false })
 }

@@ -1,5 +1,7 @@
 // The version of a key is the consistency token of its latest record, and a write with `ifVersion` succeeds only while it is current. This
 // file creates versions, and checks that a caller's version belongs to this cluster, topic and partition.
+
+import { crc32c } from '../../base/crc32c.ts'
 import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { Call } from '../cluster/call.ts'
@@ -11,7 +13,6 @@ import { parseToken, type TokenPosition, type TopicIdentity, topicIdentity } fro
 import { TokenPositions } from '../reads/token-positions.ts'
 import { recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
 import type { KeyCall, MetadataCheck, Target } from './key-call.ts'
-import { formatVersion, tryParseVersion } from './version-text.ts'
 
 /** A version has its own advice. Other token errors suggest going on without the token, which here would drop the write's condition. */
 export function versionError(
@@ -98,4 +99,58 @@ export class Versions {
     }
     return identity
   }
+}
+
+const DIGITS = '0123456789abcdefghijklmnopqrstuvwxyz'
+const CHECKSUM_DIGITS = 7
+/** With these few digits, no number can be out of range. */
+const VERSION_PATTERN =
+  /^v1\.([\w-]{22})([\w-]{7})([\w-]{4})\.0-([0-9a-z]{1,5})-([0-9a-z]{1,5})-([0-9a-z]{1,10})\.([0-9a-z]{7})$/
+
+/**
+ * A version is a consistency token with exactly one position. This and `tryParseVersion` are a fast path for the format of common/token.ts,
+ * whose general code would take a quarter of the client's time in an append.
+ */
+export function formatVersion({ topic, partition, leaderEpoch, offset }: TokenPosition): string {
+  const numbers = `${toDigits(partition)}-${toDigits(leaderEpoch + 1)}-${toDigits(offset)}`
+  const body = `v1.${topic.topicId}${topic.nameHash}${topic.clusterIdHash}.0-${numbers}`
+  return `${body}.${toDigits(checksumOf(body, body.length), CHECKSUM_DIGITS)}`
+}
+
+/** Returns null for any other text, which `parseToken` may still accept. */
+function tryParseVersion(text: string): TokenPosition | null {
+  const parts = VERSION_PATTERN.exec(text)
+  if (parts === null || fromDigits(parts[7]!) !== checksumOf(text, text.length - CHECKSUM_DIGITS - 1))
+    return null
+  return {
+    topic: { topicId: parts[1]!, nameHash: parts[2]!, clusterIdHash: parts[3]!, name: null },
+    partition: fromDigits(parts[4]!),
+    leaderEpoch: fromDigits(parts[5]!) - 1,
+    offset: fromDigits(parts[6]!),
+  }
+}
+
+function toDigits(value: number, minLength = 1): string {
+  let text = ''
+  for (let rest = value; rest > 0 || text.length < minLength; ) {
+    const digit = rest % DIGITS.length
+    text = DIGITS[digit] + text
+    rest = (rest - digit) / DIGITS.length
+  }
+  return text
+}
+
+function fromDigits(text: string): number {
+  let value = 0
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i)
+    value = value * DIGITS.length + (code < 0x61 ? code - 0x30 : code - 0x61 + 10)
+  }
+  return value
+}
+
+function checksumOf(text: string, length: number): number {
+  const bytes = new Uint8Array(length)
+  for (let i = 0; i < length; i++) bytes[i] = text.charCodeAt(i)
+  return crc32c(bytes)
 }

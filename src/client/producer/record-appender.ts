@@ -211,7 +211,7 @@ export class RecordAppender {
     if (partition !== null) {
       if (partition >= partitionsCount) {
         metadata.requestRefresh()
-        throw noSuchPartitionError(topic.name, { partition, partitionsCount })
+        throw noSuchPartitionError(topic.name, partition, partitionsCount)
       }
     } else if (record.key !== null) {
       partition = partitionForKey(record.key, partitionsCount)

@@ -298,7 +298,7 @@ export class Sender {
     metadata.refreshIfOld(view, nowMs)
     if (queue.view === null) {
       const partitionsCount = view.partitions.length
-      this.#failAll(queue, noSuchPartitionError(name, { partition, partitionsCount }))
+      this.#failAll(queue, noSuchPartitionError(name, partition, partitionsCount))
       return null
     }
     const broker = leaderOf(metadata.view, view, partition)

@@ -15,8 +15,7 @@ import type { GroupConsumerOptions } from '../groups/group-options.ts'
 import { Producer } from '../producer/producer.ts'
 import { BatchReceipt } from '../producer/producer-batch.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
-import type { TransactionCallback } from '../transactions/transaction.ts'
-import type { TransactionOptions } from '../transactions/transaction-options.ts'
+import type { TransactionCallback, TransactionOptions } from '../transactions/transaction.ts'
 import type { TransactionPool } from '../transactions/transaction-pool.ts'
 import type { ReadResult } from './one-shot-reader.ts'
 import type { ReadOptions } from './read-options.ts'
@@ -38,7 +37,7 @@ const TOKEN_OPTIONS = {
 /** The options of `client.session()`. */
 export type SessionOptions = OptionsInput<typeof SESSION_OPTIONS>
 
-export interface SessionClientMethods {
+interface SessionClientMethods {
   readonly transactions: TransactionPool
   producer(): Producer
   read(options: ReadOptions, tokenPositions: TokenPositions): Promise<ReadResult>

@@ -5,22 +5,26 @@
 // coordinator. The identity is the producer id and epoch that the transaction uses, which it gets at its first write.
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { commitPositions } from '../../formats/protocol/groups/positions.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
+import type { TopicId } from '../../model/ids.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
+import { type Attempt, Call, fetchTopic } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { Coordinator } from '../cluster/coordinator.ts'
-import { refuseOptions } from '../common/options.ts'
+import { isNonNegativeInteger, refuseOptions, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import type { Producer } from '../producer/producer.ts'
 import { type Delayed, type TimerAddress, toCancellationRecord } from '../producer/timer-record.ts'
-import { type GroupOffsets, resolveGroupOffsets, sendGroupOffsets } from './group-offsets.ts'
 import { PendingWrites, sendIn, type TransactionWriter } from './pending-writes.ts'
-import { transactionStep } from './timeout-stretcher.ts'
-import type { OffsetToCommit, Transaction } from './transaction.ts'
-import { notCommittedError, outcomeUnknownError, timedOutError } from './transaction-errors.ts'
-import type { ResolvedTransactionOptions } from './transaction-options.ts'
-import type { TransactionalProducer } from './transactional-producer.ts'
+import type { OffsetToCommit, ResolvedTransactionOptions, Transaction } from './transaction.ts'
+import { outcomeUnknownError, type TransactionalProducer, transactionStep } from './transactional-producer.ts'
 
 /** Lets other parts of the client take part in a transaction, such as a consumer that commits its offsets in it. */
 export interface TransactionListener {
@@ -30,6 +34,9 @@ export interface TransactionListener {
   /** Called once, before the application learns the outcome. `isCommitted` is false for an unknown outcome too. */
   onEnd?(isCommitted: boolean): void
 }
+
+/** Offsets that a transaction commits for a consumer group. */
+type GroupOffsets = Pick<RequestOf<typeof commitPositions>, 'groupId' | 'member' | 'positions'>
 
 type ChooseOwner = (firstRecord: ProducerRecord) => TransactionalProducer
 
@@ -290,4 +297,98 @@ export class OpenTransaction implements Transaction, TransactionWriter {
     })
     return this.#lastOffsetCommit
   }
+}
+
+/** Checks the arguments of `tx.commitOffsets`, and looks up the topic ids. */
+async function resolveGroupOffsets(
+  context: ClientContext,
+  group: string,
+  given: readonly OffsetToCommit[],
+): Promise<GroupOffsets> {
+  if (typeof group !== 'string') {
+    const detail = `commitOffsets: the first argument must be the name of a group, got ${showValue(group)}. For a group consumer, call consumer.commit({ tx }).`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+  checkGroupId(group)
+  if (!Array.isArray(given) || given.length > PARTITIONS_PER_REQUEST_MAX || !given.every(isOffsetToCommit)) {
+    const detail = `commitOffsets: needs a list of up to ${PARTITIONS_PER_REQUEST_MAX} { topic, partition, offset }, got ${showValue(given)}.`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+  const offsets = given.map(({ topic, partition, offset, leaderEpoch = -1 }: OffsetToCommit) => ({
+    topic,
+    partition,
+    offset,
+    leaderEpoch,
+  }))
+  const topicIds = new Map<string, TopicId>()
+  for (const name of new Set(offsets.map(({ topic }) => topic)))
+    topicIds.set(
+      name,
+      (context.metadata.view.topic(name) ?? (await fetchTopic(new Call(context), name)).topic).topicId,
+    )
+  const positions = offsets.map(({ topic, ...position }) => ({
+    topicId: topicIds.get(topic)!,
+    ...position,
+    // The caller has chosen these offsets, so they may be lower than the committed ones. The coordinator would otherwise ignore those.
+    rewind: true,
+  }))
+  return { groupId: group, member: null, positions }
+}
+
+function isOffsetToCommit(given: Partial<OffsetToCommit> | null | undefined): boolean {
+  const { topic, partition, offset, leaderEpoch = -1 } = given ?? {}
+  return (
+    typeof topic === 'string' &&
+    isNonNegativeInteger(partition) &&
+    isNonNegativeInteger(offset) &&
+    (leaderEpoch === -1 || isNonNegativeInteger(leaderEpoch))
+  )
+}
+
+/** Makes one attempt. Throws unless every offset is now pending in the transaction. */
+async function sendGroupOffsets(
+  { send }: Attempt,
+  offsets: GroupOffsets & { readonly transaction: TransactionalProducerIdentity },
+): Promise<void> {
+  const body = await send(commitPositions, { ...offsets, initial: false })
+  if (body.positions.length !== offsets.positions.length) {
+    const detail = `The response has ${body.positions.length} offsets, not ${offsets.positions.length}.`
+    throw new VltavaError('PROTOCOL_VIOLATION', detail)
+  }
+  for (const { error } of body.positions) {
+    if (error === null) continue
+    const cause = fromWireError(error)
+    // A deleted topic does not come back, and retries would keep the transaction open until its timeout.
+    throw cause.code === 'UNKNOWN_TOPIC_ID'
+      ? new VltavaError(cause.code, cause.message, { retriable: false })
+      : cause
+  }
+}
+
+/** Errors that no retry of the request overcomes, while a new transaction may succeed. */
+const CURED_BY_NEW_EPOCH: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'DELIVERY_TIMEOUT',
+  'INVALID_PRODUCER_EPOCH',
+  'INVALID_PRODUCER_ID_MAPPING',
+  'INVALID_TXN_STATE',
+  'OUT_OF_ORDER_SEQUENCE_NUMBER',
+  'PRODUCER_FENCED',
+  'TRANSACTION_ABORTABLE',
+  'UNKNOWN_PRODUCER_ID',
+])
+
+/** For a transaction that certainly did not commit. A cause that the application must fix keeps its code. */
+function notCommittedError(cause: VltavaError): VltavaError {
+  if (cause.code === 'TRANSACTION_ABORTED' || cause.code === 'ABORTED') return cause
+  const retriable = cause.retriable || CURED_BY_NEW_EPOCH.has(cause.code)
+  const code = retriable && cause.code !== 'BOOTSTRAP_UNREACHABLE' ? 'TRANSACTION_ABORTED' : cause.code
+  const detail = `The transaction was aborted, so none of its writes count. Cause: ${cause.message}`
+  return new VltavaError(code, detail, { cause, retriable, definite: true })
+}
+
+function timedOutError(timeoutMs: number, cause: VltavaError | null): VltavaError {
+  const remedy =
+    cause === null ? 'Shorten it, or raise the timeout.' : `A send was being retried after: ${cause.message}`
+  const detail = `The transaction was aborted, because it exceeded its timeout of ${timeoutMs} ms. ${remedy}`
+  return new VltavaError('TRANSACTION_ABORTED', detail, { retriable: true, cause: cause ?? undefined })
 }

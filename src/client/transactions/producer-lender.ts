@@ -2,19 +2,23 @@
 // has either one *explicit* id, which the application has named, or a bounded set of *automatic* ids, which the client generates. Callers
 // wait in order while all are in use.
 //
-// A transaction is faster if its coordinator leads the partition that it writes to. So the lender also prepares *placed* ids: automatic ids
-// that hash to such a broker.
-
+// A transaction saves two round trips between brokers if its coordinator also leads the partition that it writes to (ADR 106). The hash of
+// the transactional id decides which broker coordinates. So the lender also prepares *placed* ids: it tries random automatic ids until one
+// hashes to that leader.
 import type { Timer } from '../../base/clock.ts'
+import { randomId } from '../../base/random.ts'
+import { isUint8Array } from '../../base/type-checks.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import { partitionForCoordinatorKey } from '../../model/coordinator-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { AUTOMATIC_TRANSACTIONAL_IDS_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
+import { TRANSACTIONAL_ID_PREFIX_DEFAULT } from '../common/client-options.ts'
 import type { ProducerRecord } from '../common/records.ts'
-import { generateIdAt, leaderOfRecord } from './coordinator-placement.ts'
-import type { ResolvedTransactionOptions } from './transaction-options.ts'
-import type { TransactionalProducer } from './transactional-producer.ts'
+import type { ResolvedTransactionOptions } from './transaction.ts'
+import { TransactionalProducer } from './transactional-producer.ts'
 
 /** Once the lender has this many ids, it prepares no more placed ones, because each id costs its coordinator memory. */
 const PLACED_IDS_MAX = 16
@@ -24,9 +28,16 @@ const PLACEMENT_COMMIT_MIN_MS = 6
 /** Placed ids are prepared one at a time. After a failure, the next one waits this long. */
 const PLACEMENT_RETRY_MS = 60_000
 
-export interface ProducerFactory {
-  generateId(): string
-  create(transactionalId: string): TransactionalProducer
+/**
+ * How many random ids are tried. If the broker leads one of the coordinators' 50 partitions, all tries fail less than once in 100 times.
+ */
+const PLACEMENT_TRIES_MAX = 256
+
+export interface LenderOptions {
+  /** Follows the prefix in automatic ids, to show an operator whose they are. */
+  readonly label?: string
+  /** Whether a record that exceeds its topic's limit gets any codec that makes it fit. */
+  readonly compressToFit?: boolean
 }
 
 type Waiter = (outcome: TransactionalProducer | VltavaError) => void
@@ -34,7 +45,7 @@ type Waiter = (outcome: TransactionalProducer | VltavaError) => void
 export class ProducerLender {
   readonly #context: ClientContext
   readonly #explicitId: string | null
-  readonly #factory: ProducerFactory
+  readonly #options: LenderOptions
   readonly #all = new Set<TransactionalProducer>()
   /** Most recently used last. */
   #idle: TransactionalProducer[] = []
@@ -47,10 +58,10 @@ export class ProducerLender {
   #lastReturnAtMs = Number.NEGATIVE_INFINITY
   #noPlacementUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(context: ClientContext, explicitId: string | null, factory: ProducerFactory) {
+  constructor(context: ClientContext, explicitId: string | null, options: LenderOptions) {
     this.#context = context
     this.#explicitId = explicitId
-    this.#factory = factory
+    this.#options = options
   }
 
   /**
@@ -98,10 +109,10 @@ export class ProducerLender {
   ): void {
     const nowMs = this.#context.environment.clock.monotonicMs()
     if (this.#all.size >= PLACED_IDS_MAX || nowMs < this.#noPlacementUntilMs) return
-    const id = generateIdAt(brokerId, coordinator.partitionLeaders, () => this.#factory.generateId())
+    const id = this.#generateIdAt(brokerId, coordinator.partitionLeaders)
     if (id === null) return
     this.#noPlacementUntilMs = nowMs + PLACEMENT_RETRY_MS
-    const producer = this.#factory.create(id)
+    const producer = this.#create(id)
     const initialized = producer.begin(timeoutMs).then(() => {
       this.#noPlacementUntilMs = nowMs
     })
@@ -141,9 +152,35 @@ export class ProducerLender {
   }
 
   #add(): TransactionalProducer {
-    const created = this.#factory.create(this.#explicitId ?? this.#factory.generateId())
+    const created = this.#create(this.#explicitId ?? this.#generateId())
     this.#all.add(created)
     return created
+  }
+
+  #create(transactionalId: string): TransactionalProducer {
+    const { compressToFit = false } = this.#options
+    return new TransactionalProducer(this.#context, {
+      transactionalId,
+      isAutomatic: this.#explicitId === null,
+      compressToFit,
+    })
+  }
+
+  #generateId(): string {
+    const { settings, environment } = this.#context
+    const { transactionalIdPrefix = TRANSACTIONAL_ID_PREFIX_DEFAULT } = settings
+    const { label } = this.#options
+    const suffix = randomId(environment.random, 12)
+    return `${transactionalIdPrefix}${label === undefined ? '' : `${label}-`}${suffix}`
+  }
+
+  #generateIdAt(brokerId: NodeId, partitionLeaders: readonly (NodeId | null)[]): string | null {
+    if (!partitionLeaders.includes(brokerId)) return null
+    for (let i = 0; i < PLACEMENT_TRIES_MAX; i++) {
+      const id = this.#generateId()
+      if (partitionLeaders[partitionForCoordinatorKey(id, partitionLeaders.length)] === brokerId) return id
+    }
+    return null
   }
 
   /**
@@ -207,4 +244,13 @@ export class ProducerLender {
     const detail = `transaction: ${busy} stayed in use for ${maxWaitMs} ms. If this call is nested in another transaction, use that one's tx instead; otherwise raise maxWaitMs.`
     return new VltavaError('CONCURRENT_TRANSACTIONS', detail)
   }
+}
+
+/** The leader of the record's partition; null unless the cached metadata and the record determine it. The record is not validated yet. */
+function leaderOfRecord({ metadata, environment }: ClientContext, record: ProducerRecord): NodeId | null {
+  const partitions = metadata.view.topic(record?.topic)?.partitions ?? []
+  if (partitions.length <= 1) return partitions[0]?.leader ?? null
+  const key = typeof record.key === 'string' ? environment.cpu.encodeUtf8(record.key) : record.key
+  const index = record.partition ?? (isUint8Array(key) ? partitionForKey(key, partitions.length) : -1)
+  return partitions[index]?.leader ?? null
 }

@@ -2,35 +2,29 @@
 // transaction borrows a producer with an id from a lender, and gives it back at its end. An explicit id, which the application has named,
 // has a lender of its own. One further lender has the automatic ids, which the client generates.
 
-import { randomId } from '../../base/random.ts'
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { EXPLICIT_TRANSACTIONAL_IDS_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
-import { TRANSACTIONAL_ID_PREFIX_DEFAULT } from '../common/client-options.ts'
 import { requireOwnRequest } from '../common/environment.ts'
 import { closedError, showValue } from '../common/options.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import { OpenTransaction, type TransactionListener } from './open-transaction.ts'
-import { ProducerLender } from './producer-lender.ts'
-import { TimeoutStretcher } from './timeout-stretcher.ts'
+import { type LenderOptions, ProducerLender } from './producer-lender.ts'
 import {
   type ResolvedTransactionOptions,
   resolveTransactionOptions,
   type TransactionOptions,
-} from './transaction-options.ts'
-import { TransactionalProducer } from './transactional-producer.ts'
+} from './transaction.ts'
+import type { TransactionalProducer } from './transactional-producer.ts'
 
 /** How often the producers of idle ids are freed. A transaction triggers it, so that no timer keeps the process alive. */
 const SWEEP_INTERVAL_MS = 60_000
 /** How long `close` waits for its aborts. Failing that, the transactions time out. */
 const CLOSE_ABORT_TIMEOUT_MS = 2_000
 
-export interface TransactionPoolOptions {
-  /** Follows the prefix in automatic ids, to show an operator whose they are. */
-  readonly label?: string
-  /** Whether a record that exceeds its topic's limit gets any codec that makes it fit. */
-  readonly compressToFit?: boolean
+interface TransactionPoolOptions extends LenderOptions {
   /** The default timeout of a pool whose transactions run no application code. It also grows when one of them times out. */
   readonly writeTimeoutMs?: number
 }
@@ -42,7 +36,6 @@ export class TransactionPool {
   readonly #lenders = new Map<string | null, ProducerLender>()
   readonly #running = new Set<OpenTransaction>()
   readonly #changeNotifier: ChangeNotifier
-  /** Lengthens the default timeout on a slow cluster. */
   readonly #stretcher: TimeoutStretcher
   /** Calls that hold an id or wait for one. */
   #borrowerCount = 0
@@ -189,26 +182,9 @@ export class TransactionPool {
       const detail = `transaction: a client can use ${EXPLICIT_TRANSACTIONAL_IDS_MAX} values of transactionalId. The id names a producer, not a transaction: reuse it, or leave it out.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    const { compressToFit = false } = this.#options
-    const lender = new ProducerLender(this.#context, explicitId, {
-      generateId: () => this.#generateId(),
-      create: (transactionalId) =>
-        new TransactionalProducer(this.#context, {
-          transactionalId,
-          isAutomatic: explicitId === null,
-          compressToFit,
-        }),
-    })
+    const lender = new ProducerLender(this.#context, explicitId, this.#options)
     this.#lenders.set(explicitId, lender)
     return lender
-  }
-
-  #generateId(): string {
-    const { settings, environment } = this.#context
-    const { transactionalIdPrefix = TRANSACTIONAL_ID_PREFIX_DEFAULT } = settings
-    const { label } = this.#options
-    const suffix = randomId(environment.random, 12)
-    return `${transactionalIdPrefix}${label === undefined ? '' : `${label}-`}${suffix}`
   }
 
   #sweepIfDue(): void {
@@ -217,4 +193,58 @@ export class TransactionPool {
     this.#nextSweepAtMs = nowMs + SWEEP_INTERVAL_MS
     for (const lender of this.#lenders.values()) lender.dropStale()
   }
+}
+
+/** A transaction waits for four writes: the markers of the previous transaction, its records, its offsets, and the decision to commit. */
+const REQUESTS_PER_TRANSACTION = 4
+/**
+ * Lengthens the default timeout of transactions on a slow cluster. A transaction needs several replicated writes in a row. On a slow
+ * cluster they would outlast a fixed timeout, and so would every retry.
+ */
+class TimeoutStretcher {
+  readonly #context: ClientContext
+  readonly #timedOut: AdaptiveTimeout | null
+  /** A timeout that the brokers have refused, because it exceeds their `transaction.max.timeout.ms`. */
+  #refusedMs = Number.POSITIVE_INFINITY
+
+  /**
+   * @param onlyWrites whether the transactions run no application code. A transaction that times out is then a sign of a slow cluster, and
+   * `#timedOut` lengthens the timeout of the next ones.
+   */
+  constructor(context: ClientContext, onlyWrites: boolean) {
+    this.#context = context
+    this.#timedOut = onlyWrites ? new AdaptiveTimeout(context.environment.clock) : null
+  }
+
+  /**
+   * Runs one transaction. Its timeout is `minMs`, doubled until it covers what the client's recent commits (`commitTimes`) and
+   * `#timedOut` suggest. The doubling stops below a timeout that the brokers have refused.
+   */
+  async run<T>(minMs: number, transact: (timeoutMs: number) => Promise<T>): Promise<T> {
+    const { environment, commitTimes } = this.#context
+    const neededMs = Math.max(
+      commitTimes.timeForMs(REQUESTS_PER_TRANSACTION),
+      this.#timedOut?.atLeast(0) ?? 0,
+    )
+    let timeoutMs = minMs
+    // In coarse steps, because each new timeout costs a write at the coordinator.
+    while (timeoutMs < neededMs && 2 * timeoutMs < this.#refusedMs) timeoutMs *= 2
+    const startedAtMs = environment.clock.monotonicMs()
+    try {
+      return await transact(timeoutMs)
+    } catch (cause) {
+      if (environment.clock.monotonicMs() - startedAtMs >= timeoutMs) this.#timedOut?.recordSince(startedAtMs)
+      if (timeoutMs === minMs || !isTimeoutRefused(cause)) throw cause
+      this.#refusedMs = timeoutMs
+      const detail = `The cluster is slow, but refuses a transaction timeout of ${timeoutMs} ms. Try again, or raise transaction.max.timeout.ms.`
+      throw new VltavaError('TRANSACTION_ABORTED', detail, { retriable: true, cause })
+    }
+  }
+}
+
+function isTimeoutRefused(error: unknown): boolean {
+  return (
+    error instanceof VltavaError &&
+    (error.code === 'INVALID_TRANSACTION_TIMEOUT' || isTimeoutRefused(error.cause))
+  )
 }

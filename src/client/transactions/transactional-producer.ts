@@ -8,7 +8,7 @@ import {
   SLOW_END_MS,
 } from '../../formats/protocol/transactions/transactions.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
-import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS } from '../../model/limits.ts'
 import type {
   ProducerIdAndEpoch,
@@ -17,13 +17,11 @@ import type {
 import { type Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
-import { closedError } from '../common/options.ts'
+import { closedError, stripPeriod } from '../common/options.ts'
 import { Producer } from '../producer/producer.ts'
 import type { ProducerIdAndEpoch as BatchEpoch, TransactionalEpochs } from '../producer/producer-context.ts'
 import type { ResolvedProducerOptions } from '../producer/producer-options.ts'
-import { transactionStep } from './timeout-stretcher.ts'
-import { automaticIdDeniedError, fencedError, outcomeUnknownError } from './transaction-errors.ts'
-import type { ResolvedTransactionOptions } from './transaction-options.ts'
+import type { ResolvedTransactionOptions } from './transaction.ts'
 
 /** After this long without a transaction, an automatic id is dropped and an explicit one is initialized again. */
 const IDLE_MAX_MS = AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS / 3
@@ -38,7 +36,7 @@ const EPOCH_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'INVALID_TXN_STATE',
 ])
 
-export interface TransactionalProducerOptions {
+interface TransactionalProducerOptions {
   readonly transactionalId: string
   readonly isAutomatic: boolean
   /** Whether a record that exceeds its topic's size limit gets any compression that makes it fit. */
@@ -47,9 +45,9 @@ export interface TransactionalProducerOptions {
 
 export class TransactionalProducer implements TransactionalEpochs {
   readonly transactionalId: string
+  readonly coordinator: Coordinator
   readonly #context: ClientContext
   readonly #options: TransactionalProducerOptions
-  readonly #coordinator: Coordinator
   #producer: { readonly instance: Producer; readonly options: ResolvedProducerOptions } | null = null
   #groupCoordinator: { readonly groupId: string; readonly coordinator: Coordinator } | null = null
   /**
@@ -70,7 +68,7 @@ export class TransactionalProducer implements TransactionalEpochs {
     this.transactionalId = options.transactionalId
     this.#context = context
     this.#options = options
-    this.#coordinator = new Coordinator(context, options.transactionalId, {
+    this.coordinator = new Coordinator(context, options.transactionalId, {
       create: true,
       type: 'transaction',
     })
@@ -80,10 +78,6 @@ export class TransactionalProducer implements TransactionalEpochs {
   /** Set for good once another producer has taken an explicit id. */
   get fencedError(): VltavaError | null {
     return this.#fencedError
-  }
-
-  get coordinator(): Pick<Coordinator, 'brokerId' | 'partitionLeaders'> {
-    return this.#coordinator
   }
 
   get wasInitialized(): boolean {
@@ -226,12 +220,12 @@ export class TransactionalProducer implements TransactionalEpochs {
   /** Frees everything but the epoch. The id stays usable. */
   suspend(): void {
     this.#discardProducer()
-    this.#context.transactionCoordinators.delete(this.#coordinator)
+    this.#context.transactionCoordinators.delete(this.coordinator)
   }
 
   close(): void {
     this.suspend()
-    this.#coordinator.close()
+    this.coordinator.close()
     this.#groupCoordinator?.coordinator.close()
   }
 
@@ -265,8 +259,8 @@ export class TransactionalProducer implements TransactionalEpochs {
     const startedAtMs = environment.clock.monotonicMs()
     this.#mayBeBlocked = true
     this.#writableEpoch = null
-    transactionCoordinators.add(this.#coordinator)
-    const { producerId, producerEpoch } = await call.exchange(this.#coordinator, request)
+    transactionCoordinators.add(this.coordinator)
+    const { producerId, producerEpoch } = await call.exchange(this.coordinator, request)
     this.#lastAssigned = { producerId, producerEpoch }
     // A partition never expires a producer whose transaction is open.
     this.#writableEpoch = {
@@ -282,6 +276,32 @@ export class TransactionalProducer implements TransactionalEpochs {
   }
 }
 
+/** A request may first wait for the previous transaction, or for another coordinator. */
+const REQUESTS_PER_STEP = 2
+
+/** The call for one request of a transaction, or of a replay's lock, to a coordinator. */
+export function transactionStep(context: ClientContext): Call {
+  const { settings, commitTimes } = context
+  return new Call(context, Math.max(settings.requestTimeoutMs, commitTimes.timeForMs(REQUESTS_PER_STEP)))
+}
+
 function isSame(a: ResolvedProducerOptions, b: ResolvedProducerOptions): boolean {
   return (Object.keys(a) as (keyof ResolvedProducerOptions)[]).every((name) => a[name] === b[name])
+}
+
+export function outcomeUnknownError(transactionalId: string, reason: string, cause: unknown): VltavaError {
+  const detail =
+    `The commit of transactional id "${transactionalId}" was not confirmed: ${stripPeriod(reason)}. ` +
+    'The transaction takes effect entirely or not at all; find out which before you repeat it.'
+  return new VltavaError('TRANSACTION_OUTCOME_UNKNOWN', detail, { cause })
+}
+
+function automaticIdDeniedError(cause: VltavaError): VltavaError {
+  const detail = `${cause.message} The client generated this id, so grant write on its prefix, which the option transactionalIdPrefix sets.`
+  return new VltavaError(cause.code, detail, { cause })
+}
+
+function fencedError(transactionalId: string, cause: VltavaError): VltavaError {
+  const detail = `Another producer has taken the transactional id "${transactionalId}", so this client can no longer use it. Stop this instance, or give each instance its own id.`
+  return new VltavaError('PRODUCER_FENCED', detail, { cause })
 }

@@ -30,7 +30,7 @@ import {
 import type { GroupConsumer } from '../groups/group-consumer.ts'
 import type { ResolvedGroupOptions } from '../groups/group-options.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
-import type { ErasureStatus } from '../keys/erasure-status.ts'
+import type { ErasureStatus } from '../keys/erasures.ts'
 import { Producer } from '../producer/producer.ts'
 import { loadTable, type Table } from '../table/table.ts'
 import { trackIn } from '../transactions/pending-writes.ts'

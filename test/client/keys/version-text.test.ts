@@ -1,8 +1,7 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { formatToken, parseToken, topicIdentity } from '../../../src/client/common/token.ts'
-import { formatVersion } from '../../../src/client/keys/version-text.ts'
-import { parseVersion } from '../../../src/client/keys/versions.ts'
+import { formatVersion, parseVersion } from '../../../src/client/keys/versions.ts'
 
 it('versions: numbers of any size -> the same as a token, and a changed character is refused', () => {
   const random = seededRandom(1)

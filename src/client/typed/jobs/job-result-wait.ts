@@ -20,7 +20,7 @@ import { type OptionsInput, type ResolvedOptions, resolveOptions } from '../../c
 import { toMs } from '../../common/unit-options.ts'
 import { describeThrown } from '../../groups/failure-reason.ts'
 import { isOutage } from '../../groups/worker-startup.ts'
-import { isErasedResult } from '../../keys/erased-copies.ts'
+import { isErasedResult } from '../../keys/erasures.ts'
 import { isDelayedPart, toJobId } from './delayed-receipt.ts'
 import { describeResultsTopic, ID_KIND_HEADER, type JobIdentity, jobKey } from './job-result-format.ts'
 import { RESULT_KEY_OPTIONS, RESULT_OPTIONS, requireJob, requireReceiptOf } from './job-result-options.ts'

@@ -5,7 +5,7 @@ import { startCall } from '../../admin/admin-call.ts'
 import { integerOption, type OptionTable } from '../../common/options.ts'
 import { toMs } from '../../common/unit-options.ts'
 import type { AppendReceipt } from '../../keys/append-api.ts'
-import { type ErasureStatus, fetchErasureStatus } from '../../keys/erasure-status.ts'
+import { type ErasureStatus, fetchErasureStatus } from '../../keys/erasures.ts'
 import { CALL_OPTIONS, checkOptions, ID_OPTION, TIMEOUT_DEFAULT_MS } from './key-options.ts'
 import type { TopicKeys } from './topic-keys.ts'
 

@@ -17,7 +17,7 @@ import { BatchCursor } from '../../consumer/batch-cursor.ts'
 import type { AppendReceipt } from '../../keys/append-api.ts'
 import { type AppendItem, type ItemOptions, orderKeyOf } from '../../keys/append-item.ts'
 import type { FoundRecord } from '../../keys/get-api.ts'
-import { restated, withDefinite } from '../../keys/key-errors.ts'
+import { restated, withDefinite } from '../../keys/key-call.ts'
 import type { SendSpan } from '../common/tracing.ts'
 import { UNCHANGED, type UnchangedResult } from '../common/unchanged.ts'
 import {

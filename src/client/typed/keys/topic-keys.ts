@@ -21,12 +21,12 @@ import {
   type AppendItem,
   generateId,
   type ItemOptions,
+  ItemWindow,
   toAppendItem,
   toIdBytes,
   toKeyBytes,
 } from '../../keys/append-item.ts'
 import type { FoundRecord } from '../../keys/get-api.ts'
-import { ItemWindow } from '../../keys/item-window.ts'
 import type { CallLimits } from '../../keys/key-call.ts'
 import type { KeyClient } from '../../keys/key-client.ts'
 import { resolveDelay } from '../../producer/timer-record.ts'

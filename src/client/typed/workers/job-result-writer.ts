@@ -13,7 +13,7 @@ import { retryDelayMs } from '../../cluster/retry.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import { nextRetryState, type RetryState } from '../../groups/group-context.ts'
 import { PermanentError } from '../../groups/permanent-error.ts'
-import { mayHaveErasures } from '../../keys/erased-copies.ts'
+import { mayHaveErasures } from '../../keys/erasures.ts'
 import { type Delivery, RETURN } from '../../queues/delivery.ts'
 import {
   describeResultsTopic,

@@ -8,7 +8,7 @@ import { Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import type { WorkerHandlerContext } from '../../groups/run-options.ts'
-import { findErasedCopies, isRemovedCopy, lookUpTopic, mayHaveErasures } from '../../keys/erased-copies.ts'
+import { findErasedCopies, isRemovedCopy, lookUpTopic, mayHaveErasures } from '../../keys/erasures.ts'
 
 /** After this time the records are postponed, which frees their slots. */
 const CHECK_TIMEOUT_MS = 10_000

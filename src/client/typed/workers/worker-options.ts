@@ -31,8 +31,8 @@ import {
   resolveGroupOptions,
 } from '../../groups/group-options.ts'
 import { RETRY_OPTIONS, RUN_OPTIONS, type RunOptions } from '../../groups/run-options.ts'
-import { mayHaveLostMarker } from '../../keys/erased-copies.ts'
-import { TRANSACTION_OPTIONS, type TransactionOptions } from '../../transactions/transaction-options.ts'
+import { mayHaveLostMarker } from '../../keys/erasures.ts'
+import { TRANSACTION_OPTIONS, type TransactionOptions } from '../../transactions/transaction.ts'
 import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
 import { isErased } from './replay-check.ts'
 

@@ -29,7 +29,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     name: 'an error is definite although one attempt got no response',
     item: 'KEY-05',
     edit: {
-      file: 'src/client/keys/pending-calls.ts',
+      file: 'src/client/keys/key-dispatcher.ts',
       text: 'withDefinite(error, pending.unconfirmedAttempts === 0)',
       replacement: 'withDefinite(error, pending.unconfirmedAttempts <= 1)',
     },

@@ -1,12 +1,13 @@
-// Erasing a key appends a marker to its topic, and hides the key's earlier records. But dead letters and their replays are copies of such
-// records in other topics, and the brokers remove their bytes only later (ADR 117). Until then, the client must not hand them out.
+// Asks partition leaders about erasures. Erasing a key appends a marker to its topic, which hides the key's earlier records at once. The
+// brokers remove the bytes later, and the erasure is complete when all have done so.
 //
-// This file asks the partition leaders which copies are erased. A copy is erased if the topic that it came from (its *source*) has a later
-// marker of its key, or if its own topic has one.
+// Dead letters and their replays are copies of such records in other topics. Until the brokers have removed them (ADR 117), the client must
+// not hand them out. A copy is erased if the topic that it came from (its *source*) has a later marker of its key, or if its own topic has
+// one.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
+import { describeErasure, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import {
   type ErasureQuery,
   groupBySource,
@@ -17,7 +18,7 @@ import {
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
 import { parseCopySources } from '../../model/queues/dead-letter-format.ts'
@@ -28,6 +29,56 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { ClusterView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { OneShotReader } from '../session/one-shot-reader.ts'
+
+/** A broker that may still have erased records. */
+export interface PendingErasure {
+  /** The id of the broker. */
+  readonly brokerId: NodeId
+  /**
+   * `scheduled`: its replica has yet to remove them. `unreachable`: it is down, or could not check its files. `other-file`: they
+   * may be in `path`, which is outside the topic's log.
+   */
+  readonly reason: 'scheduled' | 'unreachable' | 'other-file'
+  /** With `other-file`: a file or directory, relative to the broker's data directory. Otherwise null. */
+  readonly path: string | null
+  /**
+   * The topic that has a copy, such as a dead-letter topic or `__vltava_timers`. Absent for the erased topic itself, and for a topic
+   * that the caller may not describe.
+   */
+  readonly topic?: string | undefined
+}
+
+/** How far the erasure of a key has come. */
+export interface ErasureStatus {
+  /** Whether every broker has confirmed that its files no longer have the erased records, or Vltava's copies of them. */
+  readonly complete: boolean
+  /** The partition of the key. */
+  readonly partition: PartitionIndex
+  /** The offset of the erasure marker. The key's records before it are erased. */
+  readonly offset: Offset
+  /** When the key was erased, in milliseconds since 1970; null if retention or compaction has removed the marker. */
+  readonly erasedAtMs: number | null
+  /** `erasedAtMs` plus the leader's `log.cleaner.erase.max.lag.ms`. */
+  readonly dueAtMs: number | null
+  /** Empty if the erasure is complete. */
+  readonly pending: readonly PendingErasure[]
+}
+
+export async function fetchErasureStatus(
+  call: Call,
+  topic: string,
+  query: { readonly key: Uint8Array; readonly offset: Offset | null },
+): Promise<ErasureStatus | null> {
+  const partition = partitionForKey(query.key, (await fetchTopic(call, topic)).topic.partitions.length)
+  const { offset, erasedAtMs, maxLagMs, pending } = await call.exchange(
+    toLeader(topic, partition),
+    ({ target, send }) => send(describeErasure, { ...target, partition, ...query }),
+  )
+  if (offset === null) return null
+  const times =
+    erasedAtMs < 0 ? { erasedAtMs: null, dueAtMs: null } : { erasedAtMs, dueAtMs: erasedAtMs + maxLagMs }
+  return { complete: pending.length === 0, partition, offset, ...times, pending }
+}
 
 const REQUESTS_IN_FLIGHT_MAX = 8
 
@@ -161,7 +212,7 @@ async function findErased(
   return erased
 }
 
-export async function fetchTopicIfVisible(call: Call, name: string): Promise<TopicView | null> {
+async function fetchTopicIfVisible(call: Call, name: string): Promise<TopicView | null> {
   try {
     const response = await fetchMetadata(call, [checkTopicName(name)])
     const error = response.topics[0]?.error
