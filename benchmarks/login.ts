@@ -66,7 +66,7 @@ export async function benchmarkLogin({
 
 /** The median server-side time of both SCRAM steps in microseconds, without network I/O. */
 async function measureScramUs(cluster: TestCluster, logins: number): Promise<number> {
-  const { guard, environment } = cluster.server(1).broker!.services
+  const { guard, environment } = cluster.server(1).broker!
   const client = new ScramClient(environment.hashing, USER)
   const timesMs: number[] = []
   for (let login = 0; login < logins; login++) {

@@ -1,74 +1,360 @@
-// The broker role of a node. It builds the broker in three steps (see wiring.ts), starts and stops it, and reports whether it is
-// ready. Its other members are what the server reads for metrics, health checks and the listeners.
-//
-// In this directory, `requests/` and `fetch/` serve clients and followers, `partition/` hosts the replicas, `following/` fetches
-// from leaders, and `cluster/` talks to the controller and to other brokers. add-features.ts lists the features.
-
-import type { ClusterImage } from '../core/metadata/cluster-image.ts'
-import type { AnyApi } from '../formats/protocol/api.ts'
+import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
+import type { TaskScope } from '../base/async/task-scope.ts'
+import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  isBrokerUnfenced,
+  ordinaryBrokers,
+} from '../core/metadata/cluster-image.ts'
+import type { AnyApi, RequestOf, ResponseOf } from '../formats/protocol/api.ts'
+import type { describeConfigs } from '../formats/protocol/configs.ts'
+import { describeQuorum } from '../formats/protocol/quorum-admin.ts'
+import { KeyIndexes } from '../io/storage/keys/key-indexes.ts'
+import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
+import type { MetadataOffset, NodeId } from '../model/ids.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import { type InternalTopicFactors, internalTopicFactorsOf } from '../model/topic-replication.ts'
-import type { AuthorizedHandler, AuthorizingRouter } from '../security/acl/native-policy.ts'
-import { addFeatures, type WholeBroker } from './add-features.ts'
-import { handleEvents } from './broker-events.ts'
-import { type BrokerServices, createServices } from './broker-flows.ts'
-import { connectToCluster } from './connect-to-cluster.ts'
-import type { FeatureMemory } from './feature/broker-feature.ts'
-import { hostPartitions } from './host-partitions.ts'
-import { addNativeHandlers, forwardingHandler, type NativeHandlerOptions } from './native-handlers.ts'
+import type { SecurityServices } from '../security/guard.ts'
+import { type BrokerContext, type BrokerNodeOptions, createBrokerContext } from './cluster/broker-context.ts'
+import { BrokerLifecycle, type PreviousRun, readPreviousRun } from './cluster/broker-lifecycle.ts'
+import { FollowerLivenessTracker } from './cluster/follower-liveness-tracker.ts'
+import { FollowerNotifier } from './cluster/follower-notifier.ts'
+import { LeaseKeeper } from './cluster/lease-keeper.ts'
+import { type ImageChange, MetadataFollower } from './cluster/metadata-follower.ts'
+import { MetadataNotifier } from './cluster/metadata-notifier.ts'
+import { PeerProber } from './cluster/peer-prober.ts'
+import type { Peers } from './cluster/peers.ts'
+import { StalledClients } from './cluster/stalled-clients.ts'
+import type { BrokerCounters } from './common/broker-counters.ts'
+import type { BrokerEnvironment, BrokerSettings } from './common/broker-environment.ts'
+import { TransactionVerifier } from './coordinator-runtime/transaction-verifier.ts'
+import { cutFeature } from './cut/cut-feature.ts'
+import { erasureFeature } from './erasure/erasure-feature.ts'
+import { beforeRecordDeletion, beforeTopicDeletion } from './erasure/marker-deletion.ts'
+import type { BrokerFeature, FeatureContext, FeatureMemory } from './feature/broker-feature.ts'
+import { ConsumerFetch } from './fetch/consumer-fetch.ts'
+import { FollowerFetch } from './fetch/follower-fetch.ts'
+import { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
+import { FailoverMetadataDelay } from './following/failover-metadata-delay.ts'
+import { ReassignmentThrottle } from './following/reassignment-throttle.ts'
+import { ReplicaFetchers } from './following/replica-fetchers.ts'
+import type { GroupCoordinator } from './groups/group-coordinator.ts'
+import { groupsFeature } from './groups/groups-feature.ts'
+import type { LagTrends } from './groups/lag-trends.ts'
+import { jobsFeature } from './jobs/jobs-feature.ts'
+import { type KeysFeature, keysFeature } from './keys/keys-feature.ts'
+import { journalErasures } from './object-storage/backup/journal-erasures.ts'
+import { createRemoteReaders, RemoteStorage } from './object-storage/remote-storage.ts'
+import { IsrProposer } from './partition/isr-proposer.ts'
+import { LagCheck } from './partition/lag-check.ts'
+import { LogConflicts } from './partition/log-conflicts.ts'
+import { PartitionRegistry } from './partition/partition-registry.ts'
+import type { QueueRetention } from './queues/queue-retention.ts'
+import { queuesFeature } from './queues/queues-feature.ts'
+import type { ShareManager } from './queues/share-manager.ts'
+import { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
+import { describeResourceConfigs } from './requests/describe-configs.ts'
+import { DescribeReplicasHandler } from './requests/describe-replicas-flow.ts'
+import { forwardToController } from './requests/forward-to-controller.ts'
+import { IndexBackpressure } from './requests/index-backpressure.ts'
+import { LagMeter } from './requests/lag-meter.ts'
+import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
+import { ProduceHandler } from './requests/produce-flow.ts'
+import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
+import { type StandbyFeature, standbyFeature } from './standby/standby-feature.ts'
+import type { TimerCoordinator } from './timers/timer-coordinator.ts'
+import { timersFeature } from './timers/timers-feature.ts'
+import type { MarkerWriterOptions } from './transactions/marker-writer.ts'
+import { type TransactionsFeature, transactionsFeature } from './transactions/transactions-feature.ts'
 import type { RemovalBlocker } from './upkeep/compaction-peers.ts'
-import { type BrokerNodeOptions, LateBinding } from './wiring.ts'
+import { CutOffCheck } from './upkeep/cut-off-check.ts'
+import { LogMaintenance } from './upkeep/log-maintenance.ts'
 
 export class BrokerNode {
-  readonly tasks: WholeBroker['tasks']
-  readonly registry: WholeBroker['registry']
-  readonly fetchers: WholeBroker['fetchers']
-  readonly lagMeter: WholeBroker['lagMeter']
-  readonly lagTrends: WholeBroker['lagTrends']
-  readonly counters: WholeBroker['counters']
-  readonly responseBudget: WholeBroker['budget']
-  readonly groups: WholeBroker['groups']
-  readonly transactions: WholeBroker['transactions']
-  readonly timers: WholeBroker['timers']
-  readonly queueRetention: WholeBroker['queueRetention']
-  readonly keys: WholeBroker['keys']
-  readonly remote: WholeBroker['remote']
-  readonly standby: WholeBroker['standby']
-  readonly cutOffCheck: WholeBroker['cutOffCheck']
-  readonly vitals: WholeBroker['vitals']
-  readonly services: BrokerServices
-  readonly onVitalsChanged: () => void
-  readonly #broker: WholeBroker
+  readonly context: BrokerContext
+  readonly nodeId: NodeId
+  readonly environment: BrokerEnvironment
+  readonly settings: BrokerSettings
+  readonly directory: LogDirectory
+  readonly guard: SecurityServices
+  readonly peers: Peers
+  readonly tasks: TaskScope
+  readonly counters: BrokerCounters
 
+  // Membership in the cluster.
+  readonly lease: LeaseKeeper
+  readonly metadataNotifier: MetadataNotifier
+  readonly #prober: PeerProber
+  readonly #metadataFollower: MetadataFollower
+  /** Those who wait until clients see a metadata offset. */
+  readonly #metadataWaiters: ThresholdWaiters
+  readonly #previousRun: PreviousRun
+  readonly #lifecycle: BrokerLifecycle
+  readonly #stalledClients: StalledClients
+  #wasDiskFull = false
+
+  // Replication.
+  readonly registry: PartitionRegistry
+  readonly fetchers: ReplicaFetchers
+  readonly #leaderThrottle: ReassignmentThrottle
+  readonly #followerThrottle: ReassignmentThrottle
+  readonly #followerLiveness: FollowerLivenessTracker
+  readonly #lagCheck: LagCheck
+  /** The ISR proposer waits on this before a retry, so that a stop can end the wait. */
+  readonly #isrSleeper: InterruptibleSleep
+
+  // Request handlers.
+  readonly responseBudget: ResponseMemoryBudget
+  readonly produce: ProduceHandler
+  readonly fetch: ConsumerFetch
+  readonly followerFetch: FollowerFetch
+  readonly listOffsets: ListOffsetsHandler
+  readonly deleteRecords: DeleteRecordsHandler
+  readonly describeReplicas: DescribeReplicasHandler
+  readonly lagMeter: LagMeter
+  readonly producerIds: ProducerIdAllocator
+  /** Delays Kafka's Metadata responses during a failover, until the new leader is known. */
+  readonly metadataDelay: FailoverMetadataDelay
+
+  /** Features are built, started, notified and stopped in this order. */
+  readonly features: BrokerFeature[] = []
+  readonly maintenance: LogMaintenance
+  readonly cutOffCheck: CutOffCheck
+  readonly groups: GroupCoordinator
+  readonly lagTrends: LagTrends
+  readonly transactions: TransactionsFeature['transactions']
+  readonly markers: TransactionsFeature['markers']
+  readonly abortHangingTransaction: TransactionsFeature['abortHangingTransaction']
+  readonly shares: ShareManager
+  readonly queueRetention: QueueRetention
+  readonly timers: TimerCoordinator
+  readonly keys: KeysFeature
+  readonly standby: StandbyFeature
+  readonly remote: RemoteStorage
+
+  /** Sends nothing and opens no log. Some callbacks use a component that is built later, so no constructor may call one. */
   constructor(options: BrokerNodeOptions) {
-    const late = new LateBinding()
-    const connected = connectToCluster(options, late)
-    const hosting = hostPartitions(connected, late)
-    const broker = addFeatures(hosting, late)
-    this.services = createServices(broker, () => this.requireMetadata())
-    const events = handleEvents(broker, () => this.isReady)
-    late.bind({ ...broker, events })
-    this.onVitalsChanged = () => events.onVitalsChanged()
+    const context = createBrokerContext(options, {
+      brokerEpoch: () => this.#lifecycle.brokerEpoch,
+      image: () => this.registry.appliedImage,
+      newestImage: () => this.#metadataFollower.image,
+    })
+    const { nodeId, environment, settings, directory, guard, peers, tasks, counters, image } = context
+    const { clock, log } = environment
+    this.context = context
+    this.nodeId = nodeId
+    this.environment = environment
+    this.settings = settings
+    this.directory = directory
+    this.guard = guard
+    this.peers = peers
+    this.tasks = tasks
+    this.counters = counters
+    const heartbeatNow = (): void => this.#lifecycle.heartbeatNow()
 
-    this.#broker = broker
-    this.tasks = broker.tasks
-    this.registry = broker.registry
-    this.fetchers = broker.fetchers
-    this.lagMeter = broker.lagMeter
-    this.counters = broker.counters
-    this.responseBudget = broker.budget
-    this.groups = broker.groups
-    this.lagTrends = broker.lagTrends
-    this.transactions = broker.transactions
-    this.timers = broker.timers
-    this.queueRetention = broker.queueRetention
-    this.keys = broker.keys
-    this.remote = broker.remote
-    this.standby = broker.standby
-    this.cutOffCheck = broker.cutOffCheck
-    this.vitals = broker.vitals
+    this.#prober = new PeerProber({
+      timeoutMs: settings.roundTripTimeoutMs,
+      tasks,
+      log,
+      peers,
+      brokerIds: () =>
+        [...image().brokers.values()]
+          .filter((broker) => isBrokerUnfenced(broker) && broker.brokerId !== nodeId && !broker.isStandby)
+          .map(({ brokerId }) => brokerId),
+      onReachabilityChanged: heartbeatNow,
+    })
+    this.lease = new LeaseKeeper({
+      nodeId,
+      clock,
+      peers,
+      tasks: tasks.child(),
+      durationMs: settings.leaderLeaseMs,
+      maximalIsrOf: ({ topicId, partition }) =>
+        this.registry.find(this.registry.keyOf(topicId, partition))?.leader?.stateMachine.isr.maximalIsr,
+    })
+    this.#metadataFollower = new MetadataFollower({
+      ...context,
+      checkpoint: options.metadataCheckpoint,
+      tasks: tasks.child(),
+      onFetched: (offset, requestedAtMs) => this.lease.onMetadataFetched(offset, requestedAtMs),
+      onImage: (change) => this.#onImageFetched(change),
+    })
+    this.#previousRun = readPreviousRun(options)
+    this.#lifecycle = new BrokerLifecycle({
+      ...context,
+      tasks: tasks.child(),
+      prober: this.#prober,
+      previousRun: this.#previousRun,
+      image: context.newestImage,
+      registry: () => this.registry,
+      appliedMetadata: () => options.metadataCheckpoint.position ?? undefined,
+      standbyReport: () => this.standby.keeper.report,
+    })
+    this.#metadataWaiters = new ThresholdWaiters(clock)
+    this.metadataNotifier = new MetadataNotifier(guard.authorizer)
+    this.#stalledClients = new StalledClients(nodeId, () => guard.quotas.connectionLimits.disconnectAll())
+
+    this.#leaderThrottle = new ReassignmentThrottle({
+      clock,
+      image,
+      bytesPerSecond: () => settings.leaderThrottledBytesPerSecond,
+    })
+    this.#followerThrottle = new ReassignmentThrottle({
+      clock,
+      image,
+      bytesPerSecond: () => settings.followerThrottledBytesPerSecond,
+      isFirstCopy: () => this.standby.keeper.isFirstCopy,
+    })
+    this.fetchers = new ReplicaFetchers({
+      ...context,
+      connect: peers.connect,
+      throttle: this.#followerThrottle,
+      disk: () => ({
+        diskFull: directory.readOnlyReason !== null,
+        diskFault: options.vitals.sidelined?.fault,
+      }),
+    })
+    const followerLiveness = new FollowerLivenessTracker({
+      clock,
+      fetchWaitMaxMs: () => settings.replicaFetchWaitMaxMs,
+      onFollowerSilent: () => this.#prober.start(),
+      onFollowerSidelined: () => this.#lagCheck.checkAllNow(),
+    })
+    this.#followerLiveness = followerLiveness
+    this.#lagCheck = new LagCheck(
+      clock,
+      () => this.registry.hostedPartitions,
+      () => this.#onTick(),
+    )
+    this.#isrSleeper = new InterruptibleSleep(clock)
+    const { readBuffers } = directory
+    const remoteReaders = createRemoteReaders(context, readBuffers, {
+      onLoaded: (key) => this.registry.find(key)?.highWatermarkWaiters.wakeAll(),
+      storage: () => this.remote,
+    })
+    const indexes = new KeyIndexes({ environment, tasks, maxBytes: settings.keyIndexMaxBytes })
+    const { mayBeRolledBack } = this.#previousRun
+    const registry = new PartitionRegistry({
+      ...context,
+      lease: this.lease,
+      fetchers: this.fetchers,
+      lagCheck: this.#lagCheck,
+      followerLiveness,
+      keyIndexes: indexes,
+      isrProposer: new IsrProposer({ ...context, sleeper: this.#isrSleeper }),
+      conflicts: new LogConflicts({ ...context, mayBeRolledBack, onConflict: heartbeatNow }),
+      followerNotifier: new FollowerNotifier({ clock, connect: peers.connect }),
+      remoteReads: remoteReaders.remoteReads,
+      historyOf: (image, partition) => remoteReaders.history.of(image, partition),
+      onImagePublished: (before, after) => this.#onImagePublished(before, after),
+      onRoleChangeAfterPublish: () => this.#onRolesChanged(),
+      onCorruption: () => {
+        heartbeatNow()
+        this.maintenance.startRepair()
+      },
+    })
+    this.registry = registry
+    const budget = new ResponseMemoryBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
+    this.responseBudget = budget
+    const reading = { ...context, registry, budget, readBuffers }
+    const lagMeter = new LagMeter(reading)
+    this.lagMeter = lagMeter
+    this.followerFetch = new FollowerFetch({ ...reading, followerLiveness, throttle: this.#leaderThrottle })
+    const listOffsets = new ListOffsetsHandler({ clock, registry })
+    this.listOffsets = listOffsets
+
+    const add = <Feature extends BrokerFeature>(feature: Feature): Feature => {
+      this.features.push(feature)
+      return feature
+    }
+    // This feature gets no `FeatureContext`, because it creates the clock check that is part of one.
+    this.maintenance = add(
+      new LogMaintenance({
+        ...reading,
+        tasks: tasks.child(),
+        freshImage: this.freshImage,
+        remoteReads: remoteReaders.remoteReads,
+        queueRetention: () => this.queueRetention,
+        requestTieredRetention: (partition) => this.remote.tiering.requestRetention(partition),
+      }),
+    )
+    const { clockCheck, voterClockReader, letters } = this.maintenance
+    const { freshImage, whenApplied, lease, metadataNotifier } = this
+    const own = (): FeatureContext => ({
+      ...context,
+      tasks: tasks.child(),
+      registry,
+      clockCheck,
+      freshImage,
+      whenApplied,
+    })
+    const blockBase = (): number => this.newestImage.producerIdBase
+    const producerIds = new ProducerIdAllocator({ ...context, lifecycle: this.#lifecycle, blockBase })
+    this.producerIds = producerIds
+    const verifier = new TransactionVerifier(peers)
+    const onSteppedAside = (): void => this.#onRolesChanged()
+    this.cutOffCheck = add(new CutOffCheck({ ...own(), lease, metadataNotifier, onSteppedAside }))
+    const { groups, lagTrends } = add(
+      groupsFeature(own(), { verifier, lagMeter, authorizer: guard.authorizer }),
+    )
+    this.groups = groups
+    this.lagTrends = lagTrends
+    const onAppended: MarkerWriterOptions['onAppended'] = (...marker) => this.timers.onMarker(...marker)
+    const { transactions, markers, abortHangingTransaction } = add(
+      transactionsFeature(own(), { producerIds, groups, onAppended }),
+    )
+    this.transactions = transactions
+    this.markers = markers
+    this.abortHangingTransaction = abortHangingTransaction
+    const { shares, inspector, jobErrors, erasedJobs, retention } = add(
+      queuesFeature(own(), { groups, budget, listOffsets, counters }),
+    )
+    this.shares = shares
+    this.queueRetention = retention
+    const { timers } = add(timersFeature(own(), { transactions, verifier, voterClockReader }))
+    this.timers = timers
+    const journal = journalErasures.bind(null, { ...context, ...remoteReaders })
+    this.keys = add(keysFeature(own(), { counters, budget, indexes, erasedJobs, shares, timers, journal }))
+    add(jobsFeature(own(), { keys: this.keys, shares, inspector, timers, listOffsets }))
+    add(erasureFeature(own(), { jobErrors, letters }))
+    add(cutFeature(own(), transactions))
+    const storedMetadataOffset = (): MetadataOffset | null =>
+      options.controllerImage()?.metadataOffset ?? null
+    this.standby = add(standbyFeature({ ...own(), storedMetadataOffset, onChange: heartbeatNow }))
+    this.remote = add(
+      new RemoteStorage({
+        ...own(),
+        ...remoteReaders,
+        location: { dataPath: directory.path, advertisedUrl: options.identity.url },
+        spareBytes: () => directory.spareBytes,
+        isSidelined: () => options.vitals.sidelined !== null,
+        groups,
+        timers,
+        queueRetention: retention,
+      }),
+    )
+
+    const backpressure = new IndexBackpressure({ environment, registry, indexes })
+    this.metadataDelay = new FailoverMetadataDelay({
+      clock,
+      disconnectedLeaders: () => this.fetchers.connectionLostAtMsByLeader,
+      images: () => ({ applied: image(), newest: this.newestImage }),
+      isStopped: () => tasks.isStopped,
+      waitForNextImage: (timeoutMs) =>
+        this.#metadataWaiters.waitUntilReached(image().metadataOffset + 1, timeoutMs),
+    })
+    this.produce = new ProduceHandler({ ...reading, verifier, converters: { timers }, backpressure })
+    this.fetch = new ConsumerFetch(reading)
+    this.describeReplicas = new DescribeReplicasHandler({ registry })
+    this.deleteRecords = new DeleteRecordsHandler({
+      ...reading,
+      commitLogStart: (partition, offset) => this.remote.tiering.commitLogStart(partition, offset),
+      beforeDeletion: (partition, offset, timeoutMs) =>
+        beforeRecordDeletion({ ...context, freshImage }, partition, offset, timeoutMs),
+    })
   }
 
   /** The metadata image that clients see, which may lag the newest one fetched. */
@@ -76,8 +362,18 @@ export class BrokerNode {
     return this.registry.appliedImage
   }
 
+  /** The newest metadata image; briefly ahead of `image` while partitions change their roles. */
+  get newestImage(): ClusterImage {
+    return this.#metadataFollower.image
+  }
+
+  /** null if the broker has lost contact with the active controller. */
+  get controllerId(): NodeId | null {
+    return this.isMetadataStale ? null : this.context.controllerChannel.controllerId
+  }
+
   get brokerEpoch(): number | null {
-    return this.#broker.lifecycle.brokerEpoch
+    return this.#lifecycle.brokerEpoch
   }
 
   /**
@@ -85,9 +381,9 @@ export class BrokerNode {
    * state of the logs is unknown: the previous shutdown was unclean, and this run has not opened all logs yet.
    */
   get cleanBrokerEpoch(): number | null {
-    const wasCleanShutdown = this.#broker.previousRun.cleanShutdown
+    const wasCleanShutdown = this.#previousRun.cleanShutdown
     if (!this.registry.areStartupLogsOpen && !wasCleanShutdown) return null
-    return this.brokerEpoch ?? (wasCleanShutdown ? this.#broker.directory.lastBrokerEpoch : null)
+    return this.brokerEpoch ?? (wasCleanShutdown ? this.directory.lastBrokerEpoch : null)
   }
 
   /**
@@ -95,37 +391,37 @@ export class BrokerNode {
    * this, because a clean stop does not bring an outdated log up to date.
    */
   get hasUnconfirmedLogs(): boolean {
-    return this.#broker.lifecycle.hasUnconfirmedLogs
+    return this.#lifecycle.hasUnconfirmedLogs
   }
 
   /** Whether this broker reaches the active controller through another node, because it cannot reach it directly. */
   get isControllerRelayed(): boolean {
-    return this.#broker.controllerChannel.isRelayed
+    return this.context.controllerChannel.isRelayed
   }
 
   get featureMemory(): FeatureMemory {
-    return Object.assign({}, ...this.#broker.features.map((feature) => feature.memory()))
+    return Object.assign({}, ...this.features.map((feature) => feature.memory()))
   }
 
   get internalTopicFactors(): InternalTopicFactors {
-    return internalTopicFactorsOf(this.#broker.settings)
+    return internalTopicFactorsOf(this.settings)
   }
 
   /** The problems that the features report. Failing background tasks are not among them, but in `tasks.monitor`. */
   get featureProblems(): readonly NodeFinding[] {
-    return this.#broker.features.flatMap((feature) => [...(feature.problems?.() ?? [])])
+    return this.features.flatMap((feature) => [...(feature.problems?.() ?? [])])
   }
 
   get compactionBlockers(): readonly RemovalBlocker[] {
-    return this.#broker.maintenance.compactionPeers.blockers
+    return this.maintenance.compactionPeers.blockers
   }
 
   get pendingErasureAgesMs(): ReadonlyMap<string, number> {
-    return this.#broker.maintenance.eraser.pendingAgesMs()
+    return this.maintenance.eraser.pendingAgesMs()
   }
 
   get fetchSessions(): { readonly count: number; readonly partitions: number; readonly parked: number } {
-    const all = [this.services.fetch.sessions, this.#broker.followerFetch.sessions]
+    const all = [this.fetch.sessions, this.followerFetch.sessions]
     const sum = (count: 'count' | 'partitions' | 'parked'): number =>
       all.reduce((total, sessions) => total + sessions[count], 0)
     return { count: sum('count'), partitions: sum('partitions'), parked: sum('parked') }
@@ -137,7 +433,7 @@ export class BrokerNode {
   }
 
   get isMetadataStale(): boolean {
-    return this.#broker.metadataFollower.isStale
+    return this.#metadataFollower.isStale
   }
 
   get isStopped(): boolean {
@@ -146,7 +442,7 @@ export class BrokerNode {
 
   get readiness(): { readonly registered: boolean; readonly caughtUp: boolean; readonly unfenced: boolean } {
     return {
-      registered: this.#broker.lifecycle.brokerEpoch !== null,
+      registered: this.#lifecycle.brokerEpoch !== null,
       // The broker has replayed its own registration and opened the logs of that image.
       caughtUp: this.registry.areStartupLogsOpen,
       unfenced: this.#isUnfenced(),
@@ -156,56 +452,72 @@ export class BrokerNode {
   /** Throws until the broker has replayed its own registration: before that, clients may have newer metadata (REP-27). */
   requireMetadata(): void {
     if (this.registry.areStartupLogsOpen) return
-    const reason =
-      this.#broker.metadataFollower.conflict ?? (this.isMetadataStale ? NO_METADATA_YET_MESSAGE : null)
+    const reason = this.#metadataFollower.conflict ?? (this.isMetadataStale ? NO_METADATA_YET_MESSAGE : null)
     const why = reason === null ? '' : ` ${reason}`
-    throw new VltavaError('BROKER_FENCED', `Broker ${this.#broker.nodeId} is starting.${why}`)
+    throw new VltavaError('BROKER_FENCED', `Broker ${this.nodeId} is starting.${why}`)
+  }
+
+  readonly whenApplied: FeatureContext['whenApplied'] = async (offset, timeoutMs) => {
+    const { clock } = this.environment
+    const deadlineMs = clock.monotonicMs() + timeoutMs
+    await this.#metadataWaiters.waitUntilReached(offset, timeoutMs)
+    await this.registry.whenLogChangesApplied(offset, Math.max(0, deadlineMs - clock.monotonicMs()))
+  }
+
+  readonly freshImage: FeatureContext['freshImage'] = async () => {
+    const timeout = { timeoutMs: this.settings.controllerRequestTimeoutMs }
+    // describe-quorum is a linearizable read, so its offset includes every change that was committed before this call.
+    const { committedOffset } = await this.context.controllerChannel.request(describeQuorum, timeout, timeout)
+    await this.#metadataWaiters.waitUntilReached(committedOffset, timeout.timeoutMs)
+    if (this.image.metadataOffset >= committedOffset) return this.image
+    const detail = `Broker ${this.nodeId} has not applied the latest metadata yet.`
+    throw new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true })
+  }
+
+  describeConfigs(request: RequestOf<typeof describeConfigs>): ResponseOf<typeof describeConfigs> {
+    this.requireMetadata()
+    return describeResourceConfigs({ ...this.context, image: this.image }, request)
+  }
+
+  /** Forwards a request to the active controller. The request must be within the limits of its schema. */
+  forward<A extends AnyApi>(api: A, request: RequestOf<A>): Promise<ResponseOf<A>> {
+    const { context, whenApplied, freshImage, remote } = this
+    return forwardToController(api, request, {
+      ...context,
+      clock: this.environment.clock,
+      whenApplied,
+      beforeForwarding: () => beforeTopicDeletion({ ...context, freshImage }, api, request),
+      hasStoreCheckFailed: () => remote.probe.hasFailed,
+      requireStore: () => remote.probe.requireReady(),
+    })
   }
 
   /** Starts the background tasks. The broker serves once `isReady` is true. */
   start(): void {
-    this.#broker.lifecycle.start()
-    this.#broker.metadataFollower.start()
-    this.#broker.lagCheck.start()
-    for (const feature of this.#broker.features) feature.start?.()
-  }
-
-  addHandlers(router: AuthorizingRouter): void {
-    for (const feature of this.#broker.features) feature.addHandlers?.(router)
-    addNativeHandlers(router, this.#handlerOptions)
-  }
-
-  forwardingHandler(api: AnyApi): AuthorizedHandler<AnyApi> {
-    return forwardingHandler(api, this.#handlerOptions)
-  }
-
-  get #handlerOptions(): NativeHandlerOptions {
-    return {
-      services: this.services,
-      broker: this.#broker,
-      requireMetadata: () => this.requireMetadata(),
-      controllerId: () => (this.isMetadataStale ? null : this.#broker.controllerChannel.controllerId),
-    }
+    this.#lifecycle.start()
+    this.#metadataFollower.start()
+    this.#lagCheck.start()
+    for (const feature of this.features) feature.start?.()
   }
 
   /** Performs a controlled shutdown, as far as time allows, and then closes all logs. */
   async stop(): Promise<void> {
     if (this.tasks.isStopped) return
-    for (const feature of this.#broker.features) await feature.beforeShutdown?.()
-    await this.#broker.lifecycle.controlledShutdown()
+    for (const feature of this.features) await feature.beforeShutdown?.()
+    await this.#lifecycle.controlledShutdown()
     this.tasks.cancel()
-    for (const feature of this.#broker.features) feature.stop?.()
-    this.#broker.lagCheck.stop()
-    this.#broker.isrSleeper.stop()
-    this.#broker.controllerChannel.close()
-    this.#broker.peers.close()
-    this.#broker.metadataWaiters.close()
+    for (const feature of this.features) feature.stop?.()
+    this.#lagCheck.stop()
+    this.#isrSleeper.stop()
+    this.context.controllerChannel.close()
+    this.peers.close()
+    this.#metadataWaiters.close()
     this.fetchers.stop()
-    this.#broker.leaderThrottle.stop()
+    this.#leaderThrottle.stop()
     await this.registry.stop()
-    await this.#broker.metadataCheckpoint.close()
+    await this.context.metadataCheckpoint.close()
     // Checkpoint before the logs close, so that the clean-shutdown marker never comes with stale high watermarks.
-    await this.#broker.maintenance.writeLastCheckpoint()
+    await this.maintenance.writeLastCheckpoint()
     await this.registry.close()
     // The tasks are awaited last, because one that waits for a commit ends only when its partition's leadership has ended.
     await this.tasks.stop()
@@ -213,8 +525,95 @@ export class BrokerNode {
 
   /** Whether both the last heartbeat response and the applied metadata say that this run of the broker is unfenced. */
   #isUnfenced(): boolean {
-    if (this.#broker.lifecycle.isFenced) return false
-    const own = this.image.brokers.get(this.#broker.nodeId)
+    if (this.#lifecycle.isFenced) return false
+    const own = this.image.brokers.get(this.nodeId)
     return own !== undefined && own.brokerEpoch === this.brokerEpoch && !own.fenced
   }
+
+  /**
+   * New metadata causes two events. An image is *fetched* when it arrives from the controller, and *published* when clients may see it.
+   * In between, the partitions get a short time to take the roles that the image gives them.
+   */
+  #onImageFetched({ after, deletedTopics }: ImageChange): void {
+    this.directory.raiseMetadataVersion(after.metadataVersion)
+    this.directory.enableJournal().catch(() => {})
+    for (const topicId of deletedTopics) {
+      this.registry.recordTopicDeletion(topicId)
+      this.counters.forget(topicId)
+    }
+    this.registry.apply(after)
+  }
+
+  #onImagePublished(before: ClusterImage, after: ClusterImage): void {
+    this.lease.onImagePublished(after)
+    this.#adoptClusterId(after)
+    this.#applySettings(after)
+    this.guard.metadata.update(after)
+    this.metadataNotifier.publish(this.nodeId, { before, after })
+    this.#onRolesChanged()
+    this.#updateStalledClients()
+    // Nobody calls a broker that leads nothing. So its port is tested now, before it gets its leaderships back.
+    if (hasBrokerReturned(before, after)) this.#prober.start()
+    this.#metadataWaiters.advanceTo(after.metadataOffset)
+    // The controller acknowledges a change of users, ACLs or quotas only once the brokers report it as applied.
+    if (before.users !== after.users || before.acls !== after.acls || before.quotas !== after.quotas)
+      this.#lifecycle.heartbeatNow()
+  }
+
+  /** A broker-only node learns its cluster id from its first metadata image. */
+  #adoptClusterId({ clusterId }: ClusterImage): void {
+    const { directory, environment, adoptsClusterId } = this.context
+    if (!adoptsClusterId || clusterId === null || clusterId === directory.clusterId) return
+    directory.adoptClusterId(clusterId).catch((error: unknown) => {
+      environment.process.fail('the data directory belongs to another cluster', error)
+    })
+  }
+
+  #applySettings(image: ClusterImage): void {
+    const { currentSettings, environment } = this.context
+    const { changed, ignored } = currentSettings.onImage(image)
+    for (const setting of changed) environment.log.info('setting-changed', { ...setting })
+    // This release ignores a dynamic value that it finds invalid, because a newer release may have written it.
+    for (const setting of ignored) environment.log.warn('setting-ignored', { ...setting })
+    const hasChanged = changed.length > 0
+    if (hasChanged) this.maintenance.settingsChanged()
+    // Wake throttled fetches: the rate may have changed, or their replica may have joined the ISR.
+    if (hasChanged || this.#leaderThrottle.sweep()) this.#leaderThrottle.wake()
+    if (hasChanged || this.#followerThrottle.sweep()) this.fetchers.wake()
+  }
+
+  /** Runs after each published image, and when a replica takes or leaves a role between two images. */
+  #onRolesChanged(): void {
+    for (const feature of this.features) feature.onImage?.()
+    if (!this.isReady) this.#lifecycle.heartbeatNow()
+  }
+
+  /** The node has sidelined itself because of its disk, or has returned, or the fault has changed. */
+  onVitalsChanged(): void {
+    this.#updateStalledClients()
+    this.#lifecycle.heartbeatNow()
+    this.fetchers.sendKeepalives()
+  }
+
+  #updateStalledClients(): void {
+    this.#stalledClients.update(this.image, this.context.vitals.sidelined?.fault === 'stalled')
+  }
+
+  /** Runs the periodic checks of peers and of the lease, and sends a heartbeat at once when the disk becomes full or gets space again. */
+  #onTick(): void {
+    this.#followerLiveness.tick()
+    this.cutOffCheck.tick()
+    if (this.fetchers.checkLeaders(this.#prober.unreachablePeers)) this.#prober.start()
+    const isDiskFull = this.directory.readOnlyReason !== null
+    if (isDiskFull !== this.#wasDiskFull) this.#lifecycle.heartbeatNow()
+    this.#wasDiskFull = isDiskFull
+  }
+}
+
+function hasBrokerReturned(before: ClusterImage, after: ClusterImage): boolean {
+  if (before.brokers === after.brokers) return false
+  return ordinaryBrokers(after).some((now) => {
+    const earlier = before.brokers.get(now.brokerId)
+    return earlier !== undefined && earlier.stateOffset !== now.stateOffset && isBrokerActive(now)
+  })
 }

@@ -25,7 +25,7 @@ import { describeStandbys } from '../formats/protocol/standby.ts'
 import { describeLogEnds } from '../formats/protocol/unclean-elections.ts'
 import type { Connection } from '../io/net/connection.ts'
 import type { Handler } from '../io/net/router.ts'
-import { type NodeId, partitionKey } from '../model/ids.ts'
+import { partitionKey } from '../model/ids.ts'
 import { ACTIONS } from '../security/acl/actions.ts'
 import type { Authorizer } from '../security/acl/authorizer.ts'
 import { isTrustedLetter } from '../security/acl/dead-letter-trust.ts'
@@ -37,8 +37,7 @@ import {
   perRequest,
   policy,
 } from '../security/acl/native-policy.ts'
-import type { WholeBroker } from './add-features.ts'
-import type { BrokerServices } from './broker-flows.ts'
+import type { BrokerNode } from './broker-node.ts'
 import { fetchPolicy } from './fetch/consumer-fetch.ts'
 import { PointRead, readPolicy } from './fetch/point-read.ts'
 import { handleRepairRead } from './fetch/repair-read.ts'
@@ -51,19 +50,11 @@ import { handleMeasureLogs } from './requests/measure-logs.ts'
 import { producePolicy } from './requests/produce-flow.ts'
 import { StaleMetadataGate } from './requests/stale-metadata-gate.ts'
 
-export interface NativeHandlerOptions {
-  readonly services: BrokerServices
-  readonly broker: WholeBroker
-  /** Throws while the broker is starting. */
-  readonly requireMetadata: () => void
-  /** The id of the active controller; null if the broker has lost contact with it. */
-  readonly controllerId: () => NodeId | null
-}
-
-export function addNativeHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
-  addClusterHandlers(router, options)
-  addRecordHandlers(router, options)
-  addReplicationHandlers(router, options)
+export function addNativeHandlers(router: AuthorizingRouter, broker: BrokerNode): void {
+  for (const feature of broker.features) feature.addHandlers?.(router)
+  addClusterHandlers(router, broker)
+  addRecordHandlers(router, broker)
+  addReplicationHandlers(router, broker)
 }
 
 /**
@@ -71,56 +62,50 @@ export function addNativeHandlers(router: AuthorizingRouter, options: NativeHand
  * listener that the client used. While this broker is cut off from the controller, `StaleMetadataGate` refuses some metadata requests, so
  * that clients ask other brokers.
  */
-function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
-  const { services, broker } = options
+function addClusterHandlers(router: AuthorizingRouter, broker: BrokerNode): void {
   const addressesFor = (connection: Connection): ClientAddresses =>
-    new ClientAddresses(services.image, broker.identity, connection)
-  const staleMetadataGate = new StaleMetadataGate(services.environment.clock, services.lease)
+    new ClientAddresses(broker.image, broker.context.identity, connection)
+  const staleMetadataGate = new StaleMetadataGate(broker.environment.clock, broker.lease)
   router.handle(clusterMetadata, metadataPolicy, ({ connection, body }) => {
-    options.requireMetadata()
+    broker.requireMetadata()
     if (connection.identity === null) broker.metadataNotifier.subscribe(connection)
-    staleMetadataGate.check(connection, body, services.image)
-    const images = { applied: services.image, newest: services.newestImage }
-    const metadata = describeCluster(images, body, options.controllerId())
+    staleMetadataGate.check(connection, body, broker.image)
+    const images = { applied: broker.image, newest: broker.newestImage }
+    const metadata = describeCluster(images, body, broker.controllerId)
     return { body: addressesFor(connection).inMetadata(metadata) }
   })
-  router.handle(
-    describePermissions,
-    perRequest(ACTIONS.anyone),
-    permissionsHandler(services.guard.authorizer),
-  )
+  router.handle(describePermissions, perRequest(ACTIONS.anyone), permissionsHandler(broker.guard.authorizer))
   router.handle(listGroupConfigs, perRequest(ACTIONS.readMetadataLog), ({ body }) => {
-    options.requireMetadata()
-    return { body: groupConfigsPage(services.image, body.after) }
+    broker.requireMetadata()
+    return { body: groupConfigsPage(broker.image, body.after) }
   })
   router.handle(
     checkReplay,
     perRequest(ACTIONS.readTopic, ({ deadLetterTopic }) => deadLetterTopic),
     ({ body }) => ({
-      body: { isTrusted: isTrustedLetter(services.guard.authorizer, body) },
+      body: { isTrusted: isTrustedLetter(broker.guard.authorizer, body) },
     }),
   )
   router.handle(
     describeConfigs,
     perRequest(ACTIONS.describeConfigs, (request) => request),
-    ({ body }) => ({ body: services.describeConfigs(body) }),
+    ({ body }) => ({ body: broker.describeConfigs(body) }),
   )
 }
 
 /** Writes, reads and deletes records. A point read is a single read of one partition, without a consumer. */
-function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
-  const { services } = options
-  const { environment, registry, counters, budget, lagMeter } = options.broker
+function addRecordHandlers(router: AuthorizingRouter, broker: BrokerNode): void {
+  const { environment, registry, counters, responseBudget: budget, lagMeter } = broker
   router.handle(produce, producePolicy, async ({ body, payload, connection }, permissions) => ({
-    body: await services.produce.handle(body, payload, permissions, connection.login.principal),
+    body: await broker.produce.handle(body, payload, permissions, connection.login.principal),
   }))
   router.handle(initProducerId, perRequest(ACTIONS.initProducerId), async () => ({
-    body: await services.producerIds.handle(),
+    body: await broker.producerIds.handle(),
   }))
   router.handle(fetch, fetchPolicy, ({ body, connection, response }, permissions) =>
-    services.fetch.handle(body, permissions, connection, response),
+    broker.fetch.handle(body, permissions, connection, response),
   )
-  const { filteredReads } = services.fetch
+  const { filteredReads } = broker.fetch
   const pointRead = new PointRead({
     environment,
     registry,
@@ -149,28 +134,28 @@ function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOpti
       highWatermark: 0,
       logEndOffset: 0,
     }),
-    async ({ body }) => ({ body: await services.listOffsets.handle(body) }),
+    async ({ body }) => ({ body: await broker.listOffsets.handle(body) }),
   )
   router.handle(
     describeReplicas,
     perPartition(ACTIONS.describeOffsets, { leaderEpoch: 0, replicas: [] }),
     async ({ body }) => ({
-      body: await services.describeReplicas.handle(body),
+      body: await broker.describeReplicas.handle(body),
     }),
   )
   router.handle(
     deleteRecords,
     perPartition(ACTIONS.deleteRecords, { logStartOffset: 0 }),
-    async ({ body }) => ({ body: await services.deleteRecords.handle(body) }),
+    async ({ body }) => ({ body: await broker.deleteRecords.handle(body) }),
   )
 }
 
-function addReplicationHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
-  const { registry, followerFetch, budget, maintenance } = options.broker
+function addReplicationHandlers(router: AuthorizingRouter, broker: BrokerNode): void {
+  const { registry, followerFetch, responseBudget: budget, maintenance } = broker
   router.handle(replicaFetch, (call) => followerFetch.handle(call.body, call.connection, call.response))
   router.handle(replicaRead, (call) => handleRepairRead(call, registry, budget))
   router.handle(describeLogEnds, ({ body }) => ({ body: handleDescribeLogEnds(registry, body) }))
-  router.handle(measureLogs, async ({ body }) => ({ body: await handleMeasureLogs(options.broker, body) }))
+  router.handle(measureLogs, async ({ body }) => ({ body: await handleMeasureLogs(broker, body) }))
   router.handle(compactionProgress, ({ body }) => ({ body: maintenance.compactionPeers.handle(body) }))
   router.handle(flushNotification, ({ connection, body }) => {
     followerFetch.handleFlushNotification(body, connection.identity!.nodeId)
@@ -214,18 +199,15 @@ function permissionsHandler(authorizer: Authorizer): Handler<typeof describePerm
 }
 
 /** The handler of a client's request that the active controller serves. */
-export function forwardingHandler(
-  api: AnyApi,
-  { services, broker }: NativeHandlerOptions,
-): AuthorizedHandler<AnyApi> {
+export function forwardingHandler(api: AnyApi, broker: BrokerNode): AuthorizedHandler<AnyApi> {
   if (api === describeStandbys) return async ({ body }) => ({ body: await broker.standby.describe(body) })
   return async ({ body, connection }, permissions) => {
-    if (api === alterConfigs) await checkDeadLetterConfig(services, body, permissions)
-    const response = await services.forward(api, body)
+    if (api === alterConfigs) await checkDeadLetterConfig(broker, body, permissions)
+    const response = await broker.forward(api, body)
     const field =
       api === describeQuorum ? 'members' : api === addVoter || api === removeVoter ? 'voters' : null
     if (field === null) return { body: response }
-    const addresses = new ClientAddresses(services.image, broker.identity, connection)
+    const addresses = new ClientAddresses(broker.image, broker.context.identity, connection)
     return { body: { ...response, [field]: addresses.inQuorum(response[field]) } }
   }
 }

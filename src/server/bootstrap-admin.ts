@@ -92,7 +92,7 @@ export class BootstrapAdmin {
     )
     const request = { name, mode: 'create', credentials, removed: [], timeoutMs: REQUEST_TIMEOUT_MS } as const
     try {
-      await broker.services.forward(alterUser, request)
+      await broker.forward(alterUser, request)
       log.info('bootstrap-admin-created', { user: name })
     } catch (error) {
       if (!(error instanceof VltavaError && error.code === 'DUPLICATE_RESOURCE')) throw error

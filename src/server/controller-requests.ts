@@ -2,6 +2,7 @@
 // Since both roles serve these APIs, their policies are listed here instead of beside a handler.
 
 import type { BrokerNode } from '../broker/broker-node.ts'
+import { forwardingHandler } from '../broker/native-handlers.ts'
 import type { ControllerNode } from '../controller/controller-node.ts'
 import type { AnyApi, PeerApi } from '../formats/protocol/api.ts'
 import { cordonBroker, unregisterBroker } from '../formats/protocol/broker-removal.ts'
@@ -111,7 +112,7 @@ export function addControllerRequests(
     handle: (api, handler) => void ofController.set(api, handler as Handler<AnyApi>),
   })
   listForwardedApis((api: AnyApi, policy: Policy<AnyApi>) => {
-    const forClients = broker?.forwardingHandler(api) ?? ofController.get(api)!
+    const forClients = broker === null ? ofController.get(api)! : forwardingHandler(api, broker)
     const forPeers = ofController.get(api) ?? forClients
     ofController.delete(api)
     const serve: AuthorizedHandler<AnyApi> = (call, permissions) =>

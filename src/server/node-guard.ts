@@ -48,7 +48,7 @@ function makeAuthenticator(
     checkJwt: provider === null ? null : createJwtCheck(provider, environment),
     // The offset up to which the authenticator catches up with the metadata. A controller-only node serves no clients, so it does not wait.
     fetchCommitOffset: async (timeoutMs) =>
-      (await broker()?.services.forward(describeQuorum, { timeoutMs }))?.committedOffset ?? 0,
+      (await broker()?.forward(describeQuorum, { timeoutMs }))?.committedOffset ?? 0,
   })
 }
 

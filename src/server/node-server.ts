@@ -10,6 +10,7 @@ import type { Timer } from '../base/clock.ts'
 import { randomBytes, randomId } from '../base/random.ts'
 import { BrokerNode } from '../broker/broker-node.ts'
 import type { BrokerIdentity } from '../broker/common/broker-environment.ts'
+import { addNativeHandlers } from '../broker/native-handlers.ts'
 import { PointGuard } from '../broker/partition/point-guard.ts'
 import { PointFile } from '../broker/standby/point-file.ts'
 import { ControllerNode } from '../controller/controller-node.ts'
@@ -471,7 +472,7 @@ async function assembleNodeComponents(
       }),
     )
     const authorizing = new AuthorizingRouter(router, guard.authorizer)
-    roles.broker?.addHandlers(authorizing)
+    if (roles.broker !== null) addNativeHandlers(authorizing, roles.broker)
     addControllerRequests(authorizing, roles, authentication)
     authorizing.handle(describeCopy, perRequest(ACTIONS.readMetadataLog), async () => ({
       body: await describeOwnCopy({ ...roles, ...identity, pointFile }),

@@ -18,7 +18,7 @@ async function start() {
     virtual: stage.virtual,
     broker,
     checkpoint,
-    intervalMs: broker.services.settings.checkpointIntervalMs,
+    intervalMs: broker.settings.checkpointIntervalMs,
   }
 }
 
@@ -43,7 +43,7 @@ describe('the background work of a broker', () => {
 
   it('an assertion fails in a checkpoint -> the process ends', async () => {
     const { virtual, broker, checkpoint, intervalMs } = await start()
-    const fail = vi.spyOn(broker.services.environment.process, 'fail').mockReturnValue()
+    const fail = vi.spyOn(broker.environment.process, 'fail').mockReturnValue()
     const error = new AssertionError('broken')
     checkpoint.mockRejectedValue(error)
     await virtual.pass(intervalMs)
@@ -52,7 +52,7 @@ describe('the background work of a broker', () => {
 
   it('checkpoints fail, then succeed -> the metrics show both', async () => {
     const { virtual, broker, checkpoint, intervalMs } = await start()
-    const { log, clock } = broker.services.environment
+    const { log, clock } = broker.environment
     const read = () =>
       Promise.all(
         TASK_METRICS.map(

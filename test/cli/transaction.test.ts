@@ -79,7 +79,7 @@ describe('vltava transaction', () => {
 
   it('a hanging transaction -> listed in the form that abort takes', async () => {
     await withLostMarkers(
-      cluster.server(1).broker!.services,
+      cluster.server(1).broker!,
       await holdTransaction(client, 'lost', [{ topic: 'u', value: 'v' }]),
     )
     expect(await textOf('transaction list')).toContain('try --hanging')
@@ -92,7 +92,7 @@ describe('vltava transaction', () => {
     await client.admin.createTopic({ name: 'input' })
     await client.producer().send({ topic: 'input', value: 'first' })
     await client.admin.groups.reset({ group: 'h', topics: ['input'], to: 'beginning' })
-    await withLostMarkers(cluster.server(1).broker!.services, () =>
+    await withLostMarkers(cluster.server(1).broker!, () =>
       client.transaction((tx) => tx.commitOffsets('h', [{ topic: 'input', partition: 0, offset: 1 }])),
     )
     const [place] = /__consumer_offsets\S+/.exec(await textOf('transaction list --hanging'))!

@@ -181,7 +181,7 @@ describeInChromium('console: actions with restricted ACLs', (open) => {
   it('transactions -> an abort needs write on the id, and that of a hanging one alter on the cluster', async () => {
     await client.admin.createTopic({ name: 'payments' })
     const records = [{ topic: 'payments', value: 'v' }]
-    await withLostMarkers(cluster.server(1).broker!.services, await holdTransaction(client, 'lost', records))
+    await withLostMarkers(cluster.server(1).broker!, await holdTransaction(client, 'lost', records))
     const commit = await holdTransaction(client, 'payer', records)
     const { page, grant } = await openAs('/transactions', [
       'describe transactional-id *',

@@ -60,7 +60,7 @@ describeInChromium('console: actions on things that change', (open) => {
       Array.from({ length: 1_200 }, (_, i) => letter(String(i), spec)),
     )
     // The first commit of a replay moves no letter, and each later one 500.
-    const { transactions } = cluster.server(1).broker!.services
+    const { transactions } = cluster.server(1).broker!
     const [end, released] = [transactions.end.bind(transactions), deferred<void>()]
     const spy = vi.spyOn(transactions, 'end').mockImplementation(async (request) => {
       if (spy.mock.calls.length > 2) await released.promise
@@ -120,7 +120,7 @@ describeInChromium('console: actions on things that change', (open) => {
   it('a hanging transaction that somebody else has aborted -> nothing is aborted', async () => {
     await newTopic('refunds')
     const commit = await holdTransaction(client, 'lost', [{ topic: 'refunds', value: 'v' }])
-    await withLostMarkers(cluster.server(1).broker!.services, commit)
+    await withLostMarkers(cluster.server(1).broker!, commit)
     const page = await open(consoleUrl(cluster, '/transactions'))
     await button(page, 'Abort refunds/0@0').click()
     await client.admin.transactions.abortHanging({ topic: 'refunds', partition: 0, firstOffset: 0 })

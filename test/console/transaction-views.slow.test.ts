@@ -13,7 +13,7 @@ describeInChromium('console: transactions', (open) => {
     const records = [{ topic: 'orders', value: 'v' }]
     const id = `<b>a/b?%#\u202e${'x'.repeat(400)}`
     const shown = id.replace('\u202e', '\\u202e')
-    await withLostMarkers(cluster.server(1).broker!.services, await holdTransaction(client, 'lost', records))
+    await withLostMarkers(cluster.server(1).broker!, await holdTransaction(client, 'lost', records))
     const commit = await holdTransaction(client, id, records)
     const page = await open(consoleUrl(cluster), PHONE)
     await follow(page, 'Transactions')

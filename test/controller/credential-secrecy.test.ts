@@ -24,7 +24,7 @@ describe('the directory of the metadata', () => {
       const node = await nodes.start({ 'log.dir': data }, { environment: createNodeEnvironment(silentLog) })
       const metadata = join(data, 'metadata')
       chmodSync(metadata, 0o755)
-      await node.broker!.services.forward(alterUser, { ...userChange('a'), timeoutMs: 60_000 })
+      await node.broker!.forward(alterUser, { ...userChange('a'), timeoutMs: 60_000 })
       await vi.waitFor(() => expect(statSync(metadata).mode & 0o777).toBe(0o700), { timeout: 60_000 })
     },
   )

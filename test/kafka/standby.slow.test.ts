@@ -159,7 +159,7 @@ describe('a standby in the metadata', () => {
 
     regions.stage.kill(STANDBY)
     await regions.virtual.until(
-      () => regions.stage.node(leader).server!.broker!.services.image.brokers.get(STANDBY)!.fenced,
+      () => regions.stage.node(leader).server!.broker!.image.brokers.get(STANDBY)!.fenced,
     )
     expect(await listed(java)).toMatchObject({ replicaNodes: replicas, offlineReplicas: [] })
     expect(await fetch(java, { fetchOffset: 0 })).toEqual([0])

@@ -256,14 +256,14 @@ describe('deletion with an open transaction', () => {
       const partitions = [
         { topicId: topic.id, partition: 0, currentLeaderEpoch: topic.image.leaderEpoch, beforeOffset },
       ]
-      const deleted = node(1).server!.broker!.services.deleteRecords.handle({ timeoutMs: 5_000, partitions })
+      const deleted = node(1).server!.broker!.deleteRecords.handle({ timeoutMs: 5_000, partitions })
       const { error, logStartOffset } = (await virtual.done(deleted)).partitions[0]!
       return error === null ? logStartOffset : JSON.stringify(error)
     }
     await write(plain('a', '1'), producer.data(['a', '2']), plain('a', '3'))
     expect(await deleteBefore(2)).toContain('a transaction may be open from offset 1')
     expect([await deleteBefore(null), await deleteBefore(1)]).toEqual([1, 1])
-    const beforeMarker = node(1).server!.broker!.services.deleteRecords.handle({
+    const beforeMarker = node(1).server!.broker!.deleteRecords.handle({
       timeoutMs: 5_000,
       partitions: [{ topicId: topic.id, partition: 0, currentLeaderEpoch: -1, beforeOffset: 2 }],
     })

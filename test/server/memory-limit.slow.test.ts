@@ -290,7 +290,7 @@ describe('the memory of fetches', () => {
         },
       ],
     })
-    const { waitingFetches } = node.server.broker!.services.fetch
+    const { waitingFetches } = node.server.broker!.fetch
     const wait = async (partitions: number): Promise<{ readonly response: Promise<unknown> }> => {
       const { usedBytes } = waitingFetches.memory
       const response = (await node.kafka()).call(fetchApi, 12, request(partitions))
@@ -314,7 +314,7 @@ describe('the memory of fetches', () => {
   it('one client with many consumers of one partition -> sessions and waiting fetches stay within their budgets', async () => {
     const node = await LimitedNode.start(2)
     await node.client.admin.createTopic({ name: 'orders', partitions: 1 })
-    const { sessions, waitingFetches } = node.server.broker!.services.fetch
+    const { sessions, waitingFetches } = node.server.broker!.fetch
     const serve = vi.spyOn(waitingFetches, 'serve')
     const options = { topic: 'orders', from: 'beginning', maxWaitMs: 300_000 } as const
     const batches = Array.from({ length: 60 }, () => node.client.consumer(options).batches().next())

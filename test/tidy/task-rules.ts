@@ -13,7 +13,7 @@ const MAY_END_PROCESS: readonly string[] = [
   'src/broker/partition/isr-proposer.ts',
   'src/broker/partition/partition-registry.ts',
   // These find that the node must not go on with its disk, its identity, its metadata or its settings.
-  'src/broker/broker-events.ts',
+  'src/broker/broker-node.ts',
   'src/broker/cluster/broker-lifecycle.ts',
   'src/broker/cluster/metadata-follower.ts',
   'src/server/node-history.ts',

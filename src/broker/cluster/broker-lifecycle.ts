@@ -25,6 +25,7 @@ import type { ControllerTime, StandbyReport } from '../../model/standby/standby-
 import { internalTopicFactorsOf } from '../../model/topic-replication.ts'
 import type { Vitals } from '../../model/vitals.ts'
 import type { BrokerEnvironment, BrokerIdentity, BrokerSettings } from '../common/broker-environment.ts'
+import type { BrokerNodeOptions } from './broker-context.ts'
 import type { ControllerChannel } from './controller-channel.ts'
 import type { PeerProber } from './peer-prober.ts'
 
@@ -317,4 +318,17 @@ export class BrokerLifecycle {
       environment.log.warn('heartbeat-failed', { code: error.code, reason: messageWithCauses(error) })
     }
   }
+}
+
+/**
+ * Reads from the data directory how the broker's previous run ended. `mayBeRolledBack` means that the logs may be older than the controller
+ * believes, as after a disk was restored from a snapshot. Call this before the broker registers, because the registration replaces the
+ * directory's broker epoch.
+ */
+export function readPreviousRun({ directory, metadataCheckpoint }: BrokerNodeOptions): PreviousRun {
+  const { directoryId, lastBrokerEpoch: brokerEpoch } = directory
+  const cleanShutdown = brokerEpoch !== null && directory.cleanShutdownBrokerEpoch === brokerEpoch
+  const mayBeRolledBack = !cleanShutdown || directory.hadUnconfirmedLogs
+  const appliedMetadata = metadataCheckpoint.position ?? undefined
+  return { directoryId, brokerEpoch, cleanShutdown, mayBeRolledBack, appliedMetadata }
 }

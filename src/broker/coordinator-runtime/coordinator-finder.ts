@@ -12,12 +12,12 @@ import {
   type FoundCoordinator,
   findCoordinatorTopic,
 } from '../cluster/coordinator-topic.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 
 /** The timeout for creating the topic, and again for seeing it in the local metadata. */
 const CREATE_TOPIC_TIMEOUT_MS = 2_000
 
-export interface CoordinatorFinderOptions extends Omit<BrokerContext, 'settings'> {
+export interface CoordinatorFinderOptions extends Omit<FeatureContext, 'settings'> {
   readonly settings: { readonly topicPartitions: number; readonly topicReplicationFactor: number }
 }
 

@@ -13,7 +13,7 @@ import { partitionForCoordinatorKey } from '../../model/coordinator-partition.ts
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, partitionKey } from '../../model/ids.ts'
 import { type CoordinatorTopic, findCoordinatorTopic } from '../cluster/coordinator-topic.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { ShardLoader } from './shard-loader.ts'
 
@@ -29,7 +29,7 @@ export interface Shard {
   stepAside?(): void
 }
 
-export interface CoordinatorShardsOptions<S extends Shard> extends Omit<BrokerContext, 'settings'> {
+export interface CoordinatorShardsOptions<S extends Shard> extends Omit<FeatureContext, 'settings'> {
   readonly topic: CoordinatorTopic
   readonly createShard: (loader: ShardLoader) => S
 }

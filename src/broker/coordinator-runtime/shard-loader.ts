@@ -8,7 +8,7 @@ import { validateBatch } from '../../formats/record/batch-validation.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { CoordinatorTopic } from '../cluster/coordinator-topic.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { whenOffsetCommitted } from './shard-writer.ts'
 
@@ -25,7 +25,7 @@ export interface Replay {
   flush(): void
 }
 
-export interface ShardLoaderOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
+export interface ShardLoaderOptions extends Pick<FeatureContext, 'environment' | 'tasks'> {
   readonly topic: CoordinatorTopic
   readonly role: LeaderRole
   readonly onAttemptEnded: () => void

@@ -21,7 +21,7 @@ import type {
   TransactionVersion,
 } from '../../model/transactions/transaction.ts'
 import type { CoordinatorTopic } from '../cluster/coordinator-topic.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 const APPEND_RETRY_MS = 100
@@ -58,7 +58,7 @@ interface BufferedWrite<R> {
   readonly committed: Deferred<boolean>
 }
 
-export interface ShardWriterOptions<R> extends Pick<BrokerContext, 'environment' | 'tasks'> {
+export interface ShardWriterOptions<R> extends Pick<FeatureContext, 'environment' | 'tasks'> {
   readonly topic: CoordinatorTopic
   readonly role: LeaderRole
   /** The writer extends this timeout while commits are slow. Otherwise every request would fail although its records are stored. */

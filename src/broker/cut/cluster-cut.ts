@@ -33,7 +33,7 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { PartitionCut } from '../../model/object-storage/backup-partition.ts'
 import { newBackupToken } from '../../model/object-storage/backup-state.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import { PEER_TIMEOUT } from './partition-cut.ts'
 
 /** The first lease is short, because transactions wait for its end if this broker dies. It doubles whenever a cut needs more time. */
@@ -78,14 +78,14 @@ export interface OutagePolicy {
 }
 
 export class ClusterCutter {
-  readonly #context: BrokerContext
+  readonly #context: FeatureContext
   readonly #outages: OutagePolicy
   readonly #tasks: TaskScope
   #leaseMs = FIRST_LEASE_MS
   /** `image` is the metadata at the start of the latest hold. */
   #lastHold: { readonly image: ClusterImage; readonly pausesUntilMs: number } | null = null
 
-  constructor(context: BrokerContext, outages: OutagePolicy, tasks: TaskScope) {
+  constructor(context: FeatureContext, outages: OutagePolicy, tasks: TaskScope) {
     this.#context = context
     this.#outages = outages
     this.#tasks = tasks

@@ -9,13 +9,13 @@ import {
   releaseMarkers,
 } from '../../formats/protocol/object-storage/backup-peer-apis.ts'
 import { partitionKey } from '../../model/ids.ts'
-import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
 import { requireApplied } from '../feature/require-applied.ts'
 import type { TransactionCoordinator } from '../transactions/transaction-coordinator.ts'
 import { cutPartition, findUnavailable } from './partition-cut.ts'
 
 export function cutFeature(
-  context: BrokerContext,
+  context: FeatureContext,
   transactions: Pick<TransactionCoordinator, 'holdMarkers' | 'releaseMarkers'>,
 ): BrokerFeature {
   return {

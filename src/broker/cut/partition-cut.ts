@@ -9,7 +9,7 @@ import type { LeaderEpoch, TopicPartition } from '../../model/ids.ts'
 import type { PartitionCut } from '../../model/object-storage/backup-partition.ts'
 import { problemText } from '../../model/object-storage/backup-state.ts'
 import { untrustedRanges } from '../../model/object-storage/log-damage.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 /** The timeout of a cut's requests to other brokers. A request can wait there for as long as an ordinary hold on markers lasts. */
@@ -23,7 +23,7 @@ interface Leadership extends TopicPartition {
  * Reads the start and the end of a partition that this broker leads. `tiered` in the result is the part of the log that is in the object
  * store, which a backup can share instead of uploading it again. `avoidDamage` moves the start past records that cannot be read.
  */
-export function cutPartition(context: BrokerContext, target: Leadership): PartitionCut {
+export function cutPartition(context: FeatureContext, target: Leadership): PartitionCut {
   try {
     const { log, bounds } = requireCurrentLeader(context, target)
     const { highWatermark } = bounds
@@ -50,7 +50,7 @@ export function cutPartition(context: BrokerContext, target: Leadership): Partit
 
 /** Tries `cutPartition` on each target, and returns those for which it fails, with the reason. */
 export function findUnavailable(
-  context: BrokerContext,
+  context: FeatureContext,
   targets: readonly Leadership[],
 ): (TopicPartition & { readonly problem: string })[] {
   return targets.flatMap((target) => {
@@ -69,7 +69,7 @@ export function findUnavailable(
  * that its predecessor has acknowledged.
  */
 export function requireCurrentLeader(
-  { registry }: BrokerContext,
+  { registry }: FeatureContext,
   { topicId, partition, leaderEpoch }: Leadership,
 ): LeaderRole {
   const role = registry.require(registry.keyOf(topicId, partition)).requireLeader()

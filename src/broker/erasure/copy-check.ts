@@ -18,7 +18,7 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { mayBeRetryTopicOf } from '../../model/queues/dead-letter-format.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { JobErrorEraser } from '../queues/job-error-eraser.ts'
 import type { LetterEraser } from '../upkeep/letter-eraser.ts'
@@ -31,7 +31,7 @@ type Erasure = RequestOf<typeof checkErasedCopies>
 type CopiesResponse = ResponseOf<typeof checkErasedCopies>
 export type Copy = CopiesResponse['copies'][number]
 
-export interface CopyCheckOptions extends BrokerContext {
+export interface CopyCheckOptions extends FeatureContext {
   readonly directory: LogDirectory
   readonly letters: Pick<LetterEraser, 'findCopies' | 'settle' | 'replicas'>
   readonly jobErrors: Pick<JobErrorEraser, 'check'>

@@ -2,13 +2,13 @@
 // log cleaner (ADR 117).
 import { removeErasedCopies } from '../../formats/protocol/keys/erasure-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
 import { CopyCheck, type CopyCheckOptions } from './copy-check.ts'
 import { ErasureStatus } from './erasure-status.ts'
 
 export function erasureFeature(
-  context: BrokerContext,
-  parts: Omit<CopyCheckOptions, keyof BrokerContext>,
+  context: FeatureContext,
+  parts: Omit<CopyCheckOptions, keyof FeatureContext>,
 ): BrokerFeature {
   const options = { ...context, ...parts }
   const copies = new CopyCheck(options)

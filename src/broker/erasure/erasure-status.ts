@@ -30,7 +30,7 @@ import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import {
   indexRequiredError,
   logChangedError,
@@ -59,7 +59,7 @@ type Pending = Response['pending'][number]
 const UNREACHABLE: CheckResult = { reason: 'unreachable', path: null }
 
 interface ErasureStatusOptions
-  extends Pick<BrokerContext, 'nodeId' | 'registry' | 'peers' | 'settings' | 'freshImage' | 'environment'> {
+  extends Pick<FeatureContext, 'nodeId' | 'registry' | 'peers' | 'settings' | 'freshImage' | 'environment'> {
   readonly directory: LogDirectory
   readonly copies: CopyCheck
 }

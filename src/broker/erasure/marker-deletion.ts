@@ -9,7 +9,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { Partition } from '../partition/partition.ts'
 
 /** The wait also ends after half of the request's time, so that the caller gets the reason, and not a timeout. */
@@ -20,7 +20,7 @@ const MARKER_REQUEST_TIMEOUT_MS = 1_000
 const REMOVAL_REQUEST_TIMEOUT_MS = 3_000
 const CONCURRENT_REQUESTS = 64
 
-type Context = Pick<BrokerContext, 'environment' | 'peers' | 'newestImage' | 'freshImage' | 'tasks'>
+type Context = Pick<FeatureContext, 'environment' | 'peers' | 'newestImage' | 'freshImage' | 'tasks'>
 /** `maybe` if a partition has no leader, or its leader could not tell. That counts as `yes`, and is asked again. */
 type HasMarkers = 'yes' | 'no' | 'maybe'
 

@@ -15,7 +15,7 @@ import type { PartitionLog } from '../../io/storage/partition-log/partition-log.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, TopicPartition } from '../../model/ids.ts'
 import { ID_HEADER, JOB_HEADER, JOB_ID_HEADER } from '../../model/keys.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 
 /** The most records of a key that are examined, since each costs a read. If the search ends at this limit, it reports a copy. */
 const RECORDS_MAX = 2_000
@@ -36,7 +36,7 @@ export interface ResultsByKey {
 }
 
 export async function findResultsByKey(
-  { registry, environment }: BrokerContext,
+  { registry, environment }: FeatureContext,
   erasure: Erasure,
 ): Promise<ResultsByKey> {
   const found: ResultsByKey = { copies: [], holders: [] }

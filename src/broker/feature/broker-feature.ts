@@ -1,33 +1,19 @@
-// The contract between the broker and a feature, such as groups or queues. Every feature gets a `BrokerContext`, and implements
+// The contract between the broker and a feature, such as groups or queues. Every feature gets a `FeatureContext`, and implements
 // those calls of `BrokerFeature` that it needs. So the broker can start, notify and stop its features without knowing them.
 
-import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
-import type { BrokerEpoch, MetadataOffset, NodeId } from '../../model/ids.ts'
+import type { MetadataOffset } from '../../model/ids.ts'
 import type { MemoryBudgetName, MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-policy.ts'
-import type { ControllerChannel } from '../cluster/controller-channel.ts'
-import type { Peers } from '../cluster/peers.ts'
-import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
 
-export interface BrokerContext {
-  readonly nodeId: NodeId
-  readonly environment: BrokerEnvironment
-  readonly settings: BrokerSettings
-  /** The feature's own task scope. The broker stops it, and waits for its tasks. */
-  readonly tasks: TaskScope
-  readonly peers: Peers
+/** `tasks` is the feature's own scope. The broker stops it, and waits for its tasks. */
+export interface FeatureContext extends BrokerContext {
   readonly registry: PartitionRegistry
-  readonly controllerChannel: Pick<ControllerChannel, 'request'>
   readonly clockCheck: Pick<ClockCheck, 'now'>
-  readonly brokerEpoch: () => BrokerEpoch | null
-  /** The metadata image that the partitions have applied, which is also the one that clients see. */
-  readonly image: () => ClusterImage
-  /** The newest image from the controller. It is briefly ahead of `image` while partitions change their roles. */
-  readonly newestImage: () => ClusterImage
   /** Resolves to an applied image with every change that was committed before the call. Rejects without a quorum. */
   readonly freshImage: () => Promise<ClusterImage>
   /** Resolves when `image` has reached the offset, or after the timeout. It also waits briefly for the logs of new partitions. */

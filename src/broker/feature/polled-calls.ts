@@ -2,7 +2,7 @@
 // a dead broker as quickly as with any other request, and a timeout wastes no work.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { BrokerContext } from './broker-feature.ts'
+import type { FeatureContext } from './broker-feature.ts'
 
 const POLL_WAIT_MS = 1_000
 
@@ -12,12 +12,12 @@ interface Call<Result> {
 }
 
 export class PolledCalls<Result> {
-  readonly #context: BrokerContext
+  readonly #context: FeatureContext
   readonly #taskName: string
   readonly #callsMax: number
   readonly #calls = new Map<string, Call<Result>>()
 
-  constructor(context: BrokerContext, taskName: string, callsMax: number) {
+  constructor(context: FeatureContext, taskName: string, callsMax: number) {
     this.#context = context
     this.#taskName = taskName
     this.#callsMax = callsMax

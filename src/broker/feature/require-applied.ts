@@ -1,9 +1,9 @@
 // A request can depend on metadata that its sender has seen and this broker has not. This check waits until the broker has
 // applied that metadata offset, and fails the request if that takes too long.
 import { VltavaError } from '../../model/errors.ts'
-import type { BrokerContext } from './broker-feature.ts'
+import type { FeatureContext } from './broker-feature.ts'
 
-export async function requireApplied(context: BrokerContext, metadataOffset: number): Promise<void> {
+export async function requireApplied(context: FeatureContext, metadataOffset: number): Promise<void> {
   const isApplied = (): boolean => context.image().metadataOffset >= metadataOffset
   if (!isApplied()) await context.whenApplied(metadataOffset, context.settings.controllerRequestTimeoutMs)
   if (!isApplied())

@@ -7,7 +7,7 @@ import { settledWithin } from '../../base/async/settled-within.ts'
 import type { CommitEpoch } from '../../core/groups/offset-epochs.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LogEndLookup } from './log-end-lookup.ts'
 
 const FRESH_METADATA_WAIT_MS = 400
@@ -19,7 +19,7 @@ export interface FoundEpoch extends CommitEpoch {
   readonly isConfirmed: boolean
 }
 
-type Options = Pick<BrokerContext, 'environment' | 'registry' | 'freshImage'>
+type Options = Pick<FeatureContext, 'environment' | 'registry' | 'freshImage'>
 
 export class CommitEpochs {
   readonly #options: Options

@@ -47,7 +47,7 @@ import { type FoundCoordinator, GROUP_COORDINATOR_TOPIC } from '../cluster/coord
 import type { GroupSettings } from '../common/broker-environment.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import { recoveredEndOffset } from '../partition/recovered-end.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import type { LagMeter } from '../requests/lag-meter.ts'
@@ -70,7 +70,7 @@ import { ShareGroupCoordinator } from './share-group-coordinator.ts'
  */
 const STABLE_OFFSETS_WAIT_MS = 500
 
-export interface GroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
+export interface GroupCoordinatorOptions extends Omit<FeatureContext, 'settings'> {
   readonly settings: GroupSettings
   readonly authorizer: Authorizer
   readonly verifier: TransactionVerification

@@ -1,10 +1,10 @@
-import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
 import { GroupCoordinator, type GroupCoordinatorOptions } from './group-coordinator.ts'
 import { LagTrends } from './lag-trends.ts'
 import { addGroupHandlers } from './native-groups.ts'
 
 export function groupsFeature(
-  context: BrokerContext,
+  context: FeatureContext,
   parts: Pick<GroupCoordinatorOptions, 'verifier' | 'lagMeter' | 'authorizer'>,
 ): BrokerFeature & { readonly groups: GroupCoordinator; readonly lagTrends: LagTrends } {
   const options = { ...context, ...parts, settings: context.settings.groups }

@@ -25,14 +25,14 @@ import {
   LAG_SCAN_PARTITIONS_MAX,
   TRAFFIC_HISTORY_STEP_MS,
 } from '../../model/limits.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { Lag, LagMeter } from '../requests/lag-meter.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import { type GroupProbe, probeGroup } from './group-readings.ts'
 
 const SAMPLES_PER_STEP = TRAFFIC_HISTORY_STEP_MS / LAG_SAMPLE_INTERVAL_MS
 
-export interface LagTrendsOptions extends Omit<BrokerContext, 'settings'> {
+export interface LagTrendsOptions extends Omit<FeatureContext, 'settings'> {
   readonly lagMeter: Pick<LagMeter, 'measure'>
   readonly groups: Pick<GroupCoordinator, 'groupViews' | 'allGroups' | 'viewOf' | 'histories'>
 }

@@ -22,7 +22,7 @@ import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-imag
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, TopicPartition } from '../../model/ids.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { CommitEpochs } from './commit-epochs.ts'
 import type { GroupShard } from './group-shard.ts'
 import type { LogEndLookup } from './log-end-lookup.ts'
@@ -34,7 +34,7 @@ const GROUPS_IN_FLIGHT_MAX = 64
 /** A commit waits this long for a new leader to take its role, before the client has to retry. */
 const COMMIT_RETRY_DELAYS_MS = [50, 150, 400] as const
 
-interface OffsetValidatorOptions extends Pick<BrokerContext, 'environment' | 'registry' | 'tasks'> {
+interface OffsetValidatorOptions extends Pick<FeatureContext, 'environment' | 'registry' | 'tasks'> {
   readonly shards: CoordinatorShards<GroupShard>
   readonly lookup: LogEndLookup
   readonly epochs: CommitEpochs

@@ -31,7 +31,7 @@ import { throwIfDenied } from '../../security/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../security/acl/permissions.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { CommitEpochs } from './commit-epochs.ts'
 import { DEAD_LETTER_REMINDER_INTERVAL_MS, remindOfDeadLetters } from './dead-letter-reminder.ts'
 import type { GroupHistories } from './group-histories.ts'
@@ -50,7 +50,7 @@ const PENDING_ASSIGNMENT_HEARTBEAT_MS = 250
 /** How long a request waits for a loading coordinator. Admin clients would not retry a config change that failed because of it. */
 const LOAD_WAIT_MS = 3_000
 
-export interface ShareGroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
+export interface ShareGroupCoordinatorOptions extends Omit<FeatureContext, 'settings'> {
   readonly lagMeter: ShareProgressOptions['lagMeter']
   readonly authorizer: Authorizer
   readonly epochs: CommitEpochs

@@ -12,7 +12,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { JOB_PAGE_MAX } from '../../model/limits.ts'
 import { parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import { HIDDEN_READ_MAX_BYTES } from '../partition/hidden-offsets.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { JobInspector } from '../queues/job-inspector.ts'
@@ -34,12 +34,12 @@ interface CopyRange {
 }
 
 export class JobCopies {
-  readonly #context: BrokerContext
+  readonly #context: FeatureContext
   readonly #inspector: JobInspector
   /** The indexes by partition and leader epoch, within which committed records never change. The least recently used comes first. */
   readonly #indexes = new Map<string, CopyIndex>()
 
-  constructor(context: BrokerContext, inspector: JobInspector) {
+  constructor(context: FeatureContext, inspector: JobInspector) {
     this.#context = context
     this.#inspector = inspector
   }

@@ -13,7 +13,7 @@ import { cancelPendingTimer } from '../../formats/protocol/timers/timers.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { perRequest, policy, throwIfDenied } from '../../security/acl/native-policy.ts'
-import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { mayRead } from '../queues/native-shares.ts'
 import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
@@ -22,8 +22,8 @@ import { JobCopies } from './job-copies.ts'
 import { type JobLookupContext, lookUpJobs } from './job-lookup.ts'
 
 export function jobsFeature(
-  broker: BrokerContext,
-  parts: Omit<JobLookupContext, keyof BrokerContext> & { readonly timers: TimerCoordinator },
+  broker: FeatureContext,
+  parts: Omit<JobLookupContext, keyof FeatureContext> & { readonly timers: TimerCoordinator },
 ): BrokerFeature {
   const context = { ...broker, ...parts }
   const copies = new JobCopies(broker, parts.inspector)

@@ -5,7 +5,7 @@ import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { wireError } from '../../formats/protocol/error-schema.ts'
 import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
 import { partitionKey } from '../../model/ids.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import { isCommitted, unconfirmed } from './erasure-outcomes.ts'
 
 /** Erasures are rare, so they poll, and the path of a follower's fetch stays as it is. */
@@ -15,7 +15,7 @@ type Response = ResponseOf<typeof eraseKeys>
 
 /** If the wait fails, the outcome of the committed erasures becomes `unknown`, so the client repeats them. */
 export async function whenReadersHaveMarkers(
-  { registry, tasks, environment: { clock } }: Pick<BrokerContext, 'registry' | 'tasks' | 'environment'>,
+  { registry, tasks, environment: { clock } }: Pick<FeatureContext, 'registry' | 'tasks' | 'environment'>,
   { partitions: targets }: RequestOf<typeof eraseKeys>,
   response: Response,
   deadlineMs: number,

@@ -7,7 +7,7 @@ import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
 import { advanceStandbyPoint } from '../../formats/protocol/standby-cut.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import { isCommitted, unconfirmed } from './erasure-outcomes.ts'
 
 /** The share of the remaining time for which a standby waits. The rest lets its obstacle reach the client. */
@@ -15,7 +15,7 @@ const STANDBY_WAIT_SHARE = 0.8
 const FENCE_CHECK_INTERVAL_MS = 100
 
 type Response = ResponseOf<typeof eraseKeys>
-type Context = Pick<BrokerContext, 'environment' | 'newestImage' | 'peers'>
+type Context = Pick<FeatureContext, 'environment' | 'newestImage' | 'peers'>
 
 /** If the wait fails, the outcome of the committed erasures becomes `unknown`, so the client repeats them. */
 export async function whenPointsHaveMarkers(

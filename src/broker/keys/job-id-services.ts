@@ -3,14 +3,14 @@
 // broker. And some ids become free again once every queue has finished their job. So the leader must also ask the timers and the queues.
 import type { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { ShareManager } from '../queues/share-manager.ts'
 import type { JobTimer } from '../timers/job-timer-client.ts'
 import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
 import type { LeadershipConfirmer } from './leadership-confirmer.ts'
 
-export interface JobIdServices extends BrokerContext {
+export interface JobIdServices extends FeatureContext {
   /** Makes the queues store which jobs they have finished, before the leader asks for their progress. */
   readonly shares: Pick<ShareManager, 'storeChanges'>
   /** Creates the timer topic before the first delayed job is stored. */

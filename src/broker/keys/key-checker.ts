@@ -18,7 +18,7 @@ import {
   type MisplacedKey,
 } from '../../model/key-check.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 const READ_BYTES = 512 * 1024
@@ -36,11 +36,11 @@ interface Progress {
 }
 
 export class KeyChecker {
-  readonly #context: BrokerContext
+  readonly #context: FeatureContext
   readonly #progress = new WeakMap<LeaderRole, Progress>()
   #loop: TaskLoop | null = null
 
-  constructor(context: BrokerContext) {
+  constructor(context: FeatureContext) {
     this.#context = context
   }
 

@@ -28,7 +28,7 @@ import {
   splitAuthorized,
 } from '../../security/acl/native-policy.ts'
 import type { KeyAccess, Permissions } from '../../security/acl/permissions.ts'
-import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
 import { announceJobOutcomes } from '../queues/dead-letter-space.ts'
 import type { ErasedJobs } from '../queues/erased-jobs.ts'
 import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
@@ -52,7 +52,7 @@ const LAG_REPORTED_MIN_RECORDS = 500_000
 export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup' | 'leadership' | 'jobs'>
 
 export function keysFeature(
-  context: BrokerContext,
+  context: FeatureContext,
   parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes'> &
     Pick<KeyServices['jobs'], 'shares'> & {
       readonly timers: TimerCoordinator
@@ -117,7 +117,7 @@ export function keysFeature(
  * A finding is a problem for the health check; a topic gets at most one of each kind. An index is stalled if it cannot be updated. On a
  * leader, that makes the partition refuse appends and gets once the index is no longer current.
  */
-function findProblems(indexes: KeyIndexes, registry: BrokerContext['registry']): Iterable<NodeFinding> {
+function findProblems(indexes: KeyIndexes, registry: FeatureContext['registry']): Iterable<NodeFinding> {
   const findings = new Map<string, NodeFinding>()
   for (const index of indexes.all) {
     const { topicId, partition } = index.log

@@ -10,7 +10,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 /** After this wait for the followers, the controller is queried too. A silent follower of an idle partition can stay in the ISR. */
@@ -23,7 +23,7 @@ type Outcome = 'replicas' | 'controller' | 'failed'
 
 export class LeadershipConfirmer {
   readonly counts: Record<Outcome, number> = { replicas: 0, controller: 0, failed: 0 }
-  readonly #context: BrokerContext
+  readonly #context: FeatureContext
   readonly #batcher: PeerRequestBatcher<LeaderRole, boolean, Witness>
   /**
    * The queries that are not sent yet. A caller may join only such a query, because the response to one in flight can predate the caller's
@@ -31,7 +31,7 @@ export class LeadershipConfirmer {
    */
   readonly #unsentQueries = new Map<Witness, Map<LeaderRole, Promise<boolean>>>()
 
-  constructor(context: BrokerContext) {
+  constructor(context: FeatureContext) {
     this.#context = context
     this.#batcher = new PeerRequestBatcher({
       send: (witness, roles) => this.#send(witness, roles),

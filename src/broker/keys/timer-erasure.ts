@@ -14,7 +14,7 @@ import { KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { findCoordinatorTopic, TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { AppendTarget } from './append-flow.ts'
 import type { ItemRequest, ItemValidator } from './append-item.ts'
 import { ItemSearch } from './item-search.ts'
@@ -55,12 +55,12 @@ interface Erasure {
 }
 
 export class TimerErasure {
-  readonly #context: BrokerContext
+  readonly #context: FeatureContext
   readonly #services: KeyServices
   readonly #queries: PeerRequestBatcher<Query, Answer, PartitionIndex>
   readonly #metadataReads: PeerRequestBatcher<null, null, null>
 
-  constructor(context: BrokerContext, services: KeyServices) {
+  constructor(context: FeatureContext, services: KeyServices) {
     this.#context = context
     this.#services = services
     this.#queries = new PeerRequestBatcher({

@@ -7,7 +7,7 @@ import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'
 import type { Offset, PartitionKey, TopicPartition } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-policy.ts'
-import type { BrokerContext, BrokerFeature, FeatureMemory } from '../feature/broker-feature.ts'
+import type { BrokerFeature, FeatureContext, FeatureMemory } from '../feature/broker-feature.ts'
 import { Backups } from './backup/backups.ts'
 import { backupProblems, historyProblems } from './check/damage-problems.ts'
 import { StoreChecker } from './check/store-checker.ts'
@@ -40,7 +40,7 @@ export interface RemoteReaders {
 export interface ReaderHooks {
   readonly onLoaded: (key: PartitionKey) => void
   /** A function, because the storage is constructed after the partitions. It exists before the first read. */
-  readonly storage: () => Pick<RemoteStorage, 'damage' | 'guard'>
+  readonly storage: () => Pick<RemoteStorage, 'damage' | 'copyGuard'>
 }
 
 export function createRemoteReaders(
@@ -49,7 +49,7 @@ export function createRemoteReaders(
     tasks,
     settings,
     newestImage,
-  }: Pick<BrokerContext, 'environment' | 'tasks' | 'settings' | 'newestImage'>,
+  }: Pick<FeatureContext, 'environment' | 'tasks' | 'settings' | 'newestImage'>,
   buffers: ReadBuffers,
   { onLoaded, storage }: ReaderHooks,
 ): RemoteReaders {
@@ -70,13 +70,13 @@ export function createRemoteReaders(
     stores,
     reader,
     onDamage,
-    beforeDiscard: (log) => storage().guard.beforeDiscard(log),
+    beforeDiscard: (log) => storage().copyGuard.beforeDiscard(log),
   })
   return { stores, reader, remoteReads, history }
 }
 
 export interface RemoteStorageOptions
-  extends BrokerContext,
+  extends FeatureContext,
     RemoteReaders,
     Pick<StoreProbeOptions, 'location'>,
     Pick<TieringManagerOptions, 'queueRetention'>,
@@ -93,7 +93,7 @@ export class RemoteStorage implements BrokerFeature {
   /** Records missing or corrupt objects in the metadata, which starts their repair. */
   readonly damage: DamageReporter
   /** Confirms that the store has records before a replica deletes its own copy of them. */
-  readonly guard: LocalCopyGuard
+  readonly copyGuard: LocalCopyGuard
   /** Looks for missing or corrupt objects in the background. */
   readonly checker: StoreChecker
   readonly #backups: Backups
@@ -110,8 +110,14 @@ export class RemoteStorage implements BrokerFeature {
     this.probe = new StoreProbe(options)
     const uploader = new LogUploader(options, options.reader.buffers)
     this.damage = new DamageReporter({ ...options, tasks: options.tasks.child() })
-    this.guard = new LocalCopyGuard(options.environment, this.damage)
-    const context = { ...options, probe: this.probe, uploader, damage: this.damage, guard: this.guard }
+    this.copyGuard = new LocalCopyGuard(options.environment, this.damage)
+    const context = {
+      ...options,
+      probe: this.probe,
+      uploader,
+      damage: this.damage,
+      copyGuard: this.copyGuard,
+    }
     this.#context = context
     const url = options.stores.own?.url
     // The disks of a test cluster are in memory, and outlast no store.
@@ -120,7 +126,7 @@ export class RemoteStorage implements BrokerFeature {
     this.#temporaryUrl = isTemporary ? url : null
     this.checker = new StoreChecker({ ...context, tasks: options.tasks.child() })
     this.tiering = new TieringManager(context)
-    this.#removalChecks = new RemovalChecks(options, this.guard)
+    this.#removalChecks = new RemovalChecks(options, this.copyGuard)
     this.#backups = new Backups(context)
     this.restores = new RestoreManager(context)
     // The collector waits for reads in flight before it deletes. It gets its own task scope, so that no other component can end that wait

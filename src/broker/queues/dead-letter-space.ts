@@ -5,14 +5,14 @@
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { expectDeadLetters } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 
 /** How long the log may use the disk reserve. Every attempt to write renews the grant, so it only has to outlast one slow write. */
 const GRANT_MS = 60_000
 
 /** A notification that is lost is repeated with the next attempt. */
 export function announceJobOutcomes(
-  { peers, newestImage }: Pick<BrokerContext, 'peers' | 'newestImage'>,
+  { peers, newestImage }: Pick<FeatureContext, 'peers' | 'newestImage'>,
   target: TopicPartition,
 ): void {
   for (const brokerId of partitionOf(newestImage(), target)?.replicas ?? [])
@@ -20,7 +20,7 @@ export function announceJobOutcomes(
 }
 
 export function onJobOutcomesAnnounced(
-  { registry }: Pick<BrokerContext, 'registry'>,
+  { registry }: Pick<FeatureContext, 'registry'>,
   { topicId, partition }: TopicPartition,
 ): void {
   registry.find(partitionKey(topicId, partition))?.log.grantDiskReserve('job-outcomes', GRANT_MS)

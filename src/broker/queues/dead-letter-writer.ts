@@ -18,7 +18,7 @@ import { type RecordView, readRecords } from '../../formats/record/batch-reader.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { announceJobOutcomes } from './dead-letter-space.ts'
 import type { ShareLogReader } from './share-log-reader.ts'
@@ -34,7 +34,7 @@ const RECORDS_PER_READ_MAX = 256
 /** An erased record gets no letter, because its error could quote it. */
 const ERASED = 'erased'
 
-export interface DeadLetterWriterOptions extends BrokerContext {
+export interface DeadLetterWriterOptions extends FeatureContext {
   readonly warnings: RateLimitedLog
   readonly id: SharePartitionId
   readonly role: LeaderRole

@@ -15,7 +15,7 @@ import type { Offset } from '../../model/ids.ts'
 import { hasLimits, type PermitGrant, type PermitReport } from '../../model/queues/permits.ts'
 import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'
 import type { ShareHold } from '../../model/queues/share-state.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { FetchTurns } from './fetch-turns.ts'
 import type { ShareStateWriter } from './share-state-writer.ts'
 
@@ -23,7 +23,7 @@ import type { ShareStateWriter } from './share-state-writer.ts'
 const PAUSE_POLL_MS = 250
 const NEVER = Number.POSITIVE_INFINITY
 
-export interface QueueControlsOptions extends Pick<BrokerContext, 'environment' | 'image'> {
+export interface QueueControlsOptions extends Pick<FeatureContext, 'environment' | 'image'> {
   readonly groupId: string
   readonly core: SharePartition
   readonly stateWriter: Pick<ShareStateWriter, 'isIdle' | 'requestWrite'>

@@ -14,7 +14,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
 import { findCoordinatorTopic, GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 /** The timeout is long and can grow, because a coordinator responds only after its writes in flight are committed. */
@@ -29,7 +29,7 @@ type RequestedLog = Request['logs'][number]
  * @throws VltavaError
  */
 export async function pollSlowestQueues(
-  { peers, freshImage }: Pick<BrokerContext, 'peers' | 'freshImage'>,
+  { peers, freshImage }: Pick<FeatureContext, 'peers' | 'freshImage'>,
   roles: readonly LeaderRole[],
   offsets?: readonly Offset[],
 ): Promise<(QueueProgress | null)[]> {
@@ -51,7 +51,7 @@ export async function pollSlowestQueues(
 
 /** Resolves to the queues of the topic. @throws VltavaError */
 export async function pollQueues(
-  { peers, freshImage }: Pick<BrokerContext, 'peers' | 'freshImage'>,
+  { peers, freshImage }: Pick<FeatureContext, 'peers' | 'freshImage'>,
   topic: string,
 ): Promise<string[]> {
   const responses = await Promise.all(

@@ -5,7 +5,7 @@
 import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { QueueRetentionLimit } from '../upkeep/retention-check.ts'
 import { pollSlowestQueues } from './queue-progress-poll.ts'
@@ -33,14 +33,14 @@ interface PartitionHold {
 }
 
 export class QueueRetention implements QueueRetentionLimit {
-  readonly #context: BrokerContext
+  readonly #context: FeatureContext
   readonly #shares: Pick<ShareManager, 'loadedPartitions'>
   readonly #polls = new WeakMap<LeaderRole, Poll>()
   readonly #holds = new WeakMap<LeaderRole, PartitionHold>()
   /** The last poll, if it has failed. */
   #failedPoll: Poll | null = null
 
-  constructor(context: BrokerContext, shares: Pick<ShareManager, 'loadedPartitions'>) {
+  constructor(context: FeatureContext, shares: Pick<ShareManager, 'loadedPartitions'>) {
     this.#context = context
     this.#shares = shares
   }

@@ -10,7 +10,7 @@
 import { findQueues } from '../../formats/protocol/queues/find-queues.ts'
 import { expectDeadLetters, findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
-import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import { addQueueHandlers } from '../groups/native-queues.ts'
 import { readSlowestQueues } from '../groups/slowest-queues.ts'
@@ -25,7 +25,7 @@ import { holdFinding } from './retention-holds.ts'
 import { ShareManager, type ShareManagerOptions } from './share-manager.ts'
 
 export function queuesFeature(
-  context: BrokerContext,
+  context: FeatureContext,
   parts: Pick<ShareManagerOptions, 'budget' | 'listOffsets' | 'counters'> & {
     readonly groups: GroupCoordinator
   },

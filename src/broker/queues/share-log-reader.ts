@@ -7,7 +7,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import { retainedBytes } from '../fetch/response-memory-reservation.ts'
 import { UnerasedLog, type UnerasedRead } from '../key-filter/unerased-log.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -85,7 +85,7 @@ export class ShareReadBudget {
   }
 }
 
-export interface ShareLogReaderOptions extends Pick<BrokerContext, 'environment' | 'tasks' | 'registry'> {
+export interface ShareLogReaderOptions extends Pick<FeatureContext, 'environment' | 'tasks' | 'registry'> {
   readonly role: LeaderRole
   readonly budget: ShareReadBudget
   /** Called when `batchAt` may have a new result. */
@@ -219,7 +219,7 @@ function findBatch(batches: readonly ReadBatch[], offset: Offset): ReadBatch | n
 
 /** A leader's log as its queues see it. */
 export function queueLog(
-  { environment: { cpu }, registry }: Pick<BrokerContext, 'environment' | 'registry'>,
+  { environment: { cpu }, registry }: Pick<FeatureContext, 'environment' | 'registry'>,
   role: LeaderRole,
 ): UnerasedLog {
   return new UnerasedLog({

@@ -11,7 +11,7 @@ import { checkGroupId } from '../../model/group-names.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { memberKey } from '../groups/member-connection-tracker.ts'
 import { MemberSession } from './member-session.ts'
@@ -35,7 +35,7 @@ const SHUTDOWN_WAIT_MS = 500
 /** While workers fetch, idle share partitions ask their coordinators this often whether anything has changed. */
 const IDLE_CHECK_INTERVAL_MS = 10_000
 
-export interface ShareManagerOptions extends BrokerContext {
+export interface ShareManagerOptions extends FeatureContext {
   readonly listOffsets: ShareContext['listOffsets']
   readonly budget: ResponseMemoryBudget
   readonly counters: BrokerCounters

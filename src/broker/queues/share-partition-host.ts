@@ -38,7 +38,7 @@ import {
   type ShareStateChange,
   shareStateAt,
 } from '../../model/queues/share-state.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -75,7 +75,7 @@ const RANGES_MAX_UNDER_PRESSURE = 100
 const LOOKAHEAD_MIN = 100
 
 /** What all share partitions of a broker have in common. */
-export interface ShareContext extends BrokerContext {
+export interface ShareContext extends FeatureContext {
   readonly warnings: RateLimitedLog
   readonly stateClient: ShareStateClient
   readonly sharedWritesOf: (groupId: string) => SharedWrites

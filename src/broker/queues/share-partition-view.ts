@@ -13,7 +13,7 @@ import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { shareStateAt } from '../../model/queues/share-state.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
 import type { ShareManager } from './share-manager.ts'
@@ -21,7 +21,7 @@ import type { ShareContext, SharePartitionHost } from './share-partition-host.ts
 import type { SharePartitionId } from './share-state-client.ts'
 import { findStartOffset } from './start-offset.ts'
 
-export interface JobsContext extends BrokerContext, Pick<ShareContext, 'listOffsets'> {
+export interface JobsContext extends FeatureContext, Pick<ShareContext, 'listOffsets'> {
   readonly shares: Pick<ShareManager, 'findHost' | 'load'>
 }
 

@@ -11,7 +11,7 @@ import type { Backoff } from '../../base/backoff.ts'
 import { patchedLength } from '../../base/byte-patch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ShareStateChange } from '../../model/queues/share-state.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { ConfirmedWrite } from './share-state-client.ts'
 import { LEASE_MS, type PartitionWriter, type SharedWrites } from './shared-writes.ts'
 
@@ -30,7 +30,7 @@ const WRITE_BYTES_PER_MS = 2_000
 /** A second rate, for writes that send only a patch. The patch is small, but its whole snapshot is still encoded and compared. */
 const PATCHED_BYTES_PER_MS = 10_000
 
-export interface ShareStateWriterOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
+export interface ShareStateWriterOptions extends Pick<FeatureContext, 'environment' | 'tasks'> {
   /**
    * Lets the partitions of one queue at this broker write at the same time, and so share a request. It delays writes that are not urgent.
    */

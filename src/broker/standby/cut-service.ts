@@ -7,7 +7,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { STANDBYS_MAX } from '../../model/limits.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'
 import { type ClusterCut, ClusterCutter, type CutPartition, type OutagePolicy } from '../cut/cluster-cut.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import { PolledCalls } from '../feature/polled-calls.ts'
 
 type Response = ResponseOf<typeof takeStandbyCut>
@@ -16,7 +16,7 @@ type Response = ResponseOf<typeof takeStandbyCut>
 const OMIT_NOTHING: OutagePolicy = { noteUnavailable: () => false, noteAvailable: () => {} }
 
 export class CutService {
-  readonly #context: BrokerContext
+  readonly #context: FeatureContext
   readonly #cutter: ClusterCutter
   /** A standby repeats its request until the cut is ready. Each has room for two calls, since it may give up on one and start another. */
   readonly #calls: PolledCalls<Response>
@@ -24,7 +24,7 @@ export class CutService {
   /** The cut that begins after the one in progress. All requests that arrive until then share it. */
   #queued: Promise<ClusterCut> | null = null
 
-  constructor(context: BrokerContext) {
+  constructor(context: FeatureContext) {
     this.#context = context
     this.#cutter = new ClusterCutter(context, OMIT_NOTHING, context.tasks)
     this.#calls = new PolledCalls(context, 'standby-cut', 2 * STANDBYS_MAX)

@@ -16,7 +16,6 @@ import { isHeldByPoint } from '../../core/replication/deletion-limits.ts'
 import { checkPoint, type PointCheck } from '../../core/replication/log-position.ts'
 import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
 import { isOperatorFixable } from '../../io/storage/files/storage-failure.ts'
-import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, PartitionKey } from '../../model/ids.ts'
 import { newBackupToken } from '../../model/object-storage/backup-state.ts'
@@ -24,7 +23,7 @@ import type { PartitionPoint, StandbyCut } from '../../model/standby/standby-poi
 import { STANDBY_OBSTACLE_MAX_CHARACTERS, type StandbyReport } from '../../model/standby/standby-status.ts'
 import { NO_RESPONSE_ERRORS } from '../cluster/peer-prober.ts'
 import { PEER_TIMEOUT } from '../cut/partition-cut.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { NextPoint, PointGuard } from '../partition/point-guard.ts'
 
@@ -41,9 +40,8 @@ const IN_CONFLICT: PointCheck = {
   reason: 'has committed records on the standby that its leader lacks. See `vltava cluster health`',
 }
 
-export interface PointKeeperOptions extends BrokerContext {
+export interface PointKeeperOptions extends FeatureContext {
   readonly pointGuard: PointGuard
-  readonly directory: Pick<LogDirectory, 'readOnlyReason'>
   /** The end of the metadata that this node's controller has on its disk; null if the node has no controller. */
   readonly storedMetadataOffset: () => MetadataOffset | null
   /** Called when the standby gets its first point, or loses it. */

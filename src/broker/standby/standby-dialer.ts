@@ -4,18 +4,18 @@ import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 
 /** About this long after a link heals, both regions may still take writes. */
 const INTERVAL_MS = 2_000
 const TIMEOUT_MS = 5_000
 
 export class StandbyDialer {
-  readonly #context: BrokerContext
+  readonly #context: FeatureContext
   readonly #loop: TaskLoop
   #isActive = false
 
-  constructor(context: BrokerContext) {
+  constructor(context: FeatureContext) {
     this.#context = context
     this.#loop = context.tasks.whenWoken({ name: 'standby-dial', onError: 'fatal' }, () => this.#dialAll())
   }

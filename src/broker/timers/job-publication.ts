@@ -13,7 +13,7 @@ import { append } from '../../formats/protocol/keys/key-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { APPEND_TIMEOUT_MAX_MS } from '../../model/keys.ts'
 import { RESPONSE_GRACE_MS } from '../cluster/peers.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { TimerLog } from './timer-log.ts'
 import type { WriteResult } from './timer-transaction.ts'
 
@@ -41,7 +41,7 @@ export interface PublishedJobs {
  * throws if the timer topic fails; a target's failure is a result.
  */
 export async function publishJobs(
-  context: BrokerContext,
+  context: FeatureContext,
   log: TimerLog,
   writes: readonly PartitionWrite[],
   { timeoutMs, timestampMs }: { readonly timeoutMs: number; readonly timestampMs: number },
@@ -79,7 +79,7 @@ export async function publishJobs(
 
 /** Writes a tombstone for each timer, or the next timer of its schedule. It leaves alone the timers that were replaced meanwhile. */
 export function endTimers(
-  { environment: { cpu } }: BrokerContext,
+  { environment: { cpu } }: FeatureContext,
   log: TimerLog,
   timers: readonly DueTimer[],
   timestampMs: number,
@@ -91,7 +91,7 @@ export function endTimers(
 }
 
 async function appendJobs(
-  { environment, peers }: BrokerContext,
+  { environment, peers }: FeatureContext,
   write: PartitionWrite,
   timeoutMs: number,
   published: PublishedJobs,

@@ -13,7 +13,7 @@ import { TIMER_ID_MAX_BYTES } from '../../model/limits.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { findCoordinatorTopic, TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { JobTimersResponse } from './job-timer-updates.ts'
 
 type Operation = RequestOf<typeof updateJobTimers>['operations'][number]
@@ -38,7 +38,7 @@ interface RequestOptions {
  * request, null if it has none, or an error. Only an error that is `definite` proves that nothing has changed.
  */
 export async function requestJobTimers(
-  { environment, peers, newestImage }: BrokerContext,
+  { environment, peers, newestImage }: FeatureContext,
   requests: readonly JobTimerRequest[],
   { topicId, timeoutMs, emptyPartitions }: RequestOptions,
 ): Promise<readonly (JobTimer | VltavaError | null)[]> {

@@ -14,7 +14,7 @@ import type { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { toTargetTopic } from './target-topics.ts'
 import type { TimerClock } from './timer-clock.ts'
@@ -33,7 +33,7 @@ export interface KeyTimersRequest extends Request {
   readonly confirmLeadership: (role: LeaderRole) => Promise<void>
 }
 
-interface KeyTimersOptions extends Pick<BrokerContext, 'environment' | 'newestImage'> {
+interface KeyTimersOptions extends Pick<FeatureContext, 'environment' | 'newestImage'> {
   readonly timerClock: Pick<TimerClock, 'delayStartMs'>
 }
 

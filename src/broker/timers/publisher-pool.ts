@@ -18,7 +18,7 @@ import { TIMER_PUBLISHERS_MAX } from '../../model/limits.ts'
 import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
 import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { TransactionCoordinator } from '../transactions/transaction-coordinator.ts'
 
 /**
@@ -31,7 +31,7 @@ const REQUEST_TIMEOUT_MS = 8_000
 const INIT_PATIENCE_MS = 500
 const BACKOFF: Backoff = { baseMs: 50, maxMs: 1_000 }
 
-export interface PublisherPoolOptions extends BrokerContext {
+export interface PublisherPoolOptions extends FeatureContext {
   readonly transactions: Pick<TransactionCoordinator, 'find'>
 }
 

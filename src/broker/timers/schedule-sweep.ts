@@ -7,10 +7,10 @@ import { isOfDeletedUser, withUserStamp } from '../../core/timers/schedule-owner
 import { buildTombstones, decodeSchedule, idOf, packTimers } from '../../core/timers/stored-timer.ts'
 import { type TimerPosition, TimerSelection } from '../../core/timers/timer-table.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { TimerLog } from './timer-log.ts'
 
-type SweepContext = Pick<BrokerContext, 'environment' | 'newestImage'>
+type SweepContext = Pick<FeatureContext, 'environment' | 'newestImage'>
 
 export class ScheduleSweep {
   readonly #context: SweepContext

@@ -12,7 +12,7 @@ import { timeSkipsOf } from '../../base/time-skips.ts'
 import type { VoterWallClockReply } from '../../core/log/wall-clock-validator.ts'
 import { quorumTimeBounds, type TimeBounds } from '../../core/timers/quorum-time.ts'
 import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 
 const REFRESH_INTERVAL_MS = 1_000
 /**
@@ -25,7 +25,7 @@ const READING_LIFETIME_MS = 5_000
 /** If the wall clock and the monotonic clock part by more, the wall clock was set or the machine was suspended. */
 const JUMP_MIN_MS = 1_000
 
-export interface TimerClockOptions extends BrokerContext {
+export interface TimerClockOptions extends FeatureContext {
   readonly voterClockReader: Pick<VoterClockReader, 'query' | 'isStopped'>
 }
 

@@ -6,12 +6,12 @@ import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { buildSuccessors, fillBatch, type PartitionWrite } from '../../core/timers/publication.ts'
 import { buildTombstones } from '../../core/timers/stored-timer.ts'
 import type { VltavaError } from '../../model/errors.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import type { Publisher } from './publisher-pool.ts'
 import type { TimerLog } from './timer-log.ts'
 
-export interface TimerTransactionOptions extends BrokerContext {
+export interface TimerTransactionOptions extends FeatureContext {
   readonly verifier: TransactionVerification
 }
 

@@ -9,7 +9,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'
 import { isBeingCreated } from '../../model/object-storage/restore-state.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import { ScheduleSweep } from './schedule-sweep.ts'
 import type { TimerClock } from './timer-clock.ts'
 import type { TimerCounts } from './timer-dispatcher.ts'
@@ -22,7 +22,7 @@ const COMMIT_POLL_MS = 100
 const CLOCK_RECORD_INTERVAL_MS = 24 * 3_600_000
 const CLOCK_RECORD_KEY = 'clock'
 
-export interface TimerUpkeepOptions extends BrokerContext {
+export interface TimerUpkeepOptions extends FeatureContext {
   readonly timerClock: TimerClock
   readonly counts: TimerCounts
 }

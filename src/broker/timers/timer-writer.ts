@@ -33,7 +33,7 @@ import { SCHEDULES_PER_BATCH_MAX } from '../../model/timers/schedule.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { ConverterAppend } from '../requests/batch-converter.ts'
 import { type FirstRuns, planFirstRuns, type ScheduleUpsertOptions } from './schedule-upserts.ts'
 import { toTargetTopic } from './target-topics.ts'
@@ -55,7 +55,7 @@ interface TimerAppend extends ConverterAppend {
   readonly userStamp: UserStamp | null
 }
 
-export interface TimerWriterOptions extends BrokerContext, ScheduleUpsertOptions {
+export interface TimerWriterOptions extends FeatureContext, ScheduleUpsertOptions {
   readonly memory: () => MemoryUse
 }
 

@@ -2,11 +2,11 @@ import { countTimers, listTimers, prepareTimers } from '../../formats/protocol/t
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { perRequest, policy, throwIfDenied } from '../../security/acl/native-policy.ts'
-import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
 import { TimerCoordinator, type TimerCoordinatorOptions } from './timer-coordinator.ts'
 
 export function timersFeature(
-  context: BrokerContext,
+  context: FeatureContext,
   parts: Pick<TimerCoordinatorOptions, 'transactions' | 'verifier' | 'voterClockReader'>,
 ): BrokerFeature & { readonly timers: TimerCoordinator } {
   const timers = new TimerCoordinator({ ...context, ...parts })

@@ -17,7 +17,7 @@ import type { NodeId } from '../../model/ids.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import { RESPONSE_GRACE_MS } from '../cluster/peers.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { MarkerGate } from './marker-gate.ts'
 import type { MarkerRequest } from './marker-writer.ts'
 
@@ -30,7 +30,7 @@ const TIMEOUT: Backoff = { baseMs: 1_000, maxMs: ADAPTIVE_TIMEOUT_MAX_MS }
 /** A delayed marker is logged only after this long, which is more than an ordinary failover takes. */
 const WARN_AFTER_MS = 10_000
 
-type MarkerSenderOptions = Omit<BrokerContext, 'settings'>
+type MarkerSenderOptions = Omit<FeatureContext, 'settings'>
 
 type Leadership = Pick<ShardLoader, 'hasEnded' | 'role'>
 

@@ -16,14 +16,14 @@ import type { TransactionMarker, TransactionVersion } from '../../model/transact
 import { findCoordinatorTopic, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 type Request = RequestOf<typeof writeMarkers>
 export type MarkerRequest = Request['markers'][number]
 
-export interface MarkerWriterOptions extends Omit<BrokerContext, 'settings'> {
+export interface MarkerWriterOptions extends Omit<FeatureContext, 'settings'> {
   readonly groups: Pick<GroupCoordinator, 'writeMarker'>
   /** Called right after a marker was appended to a partition that clients write to. */
   readonly onAppended: (role: LeaderRole, marker: TransactionMarker, appended: LeaderAppendResult) => void

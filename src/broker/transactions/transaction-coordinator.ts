@@ -37,7 +37,7 @@ import type { TransactionSettings } from '../common/broker-environment.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { VerifyRequest } from '../coordinator-runtime/transaction-verifier.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { ProducerIdAllocator } from '../requests/producer-id-flow.ts'
 import { MarkerGate } from './marker-gate.ts'
 import { MarkerSender } from './marker-sender.ts'
@@ -50,7 +50,7 @@ import { type TransactionCounts, type TransactionOperation, TransactionShard } f
  */
 const HOLD_MAX_MS = 2_000
 
-export interface TransactionCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
+export interface TransactionCoordinatorOptions extends Omit<FeatureContext, 'settings'> {
   readonly settings: TransactionSettings
   readonly producerIds: Pick<ProducerIdAllocator, 'handle'>
 }

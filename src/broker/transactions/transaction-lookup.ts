@@ -11,7 +11,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { findCoordinatorTopic, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { TransactionCoordinator } from './transaction-coordinator.ts'
 
 const LOOKUP_TIMEOUT_MS = 2_000
@@ -20,7 +20,7 @@ type Request = RequestOf<typeof identifyTransactions>
 type StatePartitions = NonNullable<Request['statePartitions']>
 
 export interface LookupOptions
-  extends Pick<BrokerContext, 'nodeId' | 'environment' | 'image' | 'newestImage' | 'peers' | 'registry'> {
+  extends Pick<FeatureContext, 'nodeId' | 'environment' | 'image' | 'newestImage' | 'peers' | 'registry'> {
   readonly transactions: Pick<TransactionCoordinator, 'loadedPartitions' | 'openTransactions'>
 }
 

@@ -1,5 +1,5 @@
 import type { Offset, TopicPartition } from '../../model/ids.ts'
-import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
 import { addTransactionAdminHandlers } from './admin-handlers.ts'
 import { abortHangingTransaction } from './hanging-transactions.ts'
 import { MarkerWriter, type MarkerWriterOptions } from './marker-writer.ts'
@@ -15,7 +15,7 @@ export interface TransactionsFeature extends BrokerFeature {
 }
 
 export function transactionsFeature(
-  context: BrokerContext,
+  context: FeatureContext,
   parts: Pick<TransactionCoordinatorOptions, 'producerIds'> &
     Pick<MarkerWriterOptions, 'groups' | 'onAppended'>,
 ): TransactionsFeature {

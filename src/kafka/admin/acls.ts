@@ -2,7 +2,7 @@
 // controller. These APIs also work while the authorizer is off, so that ACLs can be set up before it is enabled.
 
 import { groupBy } from '../../base/group-by.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { createAcls, deleteAcls } from '../../formats/protocol/security/access-admin.ts'
@@ -41,7 +41,7 @@ const FIRST_SPECIFIC_ENUM_CODE = 2
 const FILTER_PATTERN_TYPES = ['match', ...ACL_PATTERNS] as const
 
 export function handleDescribeAcls(
-  broker: BrokerServices,
+  broker: BrokerNode,
   filter: AclFilter,
 ): ResponseOf<typeof describeAclsApi> {
   return describeSecurityMetadata(broker, ({ acls }) => {
@@ -58,7 +58,7 @@ export function handleDescribeAcls(
 }
 
 export async function handleCreateAcls(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { creations }: RequestOf<typeof createAclsApi>,
 ): Promise<ResponseOf<typeof createAclsApi>> {
   const forward = controllerForwarder(broker)
@@ -70,7 +70,7 @@ export async function handleCreateAcls(
 }
 
 export async function handleDeleteAcls(
-  broker: BrokerServices,
+  broker: BrokerNode,
   request: RequestOf<typeof deleteAclsApi>,
 ): Promise<ResponseOf<typeof deleteAclsApi>> {
   const forward = controllerForwarder(broker)

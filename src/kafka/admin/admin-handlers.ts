@@ -1,6 +1,6 @@
 // Registers the handlers of Kafka's admin APIs for topics, configs, replicas, the cluster and security.
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import {
   alterConfigsApi,
@@ -48,10 +48,10 @@ import {
 } from './topics.ts'
 import { handleAlterUsers, handleDescribeUsers } from './users.ts'
 
-export function addAdminHandlers(router: KafkaRouter, broker: BrokerServices): void {
+export function addAdminHandlers(router: KafkaRouter, broker: BrokerNode): void {
   const add = <A extends KafkaApi>(
     api: A,
-    handle: (broker: BrokerServices, request: RequestOf<A>) => ReturnType<KafkaHandler<A>>,
+    handle: (broker: BrokerNode, request: RequestOf<A>) => ReturnType<KafkaHandler<A>>,
   ): void => router.handle(api, ({ request }) => handle(broker, request))
   add(createTopicsApi, handleCreateTopics)
   add(deleteTopicsApi, handleDeleteTopics)

@@ -1,5 +1,5 @@
 // Serves Kafka's DescribeCluster, DescribeTopicPartitions and DescribeQuorum.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import type {
   describeClusterApi,
@@ -22,7 +22,7 @@ const BROKER_ENDPOINT_TYPE = 1
 const METADATA_TOPIC = '__cluster_metadata'
 
 export function handleDescribeCluster(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request, connection }: KafkaCall<typeof describeClusterApi>,
 ): ResponseOf<typeof describeClusterApi> {
   if (request.endpointType !== BROKER_ENDPOINT_TYPE) {
@@ -49,7 +49,7 @@ type TopicPartitionsPage = ResponseOf<typeof describeTopicPartitionsApi>
 
 /** Paginates by topic name. An empty topic list means all topics. */
 export function handleDescribeTopicPartitions(
-  { newestImage: image }: BrokerServices,
+  { newestImage: image }: BrokerNode,
   { topics: named, responsePartitionLimit, cursor }: RequestOf<typeof describeTopicPartitionsApi>,
 ): TopicPartitionsPage {
   const names = new Set(named.length === 0 ? image.topicIds.keys() : named.map(({ name }) => name))
@@ -85,7 +85,7 @@ export function handleDescribeTopicPartitions(
 
 /** Raft learners are reported as observers. Metadata offsets are inclusive; Kafka's end offsets are exclusive. */
 export async function handleDescribeQuorum(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { topics }: RequestOf<typeof describeQuorumApi>,
 ): Promise<ResponseOf<typeof describeQuorumApi>> {
   const [topic] = topics

@@ -1,5 +1,5 @@
 // Serves Kafka's ListConfigResources. It lists all topics, the unfenced brokers, and the groups for which a config is set.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { listConfigResourcesApi } from '../../formats/kafka-wire/apis/configs.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
@@ -25,7 +25,7 @@ const NAMES_BY_RESOURCE_TYPE: ReadonlyMap<number, ListNames> = new Map<number, L
 ])
 
 export function handleListConfigResources(
-  { newestImage }: BrokerServices,
+  { newestImage }: BrokerNode,
   { resourceTypes }: RequestOf<typeof listConfigResourcesApi>,
   version: number,
 ): ResponseOf<typeof listConfigResourcesApi> {

@@ -4,7 +4,7 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { splitList } from '../../base/text-list.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { checkDeadLetterConfig } from '../../broker/groups/dead-letter-config.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import { topicNamed } from '../../core/metadata/cluster-image.ts'
@@ -51,7 +51,7 @@ export interface NamedResource {
 }
 
 export async function handleDescribeConfigs(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { resources, includeSynonyms, includeDocumentation }: RequestOf<typeof describeConfigsApi>,
 ): Promise<ResponseOf<typeof describeConfigsApi>> {
   // A resource listed twice gets one result with the configs of both entries.
@@ -77,7 +77,7 @@ export async function handleDescribeConfigs(
 
 /** AlterConfigs replaces all configs, so each one missing from the request is explicitly reset at the controller. */
 export async function handleAlterConfigs(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request: { resources, validateOnly }, permissions }: KafkaCall<typeof alterConfigsApi>,
 ): Promise<ResponseOf<typeof alterConfigsApi>> {
   const forward = controllerForwarder(broker)
@@ -102,7 +102,7 @@ export async function handleAlterConfigs(
 }
 
 export async function handleIncrementalAlterConfigs(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request: { resources, validateOnly }, permissions }: KafkaCall<typeof incrementalAlterConfigsApi>,
   refusalLog: RateLimitedLog,
 ): Promise<ResponseOf<typeof incrementalAlterConfigsApi>> {
@@ -134,7 +134,7 @@ export async function handleIncrementalAlterConfigs(
 
 /** Append and subtract use this broker's copy of the config, so concurrent changes can overwrite each other. */
 function toConfigChange(
-  broker: BrokerServices,
+  broker: BrokerNode,
   resource: NamedResource,
   config: ConfigChange & { readonly configOperation: number },
 ): ConfigChange {
@@ -159,7 +159,7 @@ function toConfigChange(
   return { name, value: [...entries].join(',') }
 }
 
-function currentConfigs(broker: BrokerServices, entry: NamedResource): KafkaConfig[] {
+function currentConfigs(broker: BrokerNode, entry: NamedResource): KafkaConfig[] {
   const resource = resourceKind(entry)
   const { resourceName: name } = entry
   if (resource === 'group') return describeGroupConfigs(broker, name)

@@ -2,7 +2,7 @@
 // succeeds or fails independently.
 
 import { groupBy } from '../../base/group-by.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import {
   type AccessImage,
   type ClusterImage,
@@ -70,7 +70,7 @@ export async function processEntries<Entry, Id extends object, Result extends ob
 
 /** Reads users, ACLs or quotas. Fails until the metadata is loaded, since an empty list would be wrong (SEC-38). */
 export function describeSecurityMetadata<Response>(
-  { guard }: BrokerServices,
+  { guard }: BrokerNode,
   describe: (image: AccessImage) => Response,
 ): Response | EntryResult {
   const { image } = guard.metadata

@@ -1,7 +1,7 @@
 // Forwards the native requests for one Kafka request to the controller, within one shared timeout.
 
 import { SchemaError } from '../../base/schema.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 
@@ -20,7 +20,7 @@ export function effectiveTimeout(requestedMs: number): number {
   return requestedMs > 0 ? Math.min(requestedMs, TIMEOUT_MAX_MS) : TIMEOUT_DEFAULT_MS
 }
 
-export function controllerForwarder(broker: BrokerServices, requestedMs = 0): ControllerForwarder {
+export function controllerForwarder(broker: BrokerNode, requestedMs = 0): ControllerForwarder {
   const { clock } = broker.environment
   const startMs = clock.monotonicMs()
   return async <A extends AnyApi>(api: A, fields: Omit<RequestOf<A>, 'timeoutMs'>) => {

@@ -1,9 +1,9 @@
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { nodeSettingOfGroupConfig } from '../../core/metadata/settings/group-configs.ts'
 import { CONFIG_SOURCE_CODES, type KafkaConfig, toKafkaConfigs } from './config-mapping.ts'
 
 /** A group's configs for Kafka's DescribeConfigs. One that overrides a broker setting lists that setting's values as further synonyms. */
-export function describeGroupConfigs(broker: BrokerServices, groupId: string): KafkaConfig[] {
+export function describeGroupConfigs(broker: BrokerNode, groupId: string): KafkaConfig[] {
   const { configs } = broker.describeConfigs({ resource: 'group', name: groupId })
   const inherited = new Set<string | null>(configs.map(({ name }) => nodeSettingOfGroupConfig(name)))
   const ofBroker = broker.describeConfigs({ resource: 'broker', name: String(broker.nodeId) }).configs

@@ -1,5 +1,5 @@
 // Serves the Kafka admin requests about the logs on this broker: DescribeLogDirs, AlterReplicaLogDirs and DescribeProducers.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ProducerEntry } from '../../core/log/producer-table.ts'
 import type {
   alterReplicaLogDirsApi,
@@ -20,7 +20,7 @@ import {
 } from './entries.ts'
 
 export async function handleDescribeLogDirs(
-  { nodeId, image, registry, directory }: BrokerServices,
+  { nodeId, image, registry, directory }: BrokerNode,
   { topics }: RequestOf<typeof describeLogDirsApi>,
 ): Promise<ResponseOf<typeof describeLogDirsApi>> {
   const isWanted = partitionFilter(topics)
@@ -46,7 +46,7 @@ export async function handleDescribeLogDirs(
 
 /** A broker has one log directory, so nothing moves. kafka-reassign-partitions sends this for rollback plans anyway. */
 export async function handleAlterLogDirs(
-  { image, registry, directory }: BrokerServices,
+  { image, registry, directory }: BrokerNode,
   { dirs }: RequestOf<typeof alterReplicaLogDirsApi>,
 ): Promise<ResponseOf<typeof alterReplicaLogDirsApi>> {
   const moves = dirs.flatMap(({ path, topics }) =>
@@ -69,7 +69,7 @@ export async function handleAlterLogDirs(
 
 /** As in Kafka, any replica serves DescribeProducers, not only the leader. */
 export async function handleDescribeProducers(
-  { image, registry, environment: { clock } }: BrokerServices,
+  { image, registry, environment: { clock } }: BrokerNode,
   { topics }: RequestOf<typeof describeProducersApi>,
 ): Promise<ResponseOf<typeof describeProducersApi>> {
   const wallOffsetMs = clock.wallMs() - clock.monotonicMs()

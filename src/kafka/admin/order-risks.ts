@@ -3,7 +3,7 @@
 // group coordinator for its queues, to find the ordered ones that have a backlog in the growing topics.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { describeQueue, listQueues } from '../../formats/protocol/queues/queue-admin.ts'
 import {
   describeOrderRisk,
@@ -21,7 +21,7 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
  * quarter of the request's timeout, and never rejects.
  */
 export async function findOrderRisks(
-  { image, peers, environment: { clock } }: BrokerServices,
+  { image, peers, environment: { clock } }: BrokerNode,
   growths: readonly TopicGrowth[],
   requestTimeoutMs: number,
 ): Promise<ReadonlyMap<string, string>> {

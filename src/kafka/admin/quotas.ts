@@ -1,6 +1,6 @@
 // Serves Kafka's DescribeClientQuotas and AlterClientQuotas (KIP-546). A quota belongs to an entity, whose components are a user, a client
 // id or an IP address. Kafka encodes the default of a component as a null name, and omits the components that are absent.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { alterClientQuotasApi, describeClientQuotasApi } from '../../formats/kafka-wire/apis/users.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { alterQuotas } from '../../formats/protocol/security/access-admin.ts'
@@ -25,7 +25,7 @@ const ENTITY_TYPES = { user: 'user', clientId: 'client-id', ip: 'ip' } as const
 const MATCH_TYPES = { exact: 0, default: 1, any: 2 } as const
 
 export function handleDescribeQuotas(
-  broker: BrokerServices,
+  broker: BrokerNode,
   request: QuotaFilter,
 ): ResponseOf<typeof describeClientQuotasApi> {
   return describeSecurityMetadata(broker, ({ quotas }) => ({
@@ -40,7 +40,7 @@ export function handleDescribeQuotas(
 }
 
 export async function handleAlterQuotas(
-  broker: BrokerServices,
+  broker: BrokerNode,
   request: RequestOf<typeof alterClientQuotasApi>,
 ): Promise<ResponseOf<typeof alterClientQuotasApi>> {
   const forward = controllerForwarder(broker)

@@ -1,5 +1,5 @@
 // Serves Kafka's ElectLeaders, AlterPartitionReassignments and ListPartitionReassignments, by forwarding them to the active controller.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import {
   type ClusterImage,
   isStandbyNode,
@@ -32,7 +32,7 @@ import { controllerForwarder } from './forward.ts'
 const ELECTION_TYPES = ['preferred', 'unclean'] as const
 
 export async function handleElectLeaders(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { electionType, topicPartitions, timeoutMs }: RequestOf<typeof electLeadersApi>,
 ): Promise<ResponseOf<typeof electLeadersApi>> {
   const election = ELECTION_TYPES[electionType]
@@ -88,7 +88,7 @@ export async function handleElectLeaders(
 }
 
 export async function handleAlterReassignments(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { topics, allowReplicationFactorChange, timeoutMs }: RequestOf<typeof alterPartitionReassignmentsApi>,
 ): Promise<ResponseOf<typeof alterPartitionReassignmentsApi>> {
   const outcomes = await processPartitions(topics, (entry) => {
@@ -147,7 +147,7 @@ function checkTargetReplicas(
 }
 
 export async function handleListReassignments(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { topics, timeoutMs }: RequestOf<typeof listPartitionReassignmentsApi>,
 ): Promise<ResponseOf<typeof listPartitionReassignmentsApi>> {
   const isWanted = partitionFilter(

@@ -1,5 +1,5 @@
 // Serves Kafka's CreateTopics, DeleteTopics and CreatePartitions through the active controller, and DeleteRecords on this broker.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type { Assignments } from '../../core/metadata/placement/manual-placement.ts'
 import { withDefaultRetention } from '../../core/metadata/settings/default-retention.ts'
@@ -30,7 +30,7 @@ const KAFKA_UNSET_VALUE = -1
 type NewTopic = RequestOf<typeof createTopicsApi>['topics'][number]
 
 export async function handleCreateTopics(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { topics, timeoutMs, validateOnly }: RequestOf<typeof createTopicsApi>,
 ): Promise<ResponseOf<typeof createTopicsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
@@ -85,7 +85,7 @@ function toAssignments({ assignments, numPartitions, replicationFactor }: NewTop
 }
 
 export async function handleDeleteTopics(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { topics, topicNames, timeoutMs }: RequestOf<typeof deleteTopicsApi>,
 ): Promise<ResponseOf<typeof deleteTopicsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
@@ -110,7 +110,7 @@ export async function handleDeleteTopics(
  * Adds the partitions. That moves keys, so it logs a warning if a queue of the topic delivers in key order, which later jobs could break.
  */
 export async function handleCreatePartitions(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { topics, timeoutMs, validateOnly }: RequestOf<typeof createPartitionsApi>,
 ): Promise<ResponseOf<typeof createPartitionsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
@@ -136,7 +136,7 @@ export async function handleCreatePartitions(
 }
 
 export async function handleDeleteRecords(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { topics, timeoutMs }: RequestOf<typeof deleteRecordsApi>,
 ): Promise<ResponseOf<typeof deleteRecordsApi>> {
   const outcomes = await processPartitions(topics, async (entry) => {

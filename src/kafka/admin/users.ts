@@ -1,7 +1,7 @@
 // Serves Kafka's DescribeUserScramCredentials and AlterUserScramCredentials. Changes are forwarded to the active controller.
 import { groupBy } from '../../base/group-by.ts'
 import type { Hashing } from '../../base/hashing.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type {
   alterUserScramCredentialsApi,
   describeUserScramCredentialsApi,
@@ -39,7 +39,7 @@ const UNSUPPORTED_MECHANISM_ERROR: EntryResult = {
 const toMechanism = (code: number): ScramMechanism | undefined => SCRAM_MECHANISMS[code - 1]
 
 export function handleDescribeUsers(
-  broker: BrokerServices,
+  broker: BrokerNode,
   request: RequestOf<typeof describeUserScramCredentialsApi>,
 ): ResponseOf<typeof describeUserScramCredentialsApi> {
   return describeSecurityMetadata(broker, ({ users }) => {
@@ -59,7 +59,7 @@ export function handleDescribeUsers(
 
 /** One user's changes are atomic. Unlike in Kafka they may cover both mechanisms, so a password changes in one step. */
 export async function handleAlterUsers(
-  broker: BrokerServices,
+  broker: BrokerNode,
   request: RequestOf<typeof alterUserScramCredentialsApi>,
 ): Promise<ResponseOf<typeof alterUserScramCredentialsApi>> {
   const forward = controllerForwarder(broker)

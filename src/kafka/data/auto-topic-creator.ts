@@ -1,6 +1,6 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { createTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_AUTO_CREATES_MAX } from '../../model/limits.ts'
@@ -11,11 +11,11 @@ const CREATE_TIMEOUT_MS = 2_000
 
 /** Implements auto.create.topics.enable. Concurrent callers share one controller request per topic. */
 export class AutoTopicCreator {
-  readonly #broker: BrokerServices
+  readonly #broker: BrokerNode
   readonly #warnings: RateLimitedLog
   readonly #pendingCreations = new Map<string, Promise<number>>()
 
-  constructor(broker: BrokerServices) {
+  constructor(broker: BrokerNode) {
     this.#broker = broker
     this.#warnings = new RateLimitedLog(broker.environment)
   }

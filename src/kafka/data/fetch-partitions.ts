@@ -1,7 +1,7 @@
 // The per-partition steps of Kafka's Fetch, with or without a session. Before the broker reads, `plan` turns a requested partition into a
 // read or an error. That includes the ACL check, and the redirect to a replica or standby in the client's rack (KIP-392). After the read,
 // `toResponse` translates the result for Kafka's response.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
 import type { PartitionData } from '../../broker/fetch/partition-data.ts'
 import { isStandbyNode, type PartitionImage } from '../../core/metadata/cluster-image.ts'
@@ -74,7 +74,7 @@ export function mustNotWait(plan: ReadPlan): boolean {
 export class PartitionTranslator {
   /** Adds the current leader to an error, which saves the client a Metadata request (KIP-951). */
   readonly hints: LeaderHints
-  readonly #broker: BrokerServices
+  readonly #broker: BrokerNode
   readonly #call: FetchCall
   /** Decides whether a consumer is redirected to a standby, and on a standby whether it lags too much to serve. */
   readonly #standbyReads: StandbyReads
@@ -83,7 +83,7 @@ export class PartitionTranslator {
   /** Topics are authorized again after the read, because an ACL may have been removed while the fetch waited (SEC-28). */
   readonly #denialsAfterRead = new Map<TopicKey, number | null>()
 
-  constructor(broker: BrokerServices, call: FetchCall, standbyReads: StandbyReads) {
+  constructor(broker: BrokerNode, call: FetchCall, standbyReads: StandbyReads) {
     this.hints = new LeaderHints(broker, call.connection)
     this.#broker = broker
     this.#call = call

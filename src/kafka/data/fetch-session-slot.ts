@@ -1,6 +1,6 @@
 // Opens, finds and closes the fetch session (KIP-227) of a Kafka connection, and reserves its memory. Each session has two halves: a
 // `KafkaFetchSession` with the state that the client sees, and a native session in the broker, which does the reading.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { FETCH_SESSION_PARTITIONS_MAX } from '../../model/limits.ts'
 import type { KafkaClientConnection } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
@@ -18,14 +18,14 @@ export const ABANDONED_SESSIONS_MAX = 8
 
 /** The fetch session of one connection, if it has one. A new session replaces it, and it ends with the connection. */
 export class FetchSessionSlot {
-  readonly #broker: BrokerServices
+  readonly #broker: BrokerNode
   readonly #connection: KafkaClientConnection
   #session: KafkaFetchSession | null = null
   #reservedBytes = 0
   /** Sessions that were created since the client last referred to one. */
   #abandonedCount = 0
 
-  constructor(broker: BrokerServices, connection: KafkaClientConnection) {
+  constructor(broker: BrokerNode, connection: KafkaClientConnection) {
     this.#broker = broker
     this.#connection = connection
     connection.onClose(() => this.close())

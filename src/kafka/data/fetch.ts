@@ -2,7 +2,7 @@
 // error code. The handler passes the reads to the broker's fetch handler, which native clients use too, and translates the results. In a
 // fetch session (KIP-227), only the partitions that may have changed are planned again.
 import { groupBy } from '../../base/group-by.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { FetchResult } from '../../broker/fetch/fetch-handler.ts'
 import type { FetchRequest } from '../../broker/fetch/fetch-strategy.ts'
 import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
@@ -28,7 +28,7 @@ import { StandbyReads } from './standby-reads.ts'
  * Each connection has a *slot* for one session. `resolve` returns that session, null for a fetch without one, or an error code. A fetch
  * that is over its quota (`isThrottled`) gets a response without partitions.
  */
-export function addFetchHandler(router: KafkaRouter, broker: BrokerServices): void {
+export function addFetchHandler(router: KafkaRouter, broker: BrokerNode): void {
   const slots = new WeakMap<KafkaClientConnection, FetchSessionSlot>()
   const standbyReads = new StandbyReads(broker)
   router.handle(fetchApi, (call) => {
@@ -48,7 +48,7 @@ export function addFetchHandler(router: KafkaRouter, broker: BrokerServices): vo
 }
 
 async function fetchWithoutSession(
-  broker: BrokerServices,
+  broker: BrokerNode,
   call: FetchCall,
   translator: PartitionTranslator,
 ): Promise<FetchResponse> {
@@ -83,7 +83,7 @@ async function fetchWithoutSession(
  * has no room for a session, it *declines*, and serves this fetch without one.
  */
 async function fetchInSession(
-  broker: BrokerServices,
+  broker: BrokerNode,
   call: FetchCall,
   translator: PartitionTranslator,
   slot: FetchSessionSlot,
@@ -135,7 +135,7 @@ function fetchLimits(
  * What the plans of all partitions depend on. A session compares these values by identity, and plans everything again if one has changed.
  * The brokers and the ISRs in `topics` change often, so they are included only for a client with a rack, which alone depends on them.
  */
-function planInputs(broker: BrokerServices, { request, connection, permissions }: FetchCall): unknown[] {
+function planInputs(broker: BrokerNode, { request, connection, permissions }: FetchCall): unknown[] {
   return [
     broker.newestImage.topicIds,
     connection.login,

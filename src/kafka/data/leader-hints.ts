@@ -1,4 +1,4 @@
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { LeaderEpoch, NodeId, TopicPartition } from '../../model/ids.ts'
 import { type KafkaBroker, kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaClientConnection } from '../serving/call.ts'
@@ -11,10 +11,10 @@ interface LeaderHint {
 /** Adds the current leaders to a response, which saves the client a Metadata request (KIP-951). */
 export class LeaderHints {
   readonly nodeEndpoints: KafkaBroker[] = []
-  readonly #broker: BrokerServices
+  readonly #broker: BrokerNode
   readonly #connection: KafkaClientConnection
 
-  constructor(broker: BrokerServices, connection: KafkaClientConnection) {
+  constructor(broker: BrokerNode, connection: KafkaClientConnection) {
     this.#broker = broker
     this.#connection = connection
   }

@@ -1,5 +1,5 @@
 // Serves Kafka's ListOffsets and OffsetForLeaderEpoch. In ListOffsets, a negative timestamp selects a special offset, such as the latest.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { OffsetSpec } from '../../broker/requests/list-offsets-flow.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
 import type { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
@@ -25,7 +25,7 @@ const SPECIAL_TIMESTAMPS: ReadonlyMap<number, { readonly fromVersion: number; re
   ])
 
 export async function handleListOffsets(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request, version }: KafkaCall<typeof listOffsetsApi>,
 ): Promise<ResponseOf<typeof listOffsetsApi>> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
@@ -66,7 +66,7 @@ export async function handleListOffsets(
 }
 
 export function handleOffsetForLeaderEpoch(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request }: KafkaCall<typeof offsetForLeaderEpochApi>,
 ): ResponseOf<typeof offsetForLeaderEpochApi> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
@@ -92,7 +92,7 @@ function toOffsetSpec(timestampMs: number, version: number): OffsetSpec {
   return special.spec
 }
 
-function requirePartition(broker: BrokerServices, name: string, partition: number): TopicPartition {
+function requirePartition(broker: BrokerNode, name: string, partition: number): TopicPartition {
   const topic = findTopic(broker.newestImage, name)
   if (topic?.partitions[partition] === undefined) throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION')
   return { topicId: topic.topicId, partition }

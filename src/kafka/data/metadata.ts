@@ -1,6 +1,6 @@
 // Serves Kafka's Metadata request from this broker's metadata image. It first auto-creates missing topics, if that is allowed. If a leader
 // that it would name is in the middle of a failover, it delays the response until that is over.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { metadataApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
@@ -27,7 +27,7 @@ type Response = ResponseOf<typeof metadataApi>
 type RequestedTopic = NonNullable<Call['request']['topics']>[number]
 type TopicMetadata = NonNullable<Response['topics']>[number]
 
-export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices): void {
+export function addMetadataHandler(router: KafkaRouter, broker: BrokerNode): void {
   const creator = new AutoTopicCreator(broker)
   router.handle(metadataApi, async (call) => {
     const mayCreate = broker.settings.autoCreatesTopics && call.request.allowAutoTopicCreation
@@ -64,11 +64,7 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices):
  * auto.create.topics.enable, and the request's flag.
  * @returns the error code to return if the topic is still missing afterwards; null if there is nothing to create.
  */
-function createTimerTopic(
-  broker: BrokerServices,
-  { permissions }: Call,
-  name: string,
-): Promise<number> | null {
+function createTimerTopic(broker: BrokerNode, { permissions }: Call, name: string): Promise<number> | null {
   if (name !== TIMERS_TOPIC || broker.newestImage.topicIds.has(name)) return null
   if (!permissions.may('write', 'topic', name)) return null
   return broker.timers.prepare().then(
@@ -94,7 +90,7 @@ function listsNodeAsLeader({ topics = [] }: Response, nodeId: number): boolean {
 }
 
 /** The error code to return if the topic is missing; null if it should be auto-created. */
-export function errorIfMissing(broker: BrokerServices, name: string, mayCreate: boolean): number | null {
+export function errorIfMissing(broker: BrokerNode, name: string, mayCreate: boolean): number | null {
   if (broker.newestImage.topicIds.has(name)) return KAFKA_ERRORS.LEADER_NOT_AVAILABLE
   // Tools probe for Kafka's internal topics; report those as unknown, not invalid.
   if (isCoordinatorTopic(name) || (!mayCreate && isInternalTopicName(name)))
@@ -104,7 +100,7 @@ export function errorIfMissing(broker: BrokerServices, name: string, mayCreate: 
 }
 
 function buildResponse(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request, version, connection }: Call,
   requested: { readonly errorsByName: ReadonlyMap<string, number>; readonly ids: ReadonlySet<string> },
 ): Response {

@@ -1,6 +1,6 @@
 // Serves Kafka's Produce. The handler makes the checks that are specific to Kafka's protocol, passes the batches to the broker's produce
 // handler, which native clients use too, and translates the results into Kafka's error codes.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { PartitionAppend } from '../../broker/requests/produce-flow.ts'
 import { PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../formats/kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
@@ -36,7 +36,7 @@ type TopicData = Call['request']['topicData'][number]
 type Response = ResponseOf<typeof produceApi>
 
 interface ProduceContext {
-  readonly broker: BrokerServices
+  readonly broker: BrokerNode
   readonly call: Call
   /** Tracks the sequence numbers of this connection's batches, to tell the leader whether a batch follows one that is not appended yet. */
   readonly sequences: PendingSequences
@@ -51,7 +51,7 @@ interface Append extends PartitionAppend {
   readonly sequenceKey: string
 }
 
-export function addProduceHandler(router: KafkaRouter, broker: BrokerServices): void {
+export function addProduceHandler(router: KafkaRouter, broker: BrokerNode): void {
   const byConnection = new WeakMap<KafkaClientConnection, PendingSequences>()
   router.handle(produceApi, (call) => {
     if (!byConnection.has(call.connection)) byConnection.set(call.connection, new PendingSequences())

@@ -1,7 +1,7 @@
 // Decides when a Kafka consumer reads from a standby in its own rack instead of from the leader (KIP-392). Unlike an ISR member, a standby
 // may lag without limit. So the leader redirects a consumer only to a standby that is nearly caught up (`choose`), and a standby that has
 // fallen behind sends its consumers back to the leader (`isLagging`).
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { FollowerRole } from '../../broker/partition/follower-role.ts'
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import type { Partition } from '../../broker/partition/partition.ts'
@@ -24,11 +24,11 @@ interface CatchUpTarget {
 }
 
 export class StandbyReads {
-  readonly #broker: BrokerServices
+  readonly #broker: BrokerNode
   readonly #redirectedAtMs = new WeakMap<KafkaClientConnection, WeakMap<LeaderRole, number>>()
   readonly #targets = new WeakMap<FollowerRole, CatchUpTarget>()
 
-  constructor(broker: BrokerServices) {
+  constructor(broker: BrokerNode) {
     this.#broker = broker
   }
 

@@ -2,7 +2,7 @@
 // subarray would keep the whole request in memory.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { JoinRequest, MemberGeneration } from '../../core/groups/classic-requests.ts'
 import type {
   heartbeatApi,
@@ -29,10 +29,10 @@ const LOGGED_ERRORS: readonly ErrorName[] = [
 ]
 
 export class ClassicGroupHandlers {
-  readonly #broker: BrokerServices
+  readonly #broker: BrokerNode
   readonly #warnings: RateLimitedLog
 
-  constructor(broker: BrokerServices) {
+  constructor(broker: BrokerNode) {
     this.#broker = broker
     this.#warnings = new RateLimitedLog(broker.environment)
   }

@@ -1,7 +1,7 @@
 // Serves Kafka's ConsumerGroupHeartbeat (KIP-848). Its request and response omit the fields that have not changed, whereas the group
 // coordinator works with complete ones. So the handler fills in the request from the member's stored state, and leaves an unchanged
 // assignment out of the response.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { type MemberMetadata, STATIC_LEAVE_EPOCH } from '../../core/groups/group-records.ts'
 import type { HeartbeatResult, MemberState } from '../../core/groups/membership.ts'
 import { toKeys, toPartitionSet } from '../../core/groups/partition-sets.ts'
@@ -24,10 +24,10 @@ type Api = typeof consumerGroupHeartbeatApi
 const RECONCILING_HEARTBEAT_MS = 250
 
 export class ConsumerHeartbeats {
-  readonly #broker: BrokerServices
+  readonly #broker: BrokerNode
   readonly #topicPatterns = new TopicPatterns()
 
-  constructor(broker: BrokerServices) {
+  constructor(broker: BrokerNode) {
     this.#broker = broker
   }
 

@@ -1,5 +1,5 @@
 // Serves Kafka's FindCoordinator, for groups and for transactional ids. It creates the coordinators' internal topic on first use.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { FoundCoordinator } from '../../broker/cluster/coordinator-topic.ts'
 import type { findCoordinatorApi } from '../../formats/kafka-wire/apis/classic-groups.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
@@ -13,7 +13,7 @@ export const GROUP_KEY_TYPE = 0
 const TRANSACTION_KEY_TYPE = 1
 
 export async function findCoordinator(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request, version, connection }: KafkaCall<typeof findCoordinatorApi>,
 ): Promise<ResponseOf<typeof findCoordinatorApi>> {
   const find = async (key: string): Promise<ResponseOf<typeof findCoordinatorApi>> => {
@@ -43,7 +43,7 @@ export async function findCoordinator(
 }
 
 function findByKey(
-  { groups, transactions }: BrokerServices,
+  { groups, transactions }: BrokerNode,
   keyType: number,
   key: string,
 ): Promise<FoundCoordinator> {

@@ -1,6 +1,6 @@
 // Serves Kafka's ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups. The groups of Vltava's own clients appear to Kafka's
 // clients as groups of the consumer protocol (KIP-848).
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ClassicGroup } from '../../core/groups/classic-group.ts'
 import { CONSUMER_PROTOCOL_TYPE } from '../../core/groups/classic-members.ts'
 import type { TopicCatalog } from '../../core/groups/context.ts'
@@ -35,7 +35,7 @@ const CONSUMER_MEMBER_TYPE = 1
 const NO_SUCH_GROUP_ERRORS: readonly ErrorName[] = ['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID']
 
 export async function listGroups(
-  { groups }: BrokerServices,
+  { groups }: BrokerNode,
   { request }: KafkaCall<typeof listGroupsApi>,
 ): Promise<ResponseOf<typeof listGroupsApi>> {
   const hasState = nameFilter(request.statesFilter)
@@ -51,7 +51,7 @@ export async function listGroups(
 }
 
 export async function describeGroups(
-  { groups }: BrokerServices,
+  { groups }: BrokerNode,
   { request, version, permissions }: KafkaCall<typeof describeGroupsApi>,
 ): Promise<ResponseOf<typeof describeGroupsApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
@@ -83,7 +83,7 @@ export async function describeGroups(
 }
 
 export async function describeConsumerGroups(
-  { groups }: BrokerServices,
+  { groups }: BrokerNode,
   { request }: KafkaCall<typeof consumerGroupDescribeApi>,
 ): Promise<ResponseOf<typeof consumerGroupDescribeApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
@@ -97,7 +97,7 @@ export async function describeConsumerGroups(
 }
 
 export async function deleteGroups(
-  { groups }: BrokerServices,
+  { groups }: BrokerNode,
   { request }: KafkaCall<typeof deleteGroupsApi>,
 ): Promise<ResponseOf<typeof deleteGroupsApi>> {
   return {

@@ -1,5 +1,5 @@
 // Registers the handlers of Kafka's APIs for consumer groups and their offsets.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import {
   findCoordinatorApi,
   heartbeatApi,
@@ -30,7 +30,7 @@ import { deleteGroups, describeConsumerGroups, describeGroups, listGroups } from
 import { singleGroupId, whenGroupsLoaded } from './group-loading.ts'
 import { commitOffsets, commitOffsetsInTransaction, deleteOffsets, fetchOffsets } from './offsets.ts'
 
-export function addGroupHandlers(router: KafkaRouter, broker: BrokerServices): void {
+export function addGroupHandlers(router: KafkaRouter, broker: BrokerNode): void {
   const classic = new ClassicGroupHandlers(broker)
   const heartbeats = new ConsumerHeartbeats(broker)
   const handleWhenLoaded = whenGroupsLoaded(router, broker)

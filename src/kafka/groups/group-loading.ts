@@ -1,4 +1,4 @@
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
 import type { KafkaCall, KafkaHandler, KafkaRouter } from '../serving/call.ts'
 
@@ -12,7 +12,7 @@ type AddHandler = <A extends KafkaApi>(
 ) => void
 
 /** Returns a function that adds a handler which first waits while the coordinator loads the request's groups. */
-export function whenGroupsLoaded(router: KafkaRouter, broker: BrokerServices): AddHandler {
+export function whenGroupsLoaded(router: KafkaRouter, broker: BrokerNode): AddHandler {
   const { clock } = broker.environment
   return (api, groupIdsOf, handler) =>
     router.handle(api, async (call) => {

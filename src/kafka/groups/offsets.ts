@@ -1,5 +1,5 @@
 // Serves Kafka's requests about committed offsets at the group coordinator: OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { CommittedOffsets } from '../../core/groups/committed-offsets.ts'
 import type { TopicCatalog } from '../../core/groups/context.ts'
 import type { CommitResults, OffsetToCommit } from '../../core/groups/group.ts'
@@ -59,7 +59,7 @@ interface CommitVariant {
 }
 
 export function commitOffsets(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request, version }: KafkaCall<typeof offsetCommitApi>,
 ): Promise<ResponseOf<typeof offsetCommitApi>> {
   const { groupId, memberId, groupInstanceId: instanceId, generationIdOrMemberEpoch: memberEpoch } = request
@@ -83,7 +83,7 @@ export function commitOffsets(
 }
 
 export function commitOffsetsInTransaction(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request, version }: KafkaCall<typeof txnOffsetCommitApi>,
 ): Promise<ResponseOf<typeof txnOffsetCommitApi>> {
   const { groupId, memberId, groupInstanceId: instanceId } = request
@@ -112,7 +112,7 @@ export function commitOffsetsInTransaction(
 }
 
 async function storeOffsets(
-  broker: BrokerServices,
+  broker: BrokerNode,
   requested: RequestOf<typeof txnOffsetCommitApi>['topics'],
   { isById, store, errorCodeFor }: CommitVariant,
 ): Promise<ResponseOf<typeof offsetCommitApi>> {
@@ -160,7 +160,7 @@ async function storeOffsets(
 }
 
 export async function fetchOffsets(
-  { groups, image }: BrokerServices,
+  { groups, image }: BrokerNode,
   { request, version }: KafkaCall<typeof offsetFetchApi>,
 ): Promise<ResponseOf<typeof offsetFetchApi>> {
   const isById = version >= OFFSET_TOPIC_IDS_VERSION
@@ -293,7 +293,7 @@ export function offsetErrors(indexes: Iterable<number>, errorCode: number): Part
 }
 
 export async function deleteOffsets(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request: { groupId, topics } }: KafkaCall<typeof offsetDeleteApi>,
 ): Promise<ResponseOf<typeof offsetDeleteApi>> {
   const targets = topics.flatMap(({ name, partitions }) =>

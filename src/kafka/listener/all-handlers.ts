@@ -1,5 +1,5 @@
 // Builds the dispatcher of a broker's Kafka listener, with the handlers of all Kafka APIs behind ACL checks and quotas.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
 import { addAdminHandlers } from '../admin/admin-handlers.ts'
 import { addFetchHandler } from '../data/fetch.ts'
@@ -14,7 +14,7 @@ import { addApiVersionsHandler } from './api-versions.ts'
 import { Dispatcher } from './dispatch.ts'
 import { KafkaThrottler } from './kafka-throttler.ts'
 
-export function allHandlers(broker: BrokerServices): Dispatcher {
+export function allHandlers(broker: BrokerNode): Dispatcher {
   const router = new Dispatcher(kafkaAuthorization(broker), new KafkaThrottler(broker.guard.quotas))
   addApiVersionsHandler(router, broker)
   addMetadataHandler(router, broker)

@@ -1,6 +1,6 @@
 // Serves Kafka's ApiVersions. It also notes whether the client is Java's, and sends a client that expected another broker back to
 // bootstrap.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type Dispatcher, versionRange } from './dispatch.ts'
@@ -14,7 +14,7 @@ const CLIENT_SOFTWARE_PATTERN = /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i
 
 export function addApiVersionsHandler(
   dispatch: Dispatcher,
-  broker: Pick<BrokerServices, 'nodeId' | 'image'>,
+  broker: Pick<BrokerNode, 'nodeId' | 'image'>,
 ): void {
   dispatch.handle(apiVersionsApi, ({ request, version, connection }) => {
     const { clientSoftwareName, clientSoftwareVersion, clusterId, nodeId } = request

@@ -29,10 +29,10 @@ export class KafkaService {
 
   constructor(broker: BrokerNode) {
     this.#broker = broker
-    this.#dispatcher = allHandlers(broker.services)
-    this.#warnings = new RateLimitedLog(broker.services.environment)
-    this.#acceptPollSleep = new InterruptibleSleep(broker.services.environment.clock)
-    this.#addressAdvisor = new AddressAdvisor(broker.services.nodeId, broker.services.environment)
+    this.#dispatcher = allHandlers(broker)
+    this.#warnings = new RateLimitedLog(broker.environment)
+    this.#acceptPollSleep = new InterruptibleSleep(broker.environment.clock)
+    this.#addressAdvisor = new AddressAdvisor(broker.nodeId, broker.environment)
   }
 
   async accept(
@@ -47,7 +47,7 @@ export class KafkaService {
       waitedMs += ACCEPT_POLL_INTERVAL_MS
     )
       await this.#acceptPollSleep.sleep(ACCEPT_POLL_INTERVAL_MS)
-    const limits = broker.services.guard.quotas.connectionLimits
+    const limits = broker.guard.quotas.connectionLimits
     const ip = remoteIp({ host: stream.remoteHost })
     for (
       let waitedMs = 0;
@@ -66,7 +66,7 @@ export class KafkaService {
         { remoteAddress: stream.remoteHost, ...reason },
         reason.looksLike,
       )
-    const { clock } = broker.services.environment
+    const { clock } = broker.environment
     const local = { host: remoteIp({ host: stream.localHost }), port: listener.port }
     const client = { ip, local, listenerName: listener.name }
     let hasArrived = false
@@ -87,7 +87,7 @@ export class KafkaService {
       onAddressesGiven: (given) => this.#addressAdvisor.onAddressesGiven(client, given),
       onReject,
     })
-    const entryPoint = new SaslAuthenticator(broker.services, connection, this.#dispatcher)
+    const entryPoint = new SaslAuthenticator(broker, connection, this.#dispatcher)
     connection.start()
     // A client that is still logging in waits for no disk, and kafkajs would take the lost connection for a refusal.
     const disconnect = (): void => {

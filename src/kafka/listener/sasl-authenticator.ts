@@ -3,7 +3,7 @@
 // TLS certificate or as anonymous, if the settings allow that. `LoginSession` checks the credentials.
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import { viewOf } from '../../base/bytes.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import { saslAuthenticateApi, saslHandshakeApi } from '../../formats/kafka-wire/apis/sasl.ts'
 import { alterUserScramCredentialsApi } from '../../formats/kafka-wire/apis/users.ts'
@@ -19,7 +19,7 @@ import type { KafkaConnection } from './kafka-connection.ts'
 /** Advertised even with login=off. Otherwise a client with credentials sends them without a handshake, and cannot be told why it is refused. */
 export const SASL_APIS = [saslHandshakeApi, saslAuthenticateApi] as const
 
-type Broker = Pick<BrokerServices, 'guard' | 'environment'>
+type Broker = Pick<BrokerNode, 'guard' | 'environment'>
 
 export class SaslAuthenticator {
   readonly #broker: Broker

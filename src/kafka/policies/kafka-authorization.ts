@@ -1,6 +1,6 @@
 // Puts the ACL check in front of every handler of the Kafka listener. Each API has a policy, which says what permission it needs and how to
 // report a denial. Where ACLs apply, an API without a policy is denied, so that a forgotten one cannot bypass them (SEC-29).
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import { saslAuthenticateApi, saslHandshakeApi } from '../../formats/kafka-wire/apis/sasl.ts'
 import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
@@ -35,7 +35,7 @@ export function kafkaQuotaClass(api: KafkaApi): QuotaClass {
 
 export type KafkaAuthorization = (api: KafkaApi, handler: KafkaHandler<KafkaApi>) => IncomingCallHandler
 
-export function kafkaAuthorization(broker: BrokerServices): KafkaAuthorization {
+export function kafkaAuthorization(broker: BrokerNode): KafkaAuthorization {
   const { authorizer } = broker.guard
   return (api, handler) => {
     const policy = KAFKA_POLICIES.get(api)

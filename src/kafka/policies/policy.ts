@@ -1,5 +1,5 @@
 // An authorization policy removes denied resources from a request, calls the handler, and adds their errors to the response.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { Field } from '../../formats/kafka-wire/codec/types.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
@@ -15,7 +15,7 @@ export interface PolicyCall<A extends KafkaApi, Target = TopicRef> {
   readonly version: number
   readonly check: PermissionCheck<Target>
   readonly permissions: Permissions
-  readonly broker: BrokerServices
+  readonly broker: BrokerNode
   /** Calls the handler with `changes` applied to the request. Call it before the first `await`, to keep produces in order. */
   readonly serve: (changes?: Partial<RequestOf<A>>) => HandlerResult<A>
 }

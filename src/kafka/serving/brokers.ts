@@ -1,5 +1,5 @@
 // The brokers as a Kafka client sees them: each with its address on the listener through which that client has connected.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type KafkaAddress, parseKafkaAddress } from '../../model/kafka-address.ts'
 import { addressOnListener } from '../../model/listeners/advertised-listeners.ts'
@@ -11,7 +11,7 @@ export interface KafkaBroker extends KafkaAddress {
   readonly isFenced: boolean
 }
 
-export type Broker = Pick<BrokerServices, 'nodeId' | 'image'>
+export type Broker = Pick<BrokerNode, 'nodeId' | 'image'>
 export type Caller = Pick<KafkaClientConnection, 'brokerAddress' | 'listener'>
 
 /** null if the broker is unknown or lacks the listener that the client used. */

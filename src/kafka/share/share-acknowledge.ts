@@ -1,5 +1,5 @@
 // Serves Kafka's ShareAcknowledge (KIP-932): applies a member's acknowledgements in its share session, without fetching.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { shareAcknowledgeApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -11,7 +11,7 @@ import { FINAL_EPOCH, INITIAL_EPOCH, type ShareSessionCache } from './share-sess
 type Api = typeof shareAcknowledgeApi
 
 export async function handleShareAcknowledge(
-  broker: BrokerServices,
+  broker: BrokerNode,
   sessions: ShareSessionCache,
   call: KafkaCall<Api>,
 ): Promise<ResponseOf<Api>> {

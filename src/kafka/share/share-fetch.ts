@@ -5,7 +5,7 @@
 // A member's `session` has its partitions at this broker, as in Kafka. `session.locks` acquires records and holds their locks, as it does
 // for a native worker.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type {
   ShareFetchPartition,
   ShareFetchPartitionResult,
@@ -59,7 +59,7 @@ interface Fetched {
 const NOTHING_FETCHED: Fetched = { acquired: [], failed: [] }
 
 export async function handleShareFetch(
-  broker: BrokerServices,
+  broker: BrokerNode,
   sessions: ShareSessionCache,
   call: KafkaCall<Api>,
 ): Promise<ResponseOf<Api>> {
@@ -83,13 +83,13 @@ export async function handleShareFetch(
 }
 
 class ShareFetch {
-  readonly #broker: BrokerServices
+  readonly #broker: BrokerNode
   readonly #call: KafkaCall<Api>
   readonly #member: ShareMember
   readonly #session: KafkaShareSession
   readonly #partitions: SharePartitions
 
-  constructor(broker: BrokerServices, call: KafkaCall<Api>, member: ShareMember, session: KafkaShareSession) {
+  constructor(broker: BrokerNode, call: KafkaCall<Api>, member: ShareMember, session: KafkaShareSession) {
     this.#broker = broker
     this.#call = call
     this.#member = member
@@ -255,7 +255,7 @@ function* forgottenPartitions({ forgottenTopicsData }: RequestOf<Api>): Iterable
 }
 
 /** Ends early if the connection closes. */
-async function pause(broker: BrokerServices, { connection }: KafkaCall<Api>, delayMs: number): Promise<void> {
+async function pause(broker: BrokerNode, { connection }: KafkaCall<Api>, delayMs: number): Promise<void> {
   if (delayMs <= 0) return
   const sleep = new InterruptibleSleep(broker.environment.clock)
   const stopWatching = connection.onClose(() => sleep.stop())

@@ -1,6 +1,6 @@
 // Serves Kafka's ShareGroupDescribe, DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932). The start
 // offsets of a group can be changed only while it has no members.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import type {
   alterShareGroupOffsetsApi,
@@ -19,7 +19,7 @@ import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS, type KafkaError } from '../serving/kafka-errors.ts'
 import { ALL_OPERATIONS, findTopic } from '../serving/topics.ts'
 
-type ShareGroups = BrokerServices['groups']['shareGroups']
+type ShareGroups = BrokerNode['groups']['shareGroups']
 type TopicProgress = Awaited<ReturnType<ShareGroups['describeProgress']>>['topics'][number]
 type RequestedTopics = RequestOf<typeof describeShareGroupOffsetsApi>['groups'][number]['topics']
 export type DescribedTopics = NonNullable<
@@ -34,7 +34,7 @@ const UNKNOWN_PARTITION: KafkaError = {
 }
 
 export async function describeShareGroups(
-  { groups }: BrokerServices,
+  { groups }: BrokerNode,
   { request }: KafkaCall<typeof shareGroupDescribeApi>,
 ): Promise<ResponseOf<typeof shareGroupDescribeApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
@@ -64,7 +64,7 @@ export async function describeShareGroups(
 }
 
 export async function describeShareOffsets(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request }: KafkaCall<typeof describeShareGroupOffsetsApi>,
 ): Promise<ResponseOf<typeof describeShareGroupOffsetsApi>> {
   const requested = new Map(request.groups.map(({ groupId, topics }) => [groupId, topics]))
@@ -76,10 +76,7 @@ export async function describeShareOffsets(
 }
 
 /** As in Kafka, a name that is no share group has no offsets, which is not an error. */
-async function progressOrNone(
-  { groups }: BrokerServices,
-  groupId: string,
-): Promise<readonly TopicProgress[]> {
+async function progressOrNone({ groups }: BrokerNode, groupId: string): Promise<readonly TopicProgress[]> {
   try {
     return (await groups.shareGroups.describeProgress(groupId)).topics
   } catch (error) {
@@ -89,7 +86,7 @@ async function progressOrNone(
 }
 
 function selectOffsets(
-  { image }: BrokerServices,
+  { image }: BrokerNode,
   progress: readonly TopicProgress[],
   requested: RequestedTopics,
 ): DescribedTopics {
@@ -120,7 +117,7 @@ function toDescribedPartition(
 }
 
 export async function alterShareOffsets(
-  { groups, image }: BrokerServices,
+  { groups, image }: BrokerNode,
   { request, permissions }: KafkaCall<typeof alterShareGroupOffsetsApi>,
 ): Promise<ResponseOf<typeof alterShareGroupOffsetsApi>> {
   try {
@@ -162,7 +159,7 @@ function checkReset(topic: TopicImage | null, partition: number, startOffset: nu
 }
 
 export async function deleteShareOffsets(
-  { groups, image }: BrokerServices,
+  { groups, image }: BrokerNode,
   { request }: KafkaCall<typeof deleteShareGroupOffsetsApi>,
 ): Promise<ResponseOf<typeof deleteShareGroupOffsetsApi>> {
   const names = [...new Set(request.topics.map(({ topicName }) => topicName))]

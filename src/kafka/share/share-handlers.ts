@@ -1,5 +1,5 @@
 // Registers the handlers of Kafka's APIs for share groups (KIP-932), which Vltava calls queues.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { shareAcknowledgeApi, shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
 import {
   alterShareGroupOffsetsApi,
@@ -21,7 +21,7 @@ import {
 import { handleShareHeartbeat } from './share-heartbeat.ts'
 import { ShareSessionCache } from './share-session-cache.ts'
 
-export function addShareHandlers(router: KafkaRouter, broker: BrokerServices): void {
+export function addShareHandlers(router: KafkaRouter, broker: BrokerNode): void {
   const sessions = new ShareSessionCache(broker)
   router.handle(shareFetchApi, (call) => handleShareFetch(broker, sessions, call))
   router.handle(shareAcknowledgeApi, (call) => handleShareAcknowledge(broker, sessions, call))

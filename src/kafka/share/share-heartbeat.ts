@@ -1,5 +1,5 @@
 // Serves Kafka's ShareGroupHeartbeat (KIP-932), with which a member joins a share group, stays in it, or leaves it.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { shareGroupHeartbeatApi } from '../../formats/kafka-wire/apis/share-groups.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -13,7 +13,7 @@ type Api = typeof shareGroupHeartbeatApi
 const LEAVE_EPOCH = -1
 
 export async function handleShareHeartbeat(
-  { groups: { shareGroups } }: BrokerServices,
+  { groups: { shareGroups } }: BrokerNode,
   { request, clientId, connection, permissions }: KafkaCall<Api>,
 ): Promise<ResponseOf<Api>> {
   const { groupId, memberEpoch, subscribedTopicNames } = request

@@ -1,6 +1,6 @@
 // What ShareFetch and ShareAcknowledge both do for a partition: check it, apply its acknowledgements, and report its errors.
 import { groupBy } from '../../base/group-by.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { toPartitionError } from '../../broker/common/partition-error.ts'
 import type { ShareMember, ShareSession } from '../../broker/queues/share-sessions-api.ts'
 import type { shareAcknowledgeApi, shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
@@ -50,14 +50,14 @@ export function namedPartitions({ topics }: ShareCall['request']): readonly Name
 /** The per-partition steps of one request. */
 export class SharePartitions {
   readonly hints: LeaderHints
-  readonly #broker: BrokerServices
+  readonly #broker: BrokerNode
   readonly #call: ShareCall
   /** The member's session at this broker, which has its locks on the records that it has fetched. */
   readonly #locks: ShareSession
   /** Each topic is checked once, so that a denial is audited once. */
   readonly #denials = new Map<TopicId, WireError | null>()
 
-  constructor(broker: BrokerServices, call: ShareCall, locks: ShareSession) {
+  constructor(broker: BrokerNode, call: ShareCall, locks: ShareSession) {
     this.hints = new LeaderHints(broker, call.connection)
     this.#broker = broker
     this.#call = call

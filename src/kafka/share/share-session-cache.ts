@@ -1,7 +1,7 @@
 // The share sessions of Kafka's clients (KIP-932). A member has a native session in the broker (`locks`), which holds the locks of its
 // records. A `KafkaShareSession` wraps that session, and adds what Kafka's protocol needs: an epoch that counts the requests, and the list
 // of partitions, which requests change incrementally.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ShareMember, ShareSession } from '../../broker/queues/share-sessions-api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
@@ -13,7 +13,7 @@ export const INITIAL_EPOCH = 0
 export const FINAL_EPOCH = -1
 const EPOCH_MAX = 0x7fffffff
 
-type Broker = Pick<BrokerServices, 'shares' | 'fetch'>
+type Broker = Pick<BrokerNode, 'shares' | 'fetch'>
 
 export class KafkaShareSession {
   readonly locks: ShareSession

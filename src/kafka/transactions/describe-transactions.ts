@@ -1,5 +1,5 @@
 // Serves Kafka's DescribeTransactions and ListTransactions, for the transactional ids that this broker coordinates.
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type {
   describeTransactionsApi,
   listTransactionsApi,
@@ -35,7 +35,7 @@ const STATE_FILTERS: ReadonlySet<string> = new Set([
 const LISTING_SLICE_MS = 10
 
 export async function describeTransactions(
-  { transactions }: BrokerServices,
+  { transactions }: BrokerNode,
   { request, permissions }: KafkaCall<typeof describeTransactionsApi>,
 ): Promise<ResponseOf<typeof describeTransactionsApi>> {
   const describe = async (transactionalId: string) => {
@@ -64,7 +64,7 @@ export async function describeTransactions(
 
 /** Lists the ids that this broker coordinates; clients ask every broker. */
 export async function listTransactions(
-  broker: BrokerServices,
+  broker: BrokerNode,
   call: KafkaCall<typeof listTransactionsApi>,
 ): Promise<ListResponse> {
   try {
@@ -82,7 +82,7 @@ export async function listTransactions(
 }
 
 async function matchingTransactions(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request, permissions, connection }: KafkaCall<typeof listTransactionsApi>,
 ): Promise<ListedTransaction[]> {
   const { clock } = broker.environment

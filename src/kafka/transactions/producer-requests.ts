@@ -1,7 +1,7 @@
 // Serves the requests that a Kafka producer sends to its transaction coordinator: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and
 // EndTxn. An idempotent producer without transactions sends InitProducerId too.
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { initProducerIdApi } from '../../formats/kafka-wire/apis/produce.ts'
 import {
   addOffsetsToTxnApi,
@@ -48,7 +48,7 @@ const END_TXN_ERRORS = codesOf(
 const LOGGED_ERRORS = codesOf('UNKNOWN_SERVER_ERROR', 'INVALID_REQUEST', 'POLICY_VIOLATION')
 
 export class ProducerRequests {
-  readonly #broker: BrokerServices
+  readonly #broker: BrokerNode
   readonly #warnings: RateLimitedLog
   /**
    * With transaction version 1 (before KIP-890), all transactions of a producer share one epoch, so a delayed EndTxn would end a later one.
@@ -56,7 +56,7 @@ export class ProducerRequests {
    */
   readonly #lateEnds: LateEndDetector
 
-  constructor(broker: BrokerServices, warnings: RateLimitedLog) {
+  constructor(broker: BrokerNode, warnings: RateLimitedLog) {
     this.#broker = broker
     this.#warnings = warnings
     this.#lateEnds = new LateEndDetector(broker.environment.clock)

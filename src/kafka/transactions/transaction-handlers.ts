@@ -1,5 +1,5 @@
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { initProducerIdApi } from '../../formats/kafka-wire/apis/produce.ts'
 import {
   describeTransactionsApi,
@@ -17,7 +17,7 @@ import { ProducerRequests } from './producer-requests.ts'
 import { writeTxnMarkers } from './write-txn-markers.ts'
 
 /** FindCoordinator and TxnOffsetCommit are among the group handlers. */
-export function addTransactionHandlers(router: KafkaRouter, broker: BrokerServices): void {
+export function addTransactionHandlers(router: KafkaRouter, broker: BrokerNode): void {
   const warnings = new RateLimitedLog(broker.environment)
   const producers = new ProducerRequests(broker, warnings)
   router.handle(initProducerIdApi, (call) => producers.initProducerId(call))

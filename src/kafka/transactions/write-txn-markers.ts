@@ -2,7 +2,7 @@
 // their markers over the native protocol. A marker ends a transaction in one partition only. So the request is refused while a coordinator
 // still knows the transaction, because that coordinator could commit it in the other partitions.
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { writeTxnMarkersApi } from '../../formats/kafka-wire/apis/transaction-admin.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -15,7 +15,7 @@ import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 type RequestedMarker = RequestOf<typeof writeTxnMarkersApi>['markers'][number]
 
 export async function writeTxnMarkers(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { request }: KafkaCall<typeof writeTxnMarkersApi>,
   warnings: RateLimitedLog,
 ): Promise<ResponseOf<typeof writeTxnMarkersApi>> {
@@ -46,7 +46,7 @@ export async function writeTxnMarkers(
 
 /** Ignores the request's coordinator epoch, where too high a value would fence the producer's real coordinator. */
 async function abortIfHanging(
-  broker: BrokerServices,
+  broker: BrokerNode,
   { producerId, producerEpoch, transactionResult: isCommit }: RequestedMarker,
   target: NamedPartition,
 ): Promise<void> {

@@ -166,7 +166,7 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
         produces += localReplica.leader?.pendingAcks.size ?? 0
         fetches += localReplica.highWatermarkWaiters.size + localReplica.logEndWaiters.size
       }
-      fetches += broker.fetchSessions.parked + broker.services.fetch.filteredReads.parkedCount
+      fetches += broker.fetchSessions.parked + broker.fetch.filteredReads.parkedCount
       yield { labels: { delayedoperation: 'Produce' }, value: produces }
       yield { labels: { delayedoperation: 'Fetch' }, value: fetches }
     },
@@ -234,7 +234,7 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
   brokerGauge(
     'vltava_key_filter_watched_keys',
     'Keys that filtered fetches follow, counted once for each partition.',
-    ({ services }) => services.fetch.filteredReads.watchedKeys.count,
+    (broker) => broker.fetch.filteredReads.watchedKeys.count,
   ),
   topicCounter(
     'vltava_truncated_records_total',

@@ -6,11 +6,11 @@ import { brokerGauge } from './broker-metrics.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, Sample } from './metric-row.ts'
 
-export function isClusterReporter({ image, services }: BrokerNode): boolean {
+export function isClusterReporter({ image, nodeId }: BrokerNode): boolean {
   const unfenced = ordinaryBrokers(image)
     .filter(isBrokerUnfenced)
     .map(({ brokerId }) => brokerId)
-  return Math.min(...unfenced) === services.nodeId
+  return Math.min(...unfenced) === nodeId
 }
 
 function clusterMetric(

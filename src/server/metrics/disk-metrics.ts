@@ -9,7 +9,7 @@ function spaceGauge(
   help: string,
   field: keyof NonNullable<LogDirectory['space']>,
 ): MetricDefinition {
-  return brokerGauge(name, help, ({ services }) => services.directory.space?.[field])
+  return brokerGauge(name, help, (broker) => broker.directory.space?.[field])
 }
 
 export const DISK_METRICS: readonly MetricDefinition[] = [
@@ -52,7 +52,7 @@ export const DISK_METRICS: readonly MetricDefinition[] = [
   brokerGauge(
     'vltava_disk_space_low',
     '1 while free disk space is below the warning level, which log.disk.usage.warn.percent sets.',
-    ({ services }) => Number(services.directory.isDiskSpaceLow),
+    (broker) => Number(broker.directory.isDiskSpaceLow),
   ),
   optionalGauge(
     'vltava_disk_time_left_seconds',
@@ -62,8 +62,8 @@ export const DISK_METRICS: readonly MetricDefinition[] = [
       return forecast ? Math.round(forecast.leftMs / 1_000) : undefined
     },
   ),
-  brokerGauge('vltava_disk_full', '1 while the broker refuses records with DISK_FULL.', ({ services }) =>
-    Number(services.directory.readOnlyReason !== null),
+  brokerGauge('vltava_disk_full', '1 while the broker refuses records with DISK_FULL.', (broker) =>
+    Number(broker.directory.readOnlyReason !== null),
   ),
   {
     name: 'vltava_retention_held_records',

@@ -27,7 +27,7 @@ export class DiskSampler {
 
   /** null also while the disk is full, which is a problem of its own. */
   get forecast(): DiskForecast | null {
-    const { spareBytes } = this.#broker.services.directory
+    const { spareBytes } = this.#broker.directory
     if (spareBytes === null || spareBytes === 0) return null
     const unlimited = new Set(this.#unlimitedLogs().map(({ topic }) => topic.topicId))
     return this.#growth.forecast(spareBytes, (topicId) => unlimited.has(topicId))

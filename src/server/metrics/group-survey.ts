@@ -18,7 +18,7 @@ export async function measureGroupLag(
   views?: Iterable<GroupView>,
 ): Promise<GroupLagReport> {
   if (broker === null) return { groups: [], isTruncated: false }
-  const { nodeId, environment } = broker.services
+  const { nodeId, environment } = broker
   const partitionsCount = (topicId: TopicId): number =>
     broker.image.topics.get(topicId)?.partitions.length ?? 0
   const { chosen, isTruncated } = selectGroupsToMeasure(views ?? broker.groups.groupViews(), partitionsCount)

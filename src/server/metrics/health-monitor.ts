@@ -70,10 +70,10 @@ export class HealthMonitor {
   /** Checks only when it is called. Returns null if another broker reports the cluster, or if there is no recent result. */
   async read(): Promise<ClusterHealth | null> {
     const broker = this.#broker
-    const { clock, log } = broker.services.environment
+    const { clock, log } = broker.environment
     // Without a controller, the reporter may be dead and stay unfenced, so every broker reports. A standby does not, because it
     // would report a cut link as the loss of the cluster.
-    const isOrphaned = broker.isMetadataStale && !isStandbyNode(broker.image, broker.services.nodeId)
+    const isOrphaned = broker.isMetadataStale && !isStandbyNode(broker.image, broker.nodeId)
     if (broker.isStopped || !(isOrphaned || (broker.isReady && isClusterReporter(broker)))) {
       this.#latest = null
       return null
@@ -104,7 +104,7 @@ export class HealthMonitor {
   }
 
   async #check(): Promise<void> {
-    const { clock, random, cpu } = this.#broker.services.environment
+    const { clock, random, cpu } = this.#broker.environment
     const { bootstrap, settings } = resolveCreateClientOptions({ bootstrap: OWN_URL })
     const transport = { connect: () => Promise.reject(new VltavaError('CONNECTION_FAILED')) }
     const environment = { clock, random, cpu, log: silentLog, hashing: null, transport }
@@ -124,18 +124,18 @@ export class HealthMonitor {
 }
 
 /** Lends the broker's connections to its peers, so that the check needs no credentials, and no address that only clients reach. */
-function peerPool({ services }: BrokerNode): ConnectionPool {
+function peerPool(broker: BrokerNode): ConnectionPool {
   return {
     longPolls: new LongPolls(),
     async dial({ brokerId }) {
-      const peer = await services.peers.connect(brokerId ?? services.nodeId)
+      const peer = await broker.peers.connect(brokerId ?? broker.nodeId)
       const lent: Pick<Connection, 'request'> = {
         async request(api, body, options) {
           const payload = new Uint8Array(0)
           if (api.key === describePermissions.key) return { body: PEER_PERMISSIONS as never, payload }
           // A combined node gives a peer's request to its own controller, even if that is not the active one.
           return api.servedBy === 'controller through any broker'
-            ? { body: await services.forward(api, body), payload }
+            ? { body: await broker.forward(api, body), payload }
             : await peer.request(api, body, options)
         },
       }

@@ -3,14 +3,12 @@ import { brokerCounter, brokerGauge } from './broker-metrics.ts'
 import type { MetricDefinition } from './metric-row.ts'
 
 function gauge(name: string, help: string, field: keyof JournalStats): MetricDefinition {
-  return brokerGauge(`vltava_journal_${name}`, help, ({ services }) =>
-    Number(services.directory.journalStats[field]),
-  )
+  return brokerGauge(`vltava_journal_${name}`, help, (broker) => Number(broker.directory.journalStats[field]))
 }
 
 function counter(name: string, help: string, field: keyof JournalStats): MetricDefinition {
-  return brokerCounter(`vltava_journal_${name}_total`, help, ({ services }) =>
-    Number(services.directory.journalStats[field]),
+  return brokerCounter(`vltava_journal_${name}_total`, help, (broker) =>
+    Number(broker.directory.journalStats[field]),
   )
 }
 

@@ -15,10 +15,10 @@ type MemoryReader = (node: MetricsSource) => MemoryUse | undefined
 
 /** The budgets that belong to no feature of the broker. */
 export const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryReader>>> = {
-  tail_cache: ({ broker }) => broker?.services.directory.memory.tailCache,
-  journal: ({ broker }) => broker?.services.directory.memory.journal,
-  segment_indexes: ({ broker }) => broker?.services.directory.memory.indexes,
-  producer_state: ({ broker }) => broker?.services.directory.memory.producers,
+  tail_cache: ({ broker }) => broker?.directory.memory.tailCache,
+  journal: ({ broker }) => broker?.directory.memory.journal,
+  segment_indexes: ({ broker }) => broker?.directory.memory.indexes,
+  producer_state: ({ broker }) => broker?.directory.memory.producers,
   fetch_responses: ({ broker }) => broker?.responseBudget,
   requests: ({ capacity }) => capacity?.memoryPool.memory,
   throttled_requests: ({ guard }) =>
@@ -35,13 +35,12 @@ export const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryRea
       : {
           usedBytes: countWhere(broker.registry.hostedPartitions, () => true) * MEMORY_BYTES_PER_ITEM.replica,
           limitBytes:
-            hostedReplicasMax(broker.services.environment.process.memoryMaxBytes) *
-            MEMORY_BYTES_PER_ITEM.replica,
+            hostedReplicasMax(broker.environment.process.memoryMaxBytes) * MEMORY_BYTES_PER_ITEM.replica,
         },
   connections: ({ capacity }) => capacity?.slots.memory,
-  fetch_sessions: ({ broker }) => broker?.services.fetch.sessions.memory,
-  waiting_fetches: ({ broker }) => broker?.services.fetch.waitingFetches.memory,
-  key_filters: ({ broker }) => broker?.services.fetch.filteredReads.watchedKeys.memory,
+  fetch_sessions: ({ broker }) => broker?.fetch.sessions.memory,
+  waiting_fetches: ({ broker }) => broker?.fetch.waitingFetches.memory,
+  key_filters: ({ broker }) => broker?.fetch.filteredReads.watchedKeys.memory,
   traffic_history: ({ traffic }) => traffic?.memory,
 }
 
@@ -100,6 +99,6 @@ export const MEMORY_METRICS: readonly MetricDefinition[] = [
   brokerCounter(
     'vltava_producers_evicted_total',
     'Producers whose state a partition has evicted before it expired. A retry of such a producer fails.',
-    ({ services }) => services.directory.memory.producers.evictedProducerCount,
+    (broker) => broker.directory.memory.producers.evictedProducerCount,
   ),
 ]

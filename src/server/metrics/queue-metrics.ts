@@ -41,7 +41,7 @@ function partitionGauge(
     *samples({ broker }) {
       if (broker === null) return
       let left = LAG_METRIC_PARTITIONS_MAX
-      for (const { groupId, topicId, partition, status } of broker.services.shares.loadedPartitions()) {
+      for (const { groupId, topicId, partition, status } of broker.shares.loadedPartitions()) {
         const topic = broker.image.topics.get(topicId)?.name
         const sample = sampleOf(status)
         if (topic === undefined || sample === null) continue
@@ -53,16 +53,16 @@ function partitionGauge(
 }
 
 function counter(suffix: string, count: keyof ShareCounts, help: string): MetricDefinition {
-  return brokerCounter(`vltava_queue_${suffix}_total`, help, ({ services }) => services.shares.counts[count])
+  return brokerCounter(`vltava_queue_${suffix}_total`, help, (broker) => broker.shares.counts[count])
 }
 
 function needsAttention(status: SharePartitionStatus): boolean {
   return unfinishedCount(status) > 0 || status.pauseReason !== null || status.hold !== undefined
 }
 
-function leavesOutPartitions({ services }: BrokerNode): boolean {
+function leavesOutPartitions(broker: BrokerNode): boolean {
   return (
-    countWhere(services.shares.loadedPartitions(), ({ status }) => needsAttention(status)) >
+    countWhere(broker.shares.loadedPartitions(), ({ status }) => needsAttention(status)) >
     LAG_METRIC_PARTITIONS_MAX
   )
 }
@@ -129,7 +129,7 @@ export const QUEUE_METRICS: readonly MetricDefinition[] = [
   brokerGauge(
     'vltava_queue_sessions',
     'Members of share groups that fetch from this broker.',
-    ({ services }) => services.shares.sessionCount,
+    (broker) => broker.shares.sessionCount,
   ),
   counter('deliveries', 'delivered', 'Records that leaders here delivered to members; each attempt counts.'),
   counter('accepted_records', 'accepted', 'Records that members accepted.'),

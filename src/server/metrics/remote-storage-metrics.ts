@@ -34,9 +34,10 @@ function latestBackupGauge(
   help: string,
   read: (manifest: BackupManifest, wallMs: number) => number,
 ): MetricDefinition {
-  const gauge = brokerGauge(name, help, ({ image, services }) => {
+  const gauge = brokerGauge(name, help, (broker) => {
+    const { image } = broker
     const manifest = [...image.backups.values()].findLast(isIntact)?.manifest
-    return manifest ? read(manifest, services.environment.clock.wallMs()) : undefined
+    return manifest ? read(manifest, broker.environment.clock.wallMs()) : undefined
   })
   return { ...gauge, needsCurrentMetadata: true }
 }
@@ -95,10 +96,11 @@ export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
   brokerGauge(
     'vltava_object_store_check_age_seconds',
     'The time since the background check last ended. Absent before the first, and if it could not check every object.',
-    ({ image, services }) => {
+    (broker) => {
+      const { image } = broker
       const pass = image.storeCheck.lastPass
       if (pass === null || pass.problem !== null) return undefined
-      return Math.max(0, services.environment.clock.wallMs() - pass.finishedAtMs) / 1_000
+      return Math.max(0, broker.environment.clock.wallMs() - pass.finishedAtMs) / 1_000
     },
   ),
   brokerCounter(
@@ -159,8 +161,8 @@ export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
   brokerGauge(
     'vltava_backup_interval_seconds',
     'The setting backup.interval.ms. Absent without a schedule.',
-    ({ services }) => {
-      const { intervalMs } = services.settings.backup
+    (broker) => {
+      const { intervalMs } = broker.settings.backup
       return intervalMs === 0 ? undefined : intervalMs / 1_000
     },
   ),

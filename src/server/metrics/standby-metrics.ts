@@ -11,7 +11,7 @@ function statusesOn({ broker, controller }: MetricsSource): readonly Status[] {
   const report = broker?.standby.keeper.report
   if (broker && report) {
     const state = broker.isReady && !broker.isMetadataStale ? 'running' : 'silent'
-    return [{ nodeId: broker.services.nodeId, state, pointAgeMs: report.pointAgeMs }]
+    return [{ nodeId: broker.nodeId, state, pointAgeMs: report.pointAgeMs }]
   }
   if (controller?.isActive !== true) return []
   const reports = controller.voter?.controller.sessions?.standbyReports

@@ -151,7 +151,7 @@ function brokerStats({
       probe.hasFailed && !probe.ownership?.refusal
         ? probe.problem?.slice(0, STORE_PROBLEM_MAX_CHARACTERS)
         : undefined,
-    diskFault: broker.vitals.sidelined?.fault,
+    diskFault: broker.context.vitals.sidelined?.fault,
   }
 }
 

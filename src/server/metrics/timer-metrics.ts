@@ -28,8 +28,9 @@ export const TIMER_METRICS: readonly MetricDefinition[] = [
   brokerGauge(
     'vltava_timer_overdue_seconds',
     'How long ago the oldest pending timer of this broker was due; 0 if none is due.',
-    ({ timers, services }) => {
-      const nowMs = services.environment.clock.wallMs()
+    (broker) => {
+      const { timers } = broker
+      const nowMs = broker.environment.clock.wallMs()
       let oldestMs = nowMs
       for (const { nextDueMs } of timers.localCounts()) oldestMs = Math.min(oldestMs, nextDueMs)
       return (nowMs - oldestMs) / 1_000

@@ -6,7 +6,7 @@ import { countWhere, leaderPartitions, partitionLabels } from './hosted-partitio
 import type { MetricDefinition } from './metric-row.ts'
 
 function oldestOpenSeconds(broker: BrokerNode): number {
-  const nowMs = broker.services.environment.clock.wallMs()
+  const nowMs = broker.environment.clock.wallMs()
   let oldestMs = nowMs
   for (const { startedAtMs } of broker.transactions.openTransactions())
     if (startedAtMs >= 0) oldestMs = Math.min(oldestMs, startedAtMs)

@@ -20,8 +20,9 @@ const REFUSING_BUDGETS: ReadonlySet<string> = new Set([
   'waiting_fetches',
 ])
 
-export function* overdueProblems({ timers, remote, services }: BrokerNode): Iterable<NodeFinding> {
-  const nowMs = services.environment.clock.wallMs()
+export function* overdueProblems(broker: BrokerNode): Iterable<NodeFinding> {
+  const { timers, remote } = broker
+  const nowMs = broker.environment.clock.wallMs()
   for (const { topic, nextDueMs, blockedReason } of timers.localCounts()) {
     if (blockedReason !== null || nowMs - nextDueMs <= TIMERS_OVERDUE_MS) continue
     yield {
@@ -35,7 +36,7 @@ export function* overdueProblems({ timers, remote, services }: BrokerNode): Iter
   if (remote.tiering.stats.overdueMs > UPLOADS_OVERDUE_MS) {
     yield {
       code: 'uploads-overdue',
-      message: `Uploads of broker ${services.nodeId} are over 15 minutes late, so tiered topics fill its disk`,
+      message: `Uploads of broker ${broker.nodeId} are over 15 minutes late, so tiered topics fill its disk`,
       advice:
         'Look for failing uploads, for an open transaction in a tiered topic, and for a low upload limit.',
     }

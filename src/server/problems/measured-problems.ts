@@ -27,7 +27,7 @@ export async function measureQueueProblems(broker: BrokerNode): Promise<readonly
   if (isTruncated) {
     findings.push({
       code: 'queues-unchecked',
-      message: `Broker ${broker.services.nodeId} coordinates too many queues to check them all`,
+      message: `Broker ${broker.nodeId} coordinates too many queues to check them all`,
       advice: 'Check single queues by name.',
       command: 'queue list',
     })
@@ -86,7 +86,7 @@ function deadLetterTopics(broker: BrokerNode): readonly Progress[] {
   let partitionsLeft = LAG_METRIC_PARTITIONS_MAX
   return [...broker.image.topics.values()]
     .filter(({ name, partitions }) =>
-      hasDeadLetterPrefix(name) ? partitions[0]?.leader === broker.services.nodeId : ofQueues.has(name),
+      hasDeadLetterPrefix(name) ? partitions[0]?.leader === broker.nodeId : ofQueues.has(name),
     )
     .flatMap((topic) => {
       if (topic.partitions.length > partitionsLeft) return []
@@ -110,11 +110,11 @@ async function withRecordsAfter(
 }
 
 /** Returns nothing if the coordinator fails, which is a problem that other parts of the check report. */
-async function fetchProgress({ services }: BrokerNode, topic: TopicImage): Promise<readonly Progress[]> {
+async function fetchProgress(broker: BrokerNode, topic: TopicImage): Promise<readonly Progress[]> {
   const groupId = topicProgressGroup(topic.name)
   const topics = [{ topicId: topic.topicId, partitions: topic.partitions.map(({ partition }) => partition) }]
   try {
-    const { body } = await services.peers.toCoordinator(
+    const { body } = await broker.peers.toCoordinator(
       { topic: GROUP_COORDINATOR_TOPIC, key: groupId },
       fetchPositions,
       { groupId, topics, requireStable: false },

@@ -103,7 +103,7 @@ function measurements(
   broker: BrokerNode,
   node: ProblemSurveyOptions,
 ): (waitMs: number) => Promise<readonly NodeFinding[]> {
-  const { clock, log, process } = broker.services.environment
+  const { clock, log, process } = broker.environment
   const parts: readonly { readonly run: Measurement; readonly ifLate: readonly NodeFinding[] }[] = [
     { run: sharedWhileRunning(() => measureQueueProblems(broker)), ifLate: [UNMEASURED_QUEUES] },
     { run: sharedWhileRunning(() => measureOffsetProblems(broker)), ifLate: [UNMEASURED_OFFSETS] },
@@ -129,9 +129,10 @@ function measurements(
  * Asks the voters that are no brokers for their problems. It ignores one that is silent, which the check of the quorum reports.
  */
 async function queryControllers(
-  { image, services }: BrokerNode,
+  broker: BrokerNode,
   { nodeId, voters, connectPeer }: ProblemSurveyOptions,
 ): Promise<readonly NodeFinding[]> {
+  const { image } = broker
   const findings: NodeFinding[] = []
   const queries = knownControllers(voters, image)
     .filter((one) => one.isVoter && one.nodeId !== nodeId && !image.brokers.has(one.nodeId))
@@ -141,7 +142,7 @@ async function queryControllers(
       const { body } = await connection.request(surveyProblems, request, { timeoutMs: CONTROLLER_TIMEOUT_MS })
       findings.push(...body.problems.map(relayedFinding))
     })
-  await settledWithin(services.environment.clock, queries, CONTROLLER_TIMEOUT_MS)
+  await settledWithin(broker.environment.clock, queries, CONTROLLER_TIMEOUT_MS)
   return [...findings]
 }
 

@@ -29,7 +29,7 @@ export class ClusterSurvey {
   constructor(running: RunningBrokers) {
     this.#running = running
     this.#image = [...running.values()]
-      .flatMap((broker) => broker?.services.newestImage ?? [])
+      .flatMap((broker) => broker?.newestImage ?? [])
       .sort((a, b) => b.metadataOffset - a.metadataOffset)[0]
     for (const [id, broker] of running)
       if (broker?.isReady && this.#image?.brokers.get(id)?.fenced === false) this.serving.set(id, broker)
@@ -94,7 +94,7 @@ export class ClusterSurvey {
       for (const reader of readers) {
         const { group } = reader
         if (reader.owned === null) {
-          const isLoaded = [...broker.services.shares.loadedPartitions()].some(
+          const isLoaded = [...broker.shares.loadedPartitions()].some(
             (one) => one.groupId === group && one.topicId === topicId && one.partition === partition,
           )
           if (!isLoaded) yield { what: `no worker of queue ${group} has reached ${name}` }
@@ -111,8 +111,8 @@ export class ClusterSurvey {
   /** How many jobs wait in the partitions that the queue has loaded. It is an upper bound, because offsets without a record count too. */
   waitingJobCount(queue: string): number {
     let count = 0
-    for (const { services, registry } of this.serving.values())
-      for (const { groupId, topicId, partition, status } of services.shares.loadedPartitions()) {
+    for (const { shares, registry } of this.serving.values())
+      for (const { groupId, topicId, partition, status } of shares.loadedPartitions()) {
         const role = groupId === queue ? registry.find(partitionKey(topicId, partition))?.leader : null
         if (role) count += status.availableCount + Math.max(0, role.highWatermark - status.endOffset)
       }

@@ -8,7 +8,7 @@ import { expectRefusal, WiredGroup } from '../groups/wired-group.ts'
 async function start(): Promise<readonly [WiredGroup, ShardWriter<number>]> {
   const group = await new WiredGroup().start()
   const writer = new ShardWriter<number>({
-    environment: group.coordinator.server!.broker!.services.environment,
+    environment: group.coordinator.server!.broker!.environment,
     tasks: group.coordinator.server!.broker!.tasks.child(),
     topic: GROUP_COORDINATOR_TOPIC,
     role: group.store.replicaOn(group.coordinator)!.leader!,

@@ -42,7 +42,7 @@ it.each(['files', 'objects'])(
     for (let offset = 0; offset < RECORDS; offset++)
       for (const partition of PARTITIONS)
         await producer.send({ topic: 't', partition, value: valueAt(partition, offset) })
-    const { directory, registry } = server.broker!.services
+    const { directory, registry } = server.broker!
     const recycle = vi.spyOn(directory.readBuffers, 'recycle')
     const consume = async (): Promise<boolean[]> => {
       const matches: boolean[] = []

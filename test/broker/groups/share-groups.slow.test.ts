@@ -70,7 +70,7 @@ class WiredQueue extends WiredGroup {
     api: A,
     request: RequestOf<A>,
   ): Promise<ResponseOf<A>> {
-    const connection = await this.virtual.done(node.server!.broker!.services.peers.connect(node.id))
+    const connection = await this.virtual.done(node.server!.broker!.peers.connect(node.id))
     return (await this.virtual.done(connection.request(api, request, { timeoutMs: 20_000 }))).body
   }
 }

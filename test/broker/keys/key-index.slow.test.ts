@@ -63,8 +63,7 @@ describe('an indexed topic', () => {
     await run(topic.append('other', [0]))
     const followers = virtual.cluster.nodes.filter((node) => node !== log.leaders[0])
     for (const node of followers) node.pause()
-    const { registry, counters, keys, responseBudget, services } = log.leaders[0]!.server!.broker!
-    const { environment } = services
+    const { registry, counters, keys, responseBudget, environment } = log.leaders[0]!.server!.broker!
     const key = Uint8Array.of(97)
     const builder = new BatchBuilder({ cpu: environment.cpu, maxBytes: 1_000 })
     builder.tryAppend({

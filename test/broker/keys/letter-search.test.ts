@@ -10,7 +10,7 @@ async function start(configs: Readonly<Record<string, string>> = {}) {
   const site = await Site.start({ url: OLD })
   await site.fill('orders', { 'key.index': 'true' })
   await site.done(site.admin.createTopic({ name: 'failed', partitions: 1, configs }))
-  const { environment, registry, peers } = site.virtual.cluster.nodes[0]!.server!.broker!.services
+  const { environment, registry, peers } = site.virtual.cluster.nodes[0]!.server!.broker!
   const time = { nowMs: 0, stepMs: 0 }
   const clock = Object.assign(Object.create(null), {
     monotonicMs: () => (time.nowMs += time.stepMs),

@@ -125,7 +125,7 @@ describe('order by key', () => {
     const before = broker.counters.topic(topic.id).fetchRequests
     await virtual.pass(15_000)
     expect(broker.counters.topic(topic.id).fetchRequests - before).toBeLessThanOrEqual(30)
-    expect([...broker.services.shares.loadedPartitions()][0]!.status.hold).toMatchObject({
+    expect([...broker.shares.loadedPartitions()][0]!.status.hold).toMatchObject({
       blockingOffset: 0,
       isLookaheadFull: true,
     })
@@ -166,7 +166,7 @@ describe('JOB-21: limits', () => {
     const leader = await leaderOf('jobs')
     for (const node of virtual.cluster.nodes) if (node !== leader) node.losePower()
     await virtual.pass(31_000)
-    expect([...leader.server!.broker!.services.shares.loadedPartitions()]).toEqual([])
+    expect([...leader.server!.broker!.shares.loadedPartitions()]).toEqual([])
   })
 
   it.each([10, 200])(

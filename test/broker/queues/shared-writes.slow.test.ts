@@ -83,10 +83,7 @@ describe('a worker with a job every 10 ms', () => {
     await VirtualTopic.create(virtual, { name: 'jobs', partitions: 6 })
     const topic = virtual.cluster.client().client.topic('jobs', { value: text() })
     const deliveredCount = (): number =>
-      virtual.cluster.nodes.reduce(
-        (sum, node) => sum + node.server!.broker!.services.shares.counts.delivered,
-        0,
-      )
+      virtual.cluster.nodes.reduce((sum, node) => sum + node.server!.broker!.shares.counts.delivered, 0)
     const worker = topic.work('billing', () => {}, { concurrency: 10, deadLetter: false, ...options })
     await virtual.done(worker.ready())
     const appends = vi.spyOn(group.store.replicaOn(group.coordinator)!.leader!, 'appendValidated')

@@ -128,7 +128,7 @@ export class WiredQueue {
   }
 
   get shares() {
-    return this.leader.server!.broker!.services.shares
+    return this.leader.server!.broker!.shares
   }
 
   get status() {

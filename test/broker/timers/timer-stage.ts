@@ -1,6 +1,6 @@
 // A virtual cluster with the timer topic, driven through the brokers' own services.
 import { expect, onTestFinished } from 'vitest'
-import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
+import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import type { ProduceOptions } from '../../../src/broker/requests/transactional-append.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { AssignedBatchHeaderFields } from '../../../src/formats/record/batch-builder.ts'
@@ -15,7 +15,7 @@ import { cpu, type TimerInput, timerBatch } from '../../core/timers/timer-batche
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 
-export const servicesOf = (node: SimulatedNode): BrokerServices => node.server!.broker!.services
+export const servicesOf = (node: SimulatedNode): BrokerNode => node.server!.broker!
 
 export interface Published {
   readonly partition: number
@@ -71,7 +71,7 @@ export class TimerStage {
     return this.store.leaders[0]!
   }
 
-  get timers(): BrokerServices['timers'] {
+  get timers(): BrokerNode['timers'] {
     return servicesOf(this.leader).timers
   }
 
@@ -115,7 +115,7 @@ export class TimerStage {
     transactionalId: string,
     ...timers: readonly TimerInput[]
   ): Promise<(commit: boolean) => Promise<void>> {
-    const coordinator = async (): Promise<BrokerServices['transactions']> => {
+    const coordinator = async (): Promise<BrokerNode['transactions']> => {
       const { brokerId } = await servicesOf(this.leader).transactions.find(transactionalId, { create: true })
       return servicesOf(this.virtual.cluster.node(brokerId)).transactions
     }

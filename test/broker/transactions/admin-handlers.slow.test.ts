@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
+import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import { Peers } from '../../../src/broker/cluster/peers.ts'
 import {
   abortHangingTransaction,
@@ -12,7 +12,7 @@ import { VltavaError } from '../../../src/model/errors.ts'
 import { withLostMarkers } from '../../client/admin/held-transaction.ts'
 import { servicesOf, transactionalId, WiredTransaction } from './wired-transaction.ts'
 
-function optionsOf(services: BrokerServices, connectPeer = services.peers.connect): HangingOptions {
+function optionsOf(services: BrokerNode, connectPeer = services.peers.connect): HangingOptions {
   const newestImage = () => services.newestImage
   const peers = new Peers({ clock: services.environment.clock, connectPeer, newestImage })
   return { ...services, peers, newestImage, image: () => services.image }

@@ -1,6 +1,6 @@
 // The transactional id "billing" of a virtual cluster, driven request by request through the brokers' own services.
 import { expect, onTestFinished } from 'vitest'
-import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
+import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import type { ProduceOptions } from '../../../src/broker/requests/transactional-append.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { forEachBatch, visitRecords } from '../../../src/formats/record/batch-reader.ts'
@@ -20,7 +20,7 @@ import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 export const transactionalId = 'billing'
 const cpu = createNodeCpu()
 
-export const servicesOf = (node: SimulatedNode): BrokerServices => node.server!.broker!.services
+export const servicesOf = (node: SimulatedNode): BrokerNode => node.server!.broker!
 
 export function batchOf(value: string, fields: Parameters<BatchBuilder['build']>[0]): Uint8Array {
   const builder = new BatchBuilder({ cpu, maxBytes: 1_000 })
@@ -71,11 +71,11 @@ export class WiredTransaction {
     return this.store.leaders[0]!
   }
 
-  get coordinator(): BrokerServices['transactions'] {
+  get coordinator(): BrokerNode['transactions'] {
     return servicesOf(this.coordinatorNode).transactions
   }
 
-  get leader(): BrokerServices {
+  get leader(): BrokerNode {
     return servicesOf(this.orders.leaders[0]!)
   }
 

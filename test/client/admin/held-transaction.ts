@@ -1,6 +1,6 @@
 // Transactions that stay open, for tests of what operators see.
 import { deferred } from '../../../src/base/async/deferred.ts'
-import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
+import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import type { Client, ProducerRecord } from '../../../src/index.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 
@@ -30,7 +30,7 @@ export async function holdTransaction(
 }
 
 /** Ends a transaction while the leader drops its markers, which leaves the partition as an unclean election can. */
-export async function withLostMarkers<T>({ markers }: BrokerServices, end: () => Promise<T>): Promise<T> {
+export async function withLostMarkers<T>({ markers }: BrokerNode, end: () => Promise<T>): Promise<T> {
   const write = markers.write.bind(markers)
   markers.write = () => Promise.resolve()
   try {

@@ -27,7 +27,7 @@ it('admin.transactions: ACLs hide ids and topics -> left out before the limit, a
     await holdTransaction(root, 'hidden', records),
     await holdTransaction(root, 'seen', records),
   ]
-  await withLostMarkers(cluster.server(1).broker!.services, await holdTransaction(root, 'lost', records))
+  await withLostMarkers(cluster.server(1).broker!, await holdTransaction(root, 'lost', records))
   await root.admin.groups.reset({ group: 'seen', topics: ['seen'], to: 'beginning' })
   const { transactions, groups } = cluster.client({ auth: { user: 'ada', password }, log: null }).admin
   const codeOf = async (call: Promise<unknown>) => (await errorOf(call))?.code

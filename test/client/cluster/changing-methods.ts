@@ -274,7 +274,7 @@ export const CHANGING_METHODS: readonly Row[] = [
     async ({ admin, other, virtual }) => {
       const commit = await holdTransaction(other, 'hanging', [record])
       const { leader, lastStableOffset } = (await admin.describeTopic('t')).partitions[0]!
-      await withLostMarkers(virtual.cluster.nodes[leader! - 1]!.server!.broker!.services, async () => {
+      await withLostMarkers(virtual.cluster.nodes[leader! - 1]!.server!.broker!, async () => {
         await commit()
         await pollInVirtualTime(
           virtual,

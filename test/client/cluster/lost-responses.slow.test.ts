@@ -214,7 +214,7 @@ describe('a refusal after a change has begun', () => {
     await virtual.pass(2_000)
     const leaderId = cluster.node(1).server!.controller!.controllerId!
     const nodeId = leaderId === 1 ? 2 : 1
-    const { peers } = cluster.node(4).server!.broker!.services
+    const { peers } = cluster.node(4).server!.broker!
     cluster.node(nodeId).pause()
     const timeout = { timeoutMs: 5_000 }
     const result = peers

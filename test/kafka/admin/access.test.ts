@@ -1,8 +1,9 @@
 // Kafka's APIs for rules, users and quotas at one node. kafkajs has the numbers of rules; a bare socket makes the other calls.
+
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
+import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../../src/formats/kafka-wire/apis/acls.ts'
 import {
   alterClientQuotasApi,
@@ -126,7 +127,7 @@ describe('rules', () => {
   })
 
   it('SEC-38: a broker without metadata -> an error that clients retry, and no empty list', () => {
-    const starting = { guard: { metadata: { image: null } } } as BrokerServices
+    const starting = { guard: { metadata: { image: null } } } as BrokerNode
     expect(describeSecurityMetadata(starting, () => [])).toMatchObject({ errorCode: 7 })
   })
 })

@@ -25,7 +25,7 @@ let other: KafkaSocket
 let session: SessionClient
 let topic = ''
 
-const cache = () => node.broker!.services.fetch.sessions
+const cache = () => node.broker!.fetch.sessions
 const PATIENCE = { timeout: FOR_EVER_MS, interval: 2 }
 
 async function produceTo(index: number): Promise<void> {

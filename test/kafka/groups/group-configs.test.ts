@@ -37,7 +37,7 @@ it('set through either protocol -> native and Kafka members follow, also at the 
 it("Kafka's config APIs -> set, replace and describe them as Kafka does", async () => {
   const group = await new WiredGroup({ 'group.consumer.session.timeout.ms': 30_000 }).start()
   const kafka = new KafkaGroup(group)
-  addAdminHandlers(kafka, group.coordinator.server!.broker!.services)
+  addAdminHandlers(kafka, group.coordinator.server!.broker!)
   const alter = async (
     name: string,
     value: string | null,

@@ -53,7 +53,7 @@ export class KafkaGroup implements KafkaClientConnection, KafkaRouter {
 
   constructor(group: WiredGroup, node = group.coordinator) {
     this.#group = group
-    addGroupHandlers(this, node.server!.broker!.services)
+    addGroupHandlers(this, node.server!.broker!)
   }
 
   handle<A extends KafkaApi>(api: A, handler: KafkaHandler<A>): void {

@@ -45,7 +45,7 @@ afterAll(async () => {
 })
 
 const untilOneWaits = ({ broker } = server): Promise<unknown> =>
-  vi.waitUntil(() => !broker!.services.guard.quotas.delayedRequests.isEmpty, {
+  vi.waitUntil(() => !broker!.guard.quotas.delayedRequests.isEmpty, {
     timeout: FOR_EVER_MS,
     interval: 5,
   })
@@ -135,7 +135,7 @@ describe("quotas of Kafka's clients", () => {
     await native.admin.listTopics()
     await (await KafkaSocket.open(limited.kafka!)).closed
     expect(
-      limited.broker!.services.guard.quotas.connectionLimits.rejections['max.connections.per.ip'],
+      limited.broker!.guard.quotas.connectionLimits.rejections['max.connections.per.ip'],
     ).toBeGreaterThan(0)
     await native.close()
   })

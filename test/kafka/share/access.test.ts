@@ -37,7 +37,7 @@ async function memberWithRecord(
   await member.join(kafka, TOPIC)
   await vi.waitUntil(async () => {
     await member.fetch({ maxWaitMs: 20 })
-    const loaded = [...cluster.broker.broker!.services.shares.loadedPartitions()]
+    const loaded = [...cluster.broker.broker!.shares.loadedPartitions()]
     return loaded.some(({ groupId }) => groupId === member.ids.groupId)
   }, 60_000)
   await write()

@@ -25,7 +25,7 @@ beforeAll(() => queue.start())
 beforeEach(() => queue.next({ 'share.record.lock.duration.ms': String(LOCK_MS) }))
 
 const partitionsOf = ({ responses }: Fetched) => responses.flatMap(({ partitions }) => partitions)
-const leaderServices = () => kafka.leaderOf(0).server!.broker!.services
+const leaderServices = () => kafka.leaderOf(0).server!.broker!
 
 describe('acquiring and acknowledging', () => {
   it.each([1, 2])(

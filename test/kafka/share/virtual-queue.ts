@@ -62,7 +62,7 @@ export class VirtualQueue {
 
   /** Writes one batch. */
   async write(count: number, partition = 0): Promise<void> {
-    const timestampMs = Math.floor(this.coordinatorNode.server!.broker!.services.environment.clock.wallMs())
+    const timestampMs = Math.floor(this.coordinatorNode.server!.broker!.environment.clock.wallMs())
     const records = batchOf(Array.from({ length: count }, (_, i) => record(`job ${i}`, { timestampMs })))
     const topicData = [{ name: this.name, partitionData: [{ index: partition, records }] }]
     await this.connectToLeader(partition).call(produceApi, 10, { acks: -1, timeoutMs: 10_000, topicData })
@@ -70,7 +70,7 @@ export class VirtualQueue {
 
   /** For use inside `kafka.run`. */
   sleep(delayMs: number): Promise<void> {
-    const { clock } = this.coordinatorNode.server!.broker!.services.environment
+    const { clock } = this.coordinatorNode.server!.broker!.environment
     return new Promise((resolve) => clock.setTimer(delayMs, resolve))
   }
 }

@@ -19,7 +19,7 @@ afterEach(() => {
   expect(kafka.virtual.failures).toEqual([])
 })
 
-const coordinator = () => kafka.coordinator.server!.broker!.services.transactions
+const coordinator = () => kafka.coordinator.server!.broker!.transactions
 
 describe('descriptions', () => {
   let open: WireProducer

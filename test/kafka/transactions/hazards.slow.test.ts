@@ -124,7 +124,7 @@ describe('late and repeated requests', () => {
 
   it('TX-13: any error inside EndTxn -> a refusal by the state machine, or a code on which clients ask again', async () => {
     const producer = await kafka.producer(2)
-    const end = vi.spyOn(kafka.coordinator.server!.broker!.services.transactions, 'end')
+    const end = vi.spyOn(kafka.coordinator.server!.broker!.transactions, 'end')
     for (const [name, { code }] of Object.entries(ERRORS)) {
       if (name === 'INVALID_ARGUMENT' || name === 'PROTOCOL_VIOLATION') continue
       end.mockRejectedValueOnce(new VltavaError(name as ErrorName))

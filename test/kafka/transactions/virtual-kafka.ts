@@ -144,7 +144,7 @@ export class VirtualKafka {
       topic: { name: this.topic.name, topicId: this.topic.id },
       coordinator: this.connect(),
       leaderOf: (partition) => leaders[partition]!,
-      timestampMs: Math.floor(this.coordinator.server!.broker!.services.environment.clock.wallMs()),
+      timestampMs: Math.floor(this.coordinator.server!.broker!.environment.clock.wallMs()),
     })
     expect(await producer.init()).toBe(0)
     return producer

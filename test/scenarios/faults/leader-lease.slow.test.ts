@@ -173,7 +173,9 @@ describe('leader lease', () => {
     const brokers = new Map(
       [...image.brokers].map(([id, one]) => [id, { ...one, kafkaAddress: `n${id}:9092` }]),
     )
-    const services = { ...broker(2).services, image: { ...image, brokers } }
+    const services = new Proxy(broker(2), {
+      get: (real, name) => (name === 'image' ? { ...image, brokers } : Reflect.get(real, name)),
+    })
     const connection = {
       listener: { name: null, protocol: 'kafka' },
       brokerAddress: { host: 'n2', port: 9092 },

@@ -28,7 +28,7 @@ class ReplacedLeader {
     const old = nodes.find((node) => leaderEpochOf(node) !== null)!
     const others = nodes.filter((node) => node !== old)
     // The lease leaves only a short time for this, and the clients must be safe without it.
-    old.server!.broker!.services.lease.onMetadataFetched(0, Number.POSITIVE_INFINITY)
+    old.server!.broker!.lease.onMetadataFetched(0, Number.POSITIVE_INFINITY)
     virtual.network.partition([[old.name], others.map(({ name }) => name)])
     await virtual.until(() => others.some((node) => leaderEpochOf(node) !== null))
     await this.#send(5)

@@ -38,7 +38,7 @@ export class HistoryCluster {
   }
 
   get wallMs(): number {
-    return Math.floor(this.kafka.leaderOf(0).server!.broker!.services.environment.clock.wallMs())
+    return Math.floor(this.kafka.leaderOf(0).server!.broker!.environment.clock.wallMs())
   }
 
   /** The keys of the data objects of partition 0, oldest first. */

@@ -35,7 +35,7 @@ it('OBJ-13: 50 consumers of 100 cold partitions, four times the cache -> all fin
   await virtual.until(() => hosted.every(({ log }) => log.localLogStartOffset === RECORDS))
   Object.assign(virtual.cluster.buckets.get('store').faults, { delayMs: 20, jitterMs: 50 })
 
-  const connection = await virtual.done(broker.services.peers.connect(1))
+  const connection = await virtual.done(broker.peers.connect(1))
   const position = {
     topicId: hosted[0]!.topicId,
     currentLeaderEpoch: -1,

@@ -44,7 +44,7 @@ const followerId = (): number => virtual.cluster.nodes.find((node) => node !== k
 
 function connectNatively() {
   const { id, server } = kafka.leaderOf(0)
-  return run(() => server!.broker!.services.peers.connect(id))
+  return run(() => server!.broker!.peers.connect(id))
 }
 
 async function lagsAt(...offsets: number[]) {

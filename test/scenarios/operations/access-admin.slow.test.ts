@@ -20,7 +20,7 @@ async function started(
 /** The numbers of users, rules and quotas by which each node judges its clients. */
 const held = ({ cluster }: VirtualCluster): string[] =>
   cluster.nodes.map(({ server }) => {
-    const { users, acls, quotas } = server!.broker!.services.guard.metadata.image!
+    const { users, acls, quotas } = server!.broker!.guard.metadata.image!
     return `${users.size}/${acls.size}/${quotas.size}`
   })
 

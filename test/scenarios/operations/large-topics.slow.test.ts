@@ -117,7 +117,7 @@ describe('the logs of a new topic are being created', () => {
     large.partition = MANY_PARTITIONS - 1
     const leader = nodes.find(({ id }) => id === large.image.leader)!
     expect(large.replicaOn(leader)).toBeNull()
-    const { listOffsets } = leader.server!.broker!.services
+    const { listOffsets } = leader.server!.broker!
     const target = { topicId: large.id, partition: large.partition, currentLeaderEpoch: -1 }
     const found = await virtual.done(listOffsets.findOffset(target, { type: 'latest' }))
     expect(found).toMatchObject({ offset: 0 })

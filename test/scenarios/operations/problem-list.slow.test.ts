@@ -37,7 +37,7 @@ async function work(options: QueueWorkerOptions = {}): Promise<QueueWorker> {
       if (value === 'hang') await new Promise(() => {})
       if (value === 'slow')
         await new Promise<void>((resolve) =>
-          virtual.cluster.node(1).server!.broker!.services.environment.clock.setTimer(10_000, resolve),
+          virtual.cluster.node(1).server!.broker!.environment.clock.setTimer(10_000, resolve),
         )
       if (value === 'fail') throw new Error('later')
       if (value === 'bad') throw new PermanentError('never')

@@ -331,7 +331,7 @@ describe('queues.pause and queues.pin', () => {
     for (const { disk } of virtual.cluster.nodes) disk.extraDelayMs = () => 700
     await send(Array(500).fill('ok'))
     await done(queues.pause('q'))
-    const { counts } = (await leader()).server!.broker!.services.shares
+    const { counts } = (await leader()).server!.broker!.shares
     const { delivered } = counts
     expect(await done(queues.retry('q'))).toMatchObject({ retried: 1 })
     await virtual.pass(10_000)

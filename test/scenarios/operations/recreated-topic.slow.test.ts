@@ -69,8 +69,7 @@ describe('REP-45: a topic of the same name', () => {
 
       expect(await topic.readAll()).toEqual(sent.acknowledged)
       await virtual.until(() => nodes.every((node) => !topicsOnDisk(node).includes(old.id)), 120_000)
-      for (const { server } of nodes)
-        await virtual.done(server!.broker!.services.directory.checkpointJournal())
+      for (const { server } of nodes) await virtual.done(server!.broker!.directory.checkpointJournal())
       for (const node of nodes) {
         expect(answerOf(node, old.id)).toBe('UNKNOWN_TOPIC_ID')
         expect(segmentOn(node, id)).toEqual(segmentOn(others[0]!, id))

@@ -38,5 +38,5 @@ export function countersOf({ virtual, leader }: Stage): TopicCounters {
 }
 
 export function filteredReadsOf({ virtual, leader }: Stage): FilteredReads {
-  return virtual.cluster.node(leader).server!.broker!.services.fetch.filteredReads
+  return virtual.cluster.node(leader).server!.broker!.fetch.filteredReads
 }

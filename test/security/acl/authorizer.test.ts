@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
-import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
+import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { produce } from '../../../src/formats/protocol/produce.ts'
@@ -89,7 +89,7 @@ describe('Authorizer', () => {
     const router = new AuthorizingRouter(new Router(silentLog), authorizer)
     // @ts-expect-error: an API of clients does not compile without a policy.
     expect(() => router.handle(produce, () => null)).toThrow('clients may call produce, so it needs a policy')
-    const kafka = kafkaAuthorization({ guard: { authorizer } } as BrokerServices)(
+    const kafka = kafkaAuthorization({ guard: { authorizer } } as BrokerNode)(
       { ...produceApi, name: 'new' },
       () => null,
     )

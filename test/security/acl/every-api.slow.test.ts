@@ -144,7 +144,7 @@ describe('SEC-29: every API of both protocols', () => {
 
   it('SEC-30, SEC-31: a user with all rights calls the APIs of peers -> refused and counted', async () => {
     const { native } = await cluster.user('boss', ['all topic', 'all cluster'])
-    const { audit } = cluster.broker.broker!.services.guard
+    const { audit } = cluster.broker.broker!.guard
     const before = audit.deniedOperationCount
     const ofPeers = APIS.filter(({ caller, oneWay }) => caller === 'peer' && !oneWay)
     for (const { key } of ofPeers)

@@ -110,8 +110,8 @@ describe('passwords', () => {
     const seen = new Set<string>()
     await world.until(() => {
       const broker = node.currentIncarnation?.server?.broker
-      if (broker?.services.newestImage.users.has('alice')) seen.add('replayed')
-      if (broker?.services.guard.metadata.image?.users.has('alice')) seen.add('judged by it')
+      if (broker?.newestImage.users.has('alice')) seen.add('replayed')
+      if (broker?.guard.metadata.image?.users.has('alice')) seen.add('judged by it')
       return broker?.isReady === true
     })
     expect([...seen]).toEqual(['replayed'])

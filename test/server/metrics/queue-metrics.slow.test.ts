@@ -146,7 +146,7 @@ describe('metrics of queues', () => {
       idleMs: 0,
       status,
     })
-    vi.spyOn(broker.services.shares, 'loadedPartitions').mockImplementation(function* () {
+    vi.spyOn(broker.shares, 'loadedPartitions').mockImplementation(function* () {
       for (let i = 0; i < LAG_METRIC_PARTITIONS_MAX; i++) yield loaded(`g${i}`, busy)
       yield loaded('last', { ...busy, pauseReason: 'locks' })
     })

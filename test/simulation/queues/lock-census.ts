@@ -29,7 +29,7 @@ export class LockCensus {
 function loadedAt(nodes: readonly RunningNodeView[]) {
   return nodes.flatMap(({ id, server: { broker } }) =>
     Array.from(
-      broker?.services.shares.loadedPartitions() ?? [],
+      broker?.shares.loadedPartitions() ?? [],
       ({ groupId, topicId, partition, stateEpoch, status }) => ({
         nodeId: id,
         name: `${groupId} ${broker!.image.topics.get(topicId)?.name} ${partition}`,

@@ -281,7 +281,7 @@ export class QueueLoad implements ModelledLoad {
 
   #whySessions(): string | null {
     for (const { id, server } of this.#context.cluster.runningNodes()) {
-      const count = server.broker?.services.shares.sessionCount ?? 0
+      const count = server.broker?.shares.sessionCount ?? 0
       if (count > 0) return `node ${id} has ${count} share sessions, but no worker runs`
     }
     return null

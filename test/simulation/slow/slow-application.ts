@@ -56,7 +56,9 @@ export class SlowApplication {
 
   /** A node that is much slower than the others stays out of the ISRs, and takes no moves. */
   get sidelinedIds(): readonly NodeId[] {
-    return this.world.cluster.nodes.flatMap(({ id, server }) => (server?.broker?.vitals.sidelined ? id : []))
+    return this.world.cluster.nodes.flatMap(({ id, server }) =>
+      server?.broker?.context.vitals.sidelined ? id : [],
+    )
   }
 
   untilInSync(step: string): Promise<void> {

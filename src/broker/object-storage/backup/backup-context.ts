@@ -3,13 +3,13 @@ import { changeBackup } from '../../../formats/protocol/object-storage/backup-pe
 import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { type BackupChange, backupIdOf } from '../../../model/object-storage/backup-state.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import { requireApplied } from '../../feature/require-applied.ts'
 import type { DamageReporter } from '../damage/damage-reporter.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import type { StoreProbe } from '../tiering/store-probe.ts'
 
-export interface BackupContext extends BrokerContext {
+export interface BackupContext extends FeatureContext {
   readonly stores: ObjectStores
   /** Checks whether this broker may rely on its object store. */
   readonly probe: Pick<StoreProbe, 'requireReady' | 'hasFailed'>

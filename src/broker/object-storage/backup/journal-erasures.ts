@@ -9,7 +9,7 @@ import { markersBetween } from '../../../io/storage/keys/erasure-markers.ts'
 import type { KeyIndex } from '../../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { toPartitionError } from '../../common/partition-error.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import { isCommitted, unconfirmed } from '../../keys/erasure-outcomes.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import type { BackupContext } from './backup-context.ts'
@@ -20,7 +20,7 @@ const UNUSED_ID = Uint8Array.of(0)
 
 type Response = ResponseOf<typeof eraseKeys>
 
-interface JournalContext extends Pick<BrokerContext, 'environment' | 'newestImage'> {
+interface JournalContext extends Pick<FeatureContext, 'environment' | 'newestImage'> {
   readonly stores: Pick<ObjectStores, 'own' | 'isCopy'>
 }
 

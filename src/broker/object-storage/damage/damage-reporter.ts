@@ -15,14 +15,14 @@ import { type Offset, type PartitionKey, partitionKey, type TopicPartition } fro
 import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
 import { describeRanges, type OffsetRange, subtract } from '../../../model/object-storage/offset-ranges.ts'
 import type { DamageReport } from '../../../model/object-storage/store-check.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 
 /** The pause between checks of suspicions, because a reader that is stuck raises the same one again and again. */
 const SUSPICIONS_PAUSE_MS = 1_000
 
-export interface DamageReporterOptions extends BrokerContext {
+export interface DamageReporterOptions extends FeatureContext {
   readonly stores: ObjectStores
 }
 

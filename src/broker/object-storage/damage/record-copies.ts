@@ -34,7 +34,7 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../../model/ids.ts'
 import type { OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
 import { UPLOAD_READ_BYTES } from '../../../model/object-storage/upload-limits.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import type { Replica } from '../../partition/replica-read.ts'
 
 const REQUEST_TIMEOUT = { timeoutMs: 5_000 } as const
@@ -64,7 +64,7 @@ type BatchTest = (offset: Offset, nextOffset: Offset, epoch: LeaderEpoch) => boo
 type EpochAt = (offset: Offset) => LeaderEpoch
 
 export interface RecordCopiesOptions
-  extends Pick<BrokerContext, 'nodeId' | 'environment' | 'peers' | 'image'> {
+  extends Pick<FeatureContext, 'nodeId' | 'environment' | 'peers' | 'image'> {
   readonly role: ElectedLeader
   readonly reader: RemoteLogReader
   readonly objects: PartitionObjects

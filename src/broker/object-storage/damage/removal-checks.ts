@@ -22,7 +22,7 @@ import {
   unionOf,
 } from '../../../model/object-storage/offset-ranges.ts'
 import type { AuthorizingRouter } from '../../../security/acl/native-policy.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
 import type { LocalCopyGuard } from './local-copy-guard.ts'
 
@@ -30,17 +30,17 @@ import type { LocalCopyGuard } from './local-copy-guard.ts'
 const CALLS_MAX = 2 * CONCURRENT_REMOVAL_CHECKS_MAX
 
 export class RemovalChecks {
-  readonly #context: BrokerContext
-  readonly #guard: LocalCopyGuard
+  readonly #context: FeatureContext
+  readonly #copyGuard: LocalCopyGuard
   /**
    * Each log's `corruptRangeChangeCount` after its last verification. A removal that waits for a repair asks again and again, and the log
    * is not read again until its corrupt ranges change.
    */
   readonly #verifiedAt = new WeakMap<PartitionLog, number>()
 
-  constructor(context: BrokerContext, guard: LocalCopyGuard) {
+  constructor(context: FeatureContext, copyGuard: LocalCopyGuard) {
     this.#context = context
-    this.#guard = guard
+    this.#copyGuard = copyGuard
   }
 
   addHandlers(router: AuthorizingRouter): void {
@@ -95,7 +95,7 @@ export class RemovalChecks {
         ...untrustedRanges(partitionOf(image(), { topicId, partition })?.remoteLog?.damage),
       ])
     // Below its local start, the log that stays relies on the object store. `inStore` is the offsets there whose objects are damaged.
-    const inStore = await this.#guard.damagedBelow(log, Math.min(kept.localStartOffset, log.logEndOffset))
+    const inStore = await this.#copyGuard.damagedBelow(log, Math.min(kept.localStartOffset, log.logEndOffset))
     const local = { startOffset: log.firstReadableOffset, endOffset: log.logEndOffset }
     // The repair of the other replica reads these offsets here, and so finds out if they are corrupt too.
     return unionOf(

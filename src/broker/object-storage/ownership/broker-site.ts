@@ -6,7 +6,7 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { BrokerSite } from '../../../model/object-storage/store-ownership.ts'
 import type { BrokerEnvironment } from '../../common/broker-environment.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 
 const PEER_TIMEOUT = { timeoutMs: 5_000 } as const
 
@@ -37,7 +37,7 @@ export async function readPeerSites({
   nodeId,
   image,
   peers,
-}: Pick<BrokerContext, 'nodeId' | 'image' | 'peers'>): Promise<PeerSites> {
+}: Pick<FeatureContext, 'nodeId' | 'image' | 'peers'>): Promise<PeerSites> {
   const others = ordinaryBrokers(image()).filter((peer) => peer.brokerId !== nodeId && isBrokerActive(peer))
   const sites = new Map<NodeId, BrokerSite>()
   const requests = others.map(async ({ brokerId }) => {

@@ -29,7 +29,7 @@ import { listObjects } from '../../../io/object-storage/store/list-objects.ts'
 import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ClaimKind, StoreOwnership } from '../../../model/object-storage/store-ownership.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 
 const REQUEST_TIMEOUT_MS = 20_000
 const TOKEN_BYTES = 12
@@ -37,8 +37,8 @@ const TOKEN_BYTES = 12
 const PLACEHOLDER = Uint8Array.of(0x0a)
 
 export interface ClaimContext
-  extends Pick<BrokerContext, 'nodeId' | 'image' | 'freshImage' | 'whenApplied' | 'controllerChannel'> {
-  readonly environment: Pick<BrokerContext['environment'], 'clock' | 'cpu' | 'random' | 'log'>
+  extends Pick<FeatureContext, 'nodeId' | 'image' | 'freshImage' | 'whenApplied' | 'controllerChannel'> {
+  readonly environment: Pick<FeatureContext['environment'], 'clock' | 'cpu' | 'random' | 'log'>
 }
 
 export interface ClaimListing {

@@ -13,7 +13,7 @@ import { isRefusal } from '../../../io/object-storage/store/store-checks.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { InPlaceChange, RestoreChange } from '../../../model/object-storage/restore-change.ts'
 import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../../groups/group-coordinator.ts'
 import type { TimerCoordinator } from '../../timers/timer-coordinator.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
@@ -22,7 +22,7 @@ import type { StoreProbe } from '../tiering/store-probe.ts'
 
 const CHANGE_TIMEOUT_MS = 30_000
 
-export interface RestoreContext extends BrokerContext {
+export interface RestoreContext extends FeatureContext {
   readonly stores: Pick<ObjectStores, 'own' | 'open'>
   /** Checks that this broker may rely on the cluster's own object store. */
   readonly probe: Pick<StoreProbe, 'requireReady'>

@@ -10,7 +10,7 @@ import type { ObjectStore } from '../../../io/object-storage/store/object-store.
 import { VltavaError } from '../../../model/errors.ts'
 import { ACTIONS } from '../../../security/acl/actions.ts'
 import { type AuthorizingRouter, perRequest } from '../../../security/acl/native-policy.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
 import type { PrefixOwnership } from '../ownership/prefix-ownership.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
@@ -20,7 +20,7 @@ import { compareWithStore } from './takeover-plan.ts'
 /** The plans that a broker works on at once. Each lists the whole prefix. */
 const PLANS_MAX = 2
 
-export interface TakeoverContext extends BrokerContext {
+export interface TakeoverContext extends FeatureContext {
   readonly stores: Pick<ObjectStores, 'own'>
   /** Checks that the store is usable. Its `ownership` reads and writes the claims, the objects that say which cluster owns the prefix. */
   readonly probe: StoreProbe

@@ -12,7 +12,7 @@ import type { ReadBuffers } from '../../../io/storage/segment/read-buffers.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { UPLOAD_READ_BYTES } from '../../../model/object-storage/upload-limits.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import type { Replica } from '../../partition/replica-read.ts'
 
 /**
@@ -33,11 +33,11 @@ export interface Upload
 const PIECE = { maxBytes: UPLOAD_READ_BYTES, atLeastOneBatch: true, waitsForStore: true } as const
 
 export class LogUploader {
-  readonly #options: BrokerContext
+  readonly #options: FeatureContext
   readonly #buffers: ReadBuffers
   readonly #pacer = new UploadPacer()
 
-  constructor(options: BrokerContext, buffers: ReadBuffers) {
+  constructor(options: FeatureContext, buffers: ReadBuffers) {
     this.#buffers = buffers
     this.#options = options
   }

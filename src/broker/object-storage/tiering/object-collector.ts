@@ -20,7 +20,7 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId } from '../../../model/ids.ts'
 import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../../model/object-storage/object-limits.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../common/broker-environment.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import { findGarbage, findUnknownObjects, type Garbage, mayBeRestored } from './garbage-search.ts'
 import { KeptObjects } from './kept-objects.ts'
 
@@ -32,7 +32,7 @@ const IDLE_INTERVAL_FACTOR = 24
 const CONSECUTIVE_FAILURES_MAX = 100
 
 export interface ObjectCollectorOptions
-  extends Pick<BrokerContext, 'nodeId' | 'image' | 'freshImage' | 'tasks'> {
+  extends Pick<FeatureContext, 'nodeId' | 'image' | 'freshImage' | 'tasks'> {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'cpu' | 'log'>
   readonly settings: {
     readonly remote: Pick<BrokerSettings['remote'], 'cleanupIntervalMs' | 'deleteDelayMs'>

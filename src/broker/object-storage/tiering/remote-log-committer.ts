@@ -4,7 +4,7 @@ import { commitRemoteLog } from '../../../formats/protocol/object-storage/commit
 import type { RemoteLogCommit } from '../../../model/object-storage/remote-log-commit.ts'
 import { REMOTE_LOG_COMMITS_MAX } from '../../../model/object-storage/upload-limits.ts'
 import { PeerRequestBatcher } from '../../cluster/peer-request-batcher.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 
 type CommitResult = ResponseOf<typeof commitRemoteLog>['partitions'][number]
 
@@ -14,7 +14,7 @@ const TIMEOUT_MS = 5_000
 export type RemoteLogCommitter = (commit: RemoteLogCommit) => Promise<CommitResult>
 
 /** At most two commits of each partition wait: one of its uploads or retention, and one of DeleteRecords. */
-export function createRemoteLogCommitter(context: BrokerContext): RemoteLogCommitter {
+export function createRemoteLogCommitter(context: FeatureContext): RemoteLogCommitter {
   const { controllerChannel, whenApplied } = context
   const timeout = { timeoutMs: TIMEOUT_MS, isAdaptive: true }
   const batcher = new PeerRequestBatcher<RemoteLogCommit, CommitResult, 'controller'>({

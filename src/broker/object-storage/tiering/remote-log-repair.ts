@@ -31,7 +31,7 @@ const BACKOFF: Backoff = { baseMs: 500, maxMs: 30_000 }
 const RECHECK: Backoff = { baseMs: 5_000, maxMs: 3_600_000 }
 
 export interface RepairServices extends RemoteLogServices {
-  readonly counters: { repairedObjects: number }
+  readonly uploadCounters: { repairedObjects: number }
 }
 
 /** A leaf that cannot be repaired. Its offsets from `resumeOffset` on still have a copy. */
@@ -102,7 +102,7 @@ export class RemoteLogRepair {
   }
 
   async #repair(within: OffsetRange): Promise<void> {
-    const { damage: reporter, environment, counters } = this.#services
+    const { damage: reporter, environment, uploadCounters } = this.#services
     const { topicId, partition } = this.#role
     const { version, range } = this.#writer.current
     const context = reporter.readContextOf(this.#role)
@@ -127,7 +127,7 @@ export class RemoteLogRepair {
     }
     if (replacements.length > 0) {
       await this.#writer.replace(version, replacements)
-      counters.repairedObjects += replacements.length
+      uploadCounters.repairedObjects += replacements.length
       for (const { name } of replacements)
         environment.log.warn('remote-object-repaired', { topicId, partition, name, isReplaced: true })
     }
@@ -149,7 +149,7 @@ export class RemoteLogRepair {
    * have no complete copy.
    */
   async #repairLeaf(leaf: Leaf, error: VltavaError): Promise<Replacement | Loss | null> {
-    const { environment, uploader, counters, settings } = this.#services
+    const { environment, uploader, uploadCounters, settings } = this.#services
     const { name, found, startOffset, endOffset } = leaf
     const { topicId, partition } = this.#role
     const { objects } = this.#writer
@@ -174,7 +174,7 @@ export class RemoteLogRepair {
     const read = (offset: Offset): Promise<readonly Uint8Array[]> => copies.read(offset)
     if (entry === null || !(await putBackObject({ objects, environment }, entry, { read, throttle })))
       return { name, startOffset, endOffset, read, aborted, writtenAtMs: entry?.writtenAtMs ?? null }
-    counters.repairedObjects++
+    uploadCounters.repairedObjects++
     environment.log.warn('remote-object-repaired', { topicId, partition, name, isReplaced: false })
     return null
   }

@@ -28,7 +28,7 @@ import {
   type RemoteRange,
   WRITER_ID_DIGITS,
 } from '../../../model/object-storage/remote-log.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { DamageReporter } from '../damage/damage-reporter.ts'
 import type { ElectedLeader } from '../damage/record-copies.ts'
@@ -38,7 +38,7 @@ import type { LogUploader } from './log-uploader.ts'
 import type { RemoteLogCommitter } from './remote-log-committer.ts'
 import type { StoreProbe } from './store-probe.ts'
 
-export interface RemoteLogServices extends BrokerContext {
+export interface RemoteLogServices extends FeatureContext {
   readonly stores: ObjectStores
   readonly reader: RemoteLogReader
   readonly uploader: LogUploader

@@ -34,7 +34,7 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import type { BrokerSite } from '../../../model/object-storage/store-ownership.ts'
 import type { AuthorizingRouter } from '../../../security/acl/native-policy.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import { type BrokerLocation, readBrokerSite, readPeerSites } from '../ownership/broker-site.ts'
 import { type Inspection, PrefixOwnership } from '../ownership/prefix-ownership.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
@@ -49,7 +49,7 @@ const READY_WAIT_MS = 5_000
 /** Between attempts to delete the test objects that the store has refused to delete. */
 const CLEANUP_BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 3_600_000 }
 
-export interface StoreProbeOptions extends BrokerContext {
+export interface StoreProbeOptions extends FeatureContext {
   readonly stores: Pick<ObjectStores, 'own' | 'ungated' | 'setGate'>
   readonly location: BrokerLocation
 }

@@ -32,7 +32,7 @@ export interface UploadCounters {
 }
 
 export interface TieredLeaderServices extends RemoteLogServices {
-  readonly counters: UploadCounters
+  readonly uploadCounters: UploadCounters
   readonly queueRetention: QueueRetentionLimit
   readonly warnings: RateLimitedLog
 }
@@ -197,10 +197,10 @@ export class TieredLeader {
   }
 
   async #upload(): Promise<void> {
-    const { counters } = this.#services
+    const { uploadCounters } = this.#services
     const sizeBytes = await this.#writer.append(this.#policy.objectBytes)
-    counters.uploadedBytes += sizeBytes
-    counters.uploadedObjects++
+    uploadCounters.uploadedBytes += sizeBytes
+    uploadCounters.uploadedObjects++
     await this.#measureBacklog()
   }
 
@@ -252,7 +252,7 @@ export class TieredLeader {
     const { startOffset, endOffset } = this.#writer.current.range
     if (isDamage(error))
       this.#services.damage.suspect(this.role, event === 'remote-upload-failed' ? endOffset - 1 : startOffset)
-    this.#services.counters.failures++
+    this.#services.uploadCounters.failures++
     run.recordFailure(error)
     const fields = { topicId, partition, code, reason: message, waitingBytes: this.#backlog.sizeBytes }
     this.#services.warnings.warn(event, fields, `${event} ${code}`)

@@ -26,7 +26,7 @@ import { endOfFirstSegments, planLocalRetention } from './tiered-retention.ts'
 export interface TieringManagerOptions
   extends Omit<RemoteLogServices, 'commit'>,
     Pick<TieredLeaderServices, 'queueRetention'> {
-  readonly guard: Pick<LocalCopyGuard, 'deletableBelow'>
+  readonly copyGuard: Pick<LocalCopyGuard, 'deletableBelow'>
 }
 
 /** The sum of the bytes, and the highest of the times, of the partitions that this broker leads. */
@@ -73,13 +73,13 @@ export class TieringManager {
     this.#services = {
       ...options,
       commit: createRemoteLogCommitter(options),
-      counters: { uploadedBytes: 0, uploadedObjects: 0, repairedObjects: 0, failures: 0 },
+      uploadCounters: { uploadedBytes: 0, uploadedObjects: 0, repairedObjects: 0, failures: 0 },
       warnings: new RateLimitedLog(options.environment),
     }
   }
 
   get stats(): TieringStats {
-    const stats = { ...this.#services.counters, lagBytes: 0, lagMs: 0, overdueMs: 0 }
+    const stats = { ...this.#services.uploadCounters, lagBytes: 0, lagMs: 0, overdueMs: 0 }
     for (const { role, lag } of this.#leaders.values()) {
       if (role.hasEnded) continue
       stats.lagBytes += lag.bytes
@@ -225,12 +225,12 @@ export class TieringManager {
    * another owner could delete the objects. Resolves to whether more segments are due.
    */
   async #applyLocalRetention(partition: Partition): Promise<boolean> {
-    const { clockCheck, guard, probe } = this.#options
+    const { clockCheck, copyGuard, probe } = this.#options
     const plannedBelow = await this.#expiredBelow(partition, await clockCheck.now())
     if (plannedBelow === null || !(await probe.ownership?.mayDelete())) return false
     const stepEnd = await endOfFirstSegments(partition.log, LOCAL_DELETION_STEP_BYTES)
     const expiredBelow = Math.min(plannedBelow, stepEnd)
-    const storedBelow = await guard.deletableBelow(partition.log, expiredBelow)
+    const storedBelow = await copyGuard.deletableBelow(partition.log, expiredBelow)
     // Plan again, because an operator may have raised the retention limits while the objects were read.
     const offset = Math.min(storedBelow, (await this.#expiredBelow(partition, await clockCheck.now())) ?? 0)
     const previousStartOffset = partition.log.localLogStartOffset

@@ -93,8 +93,8 @@ describe('the cut of a backup', () => {
     const backup = stage.backups.create()
     await stage.virtual.until(() => stage.count('backup-running') > 0)
     await stage.virtual.pass(50)
-    const { services } = stage.node(1).server!.broker!
-    await stage.done(services.forward(createPartitions, { topic: 'far', partitions: 2, timeoutMs: 5_000 }))
+    const broker = stage.node(1).server!.broker!
+    await stage.done(broker.forward(createPartitions, { topic: 'far', partitions: 2, timeoutMs: 5_000 }))
     expect(await stage.done(backup)).toMatchObject({ partitionCount: 2 })
   })
 })

@@ -31,7 +31,7 @@ function startCluster(buckets: MemoryBuckets, image: ClusterImage, seed: number)
     environment: { clock: new ManualClock(), cpu, random: seededRandom(seed), log: new RecordingLog() },
     settings: { remote: { claimWaitMs: 0 } },
     store: new MemoryObjectStore({ buckets, random: seededRandom(seed) }),
-    controllerChannel: { request } as ClaimContext['controllerChannel'],
+    controllerChannel: { request } as unknown as ClaimContext['controllerChannel'],
     image: (): ClusterImage => cluster.image,
     freshImage: (): Promise<ClusterImage> => Promise.resolve(cluster.image),
     whenApplied: () => Promise.resolve(),

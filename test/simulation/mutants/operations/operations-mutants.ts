@@ -63,7 +63,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     item: 'REMEDY',
     edit: {
       file: 'src/broker/object-storage/tiering/tiering-manager.ts',
-      text: 'await guard.deletableBelow(partition.log, expiredBelow)',
+      text: 'await copyGuard.deletableBelow(partition.log, expiredBelow)',
       replacement: 'expiredBelow',
     },
     killer: { kind: 'simulation', expected: /REMEDY/ },
