@@ -1,4 +1,4 @@
-// Compiles assembly/ into a TypeScript module, or with --check fails if that is stale. The result is checked in, so that neither a
+// Compiles the AssemblyScript decoders into a TypeScript module, or with --check fails if that is stale. The result is checked in, so that neither a
 // build nor a user's bundler has to handle WebAssembly.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -15,12 +15,15 @@ const OPTIONS = `-O3 --runtime stub --enable simd --initialMemory ${MEMORY_PAGES
 process.chdir(fileURLToPath(new URL('..', import.meta.url)))
 /** @type {Uint8Array | string} */
 let binary = ''
-const { error } = await asc.main(['assembly/index.ts', '--outFile', 'decoder.wasm', ...OPTIONS.split(' ')], {
-  stderr: process.stderr,
-  writeFile(_name, contents) {
-    binary = contents
+const { error } = await asc.main(
+  ['src/formats/compression/assembly/index.ts', '--outFile', 'decoder.wasm', ...OPTIONS.split(' ')],
+  {
+    stderr: process.stderr,
+    writeFile(_name, contents) {
+      binary = contents
+    },
   },
-})
+)
 if (error) throw error
 
 const text = `// Generated from assembly/ by scripts/write-wasm.mjs. Do not edit.

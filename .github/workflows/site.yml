@@ -34,7 +34,7 @@ jobs:
           SITE_BASE: ${{ steps.pages.outputs.base_path }}/
       - uses: actions/upload-pages-artifact@v5
         with:
-          path: site/dist
+          path: scripts/site/dist
 
   publish:
     needs: build

@@ -1,5 +1,5 @@
 // As much Markdown as the checks of the documents need.
-import { anchorOf } from '../../site/pages.ts'
+import { anchorOf } from '../../scripts/site/pages.ts'
 
 /** A table with the texts as they are. */
 export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {

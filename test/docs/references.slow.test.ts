@@ -9,7 +9,7 @@ import type { MANIFEST } from './entries.ts'
 import { anchors, codeBlocks, linkTargets, table, withSection } from './markdown.ts'
 import { packedAmong } from './packed-files.ts'
 
-const FOLDERS = ['src', 'test', 'bin', 'benchmarks', 'scripts', 'docs', 'examples', 'site'] as const
+const FOLDERS = ['src', 'test', 'bin', 'benchmarks', 'scripts', 'docs', 'examples'] as const
 /** Such as `src/io/net/` or `test/docs/readme.test.ts`; the end of a sentence does not belong to it. */
 const PATHS = new RegExp(`(?<![\\w./-])(?:${FOLDERS.join('|')})/[\\w./-]*[\\w/]`, 'g')
 
@@ -78,7 +78,8 @@ function sourcePaths(): readonly string[] {
       readdirSync(join(REPOSITORY_ROOT, directory), { recursive: true, encoding: 'utf8' })
         .map((path) => `${directory}/${path.replaceAll('\\', '/')}`)
         .filter(
-          (path) => /\.(?:[cm]?[jt]sx?|html|json|ya?ml)$/.test(path) && !path.includes('/node_modules/'),
+          (path) =>
+            /\.(?:[cm]?[jt]sx?|html|json|ya?ml)$/.test(path) && !/\/(?:node_modules|dist[\w-]*)\//.test(path),
         ),
   )
 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { INDEX, llmsText, partsOf } from '../../site/contents.ts'
-import { pageOf, pagePathOf, type Repository } from '../../site/pages.ts'
+import { INDEX, llmsText, partsOf } from '../../scripts/site/contents.ts'
+import { pageOf, pagePathOf, type Repository } from '../../scripts/site/pages.ts'
 import { documentPaths, readDocument } from './documents.ts'
 
 function repositoryWith(text: string): Repository {

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { launchChromium } from '../console/chromium.ts'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 
-const BUILT = join(REPOSITORY_ROOT, 'site/dist')
+const BUILT = join(REPOSITORY_ROOT, 'scripts/site/dist')
 /** The browser gets each file from the test, and opens no connection. */
 const ORIGIN = 'http://127.0.0.1'
 const pages = readdirSync(BUILT, { recursive: true, encoding: 'utf8' }).filter((path) =>

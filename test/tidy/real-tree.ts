@@ -5,8 +5,9 @@ import { parseTree, type SourceText, type SourceTree } from './source-tree.ts'
 export const REPOSITORY_ROOT = fileURLToPath(new URL('../../', import.meta.url))
 
 const DIRECTORIES = ['src', 'console', 'test', 'bin', 'benchmarks', 'scripts', 'examples'] as const
-/** What installing and running an example project leaves behind. */
-const LEFT_BY_EXAMPLES = /^examples\/[^/]+\/(?:node_modules|dist|\.vltava|package-lock\.json)$/
+/** What installing and running a project leaves behind, and the site and the AssemblyScript, which have conventions of their own. */
+const SKIPPED =
+  /^examples\/[^/]+\/(?:node_modules|dist|\.vltava|package-lock\.json)$|^scripts\/site$|^src\/.*(?:assembly|tsconfig\.json)$/
 
 /** Reads and parses this repository's files from disk. Parsing takes seconds, so name the directories if you need only some. */
 export function readRealTree(directories: readonly string[] = DIRECTORIES): SourceTree {
@@ -18,7 +19,7 @@ export function readRealTree(directories: readonly string[] = DIRECTORIES): Sour
 function readFiles(directory: string): SourceText[] {
   return readdirSync(`${REPOSITORY_ROOT}${directory}`, { withFileTypes: true }).flatMap((entry) => {
     const path = `${directory}/${entry.name}`
-    if (LEFT_BY_EXAMPLES.test(path)) return []
+    if (SKIPPED.test(path)) return []
     if (entry.isDirectory()) return readFiles(path)
     return entry.isFile() ? [{ path, text: readText(`${REPOSITORY_ROOT}${path}`) }] : []
   })

@@ -6,7 +6,7 @@ import { createStrictCodec } from '../../../src/formats/compression/strict-codec
 import { createWasmDecoder } from '../../../src/formats/compression/wasm-decoder.ts'
 import { mutate, resizeFirstBlock, smallFrames } from './mutations.ts'
 
-/** As in assembly/copy.ts. */
+/** As in src/formats/compression/assembly/copy.ts. */
 const OVERRUN_BYTES = 64
 
 type Decoder = (bytes: Uint8Array, maxBytes: number) => Uint8Array | null

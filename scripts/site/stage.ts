@@ -6,8 +6,8 @@ import { fileURLToPath } from 'node:url'
 import { INDEX, llmsText, partsOf } from './contents.ts'
 import { isImage, pageOf, pagePathOf, type Repository } from './pages.ts'
 
-const ROOT = fileURLToPath(new URL('..', import.meta.url))
-const STAGE = join(ROOT, 'site/dist-pages')
+const ROOT = fileURLToPath(new URL('../..', import.meta.url))
+const STAGE = join(ROOT, 'scripts/site/dist-pages')
 
 function write(path: string, content: string | Uint8Array): void {
   mkdirSync(dirname(join(STAGE, path)), { recursive: true })

@@ -15,7 +15,7 @@ const STYLE = `
   #app .vp-doc td code { overflow-wrap: anywhere }
 }`
 
-const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
+const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 const linkTo = (path: string): string => `/${pagePathOf(path).replace(/(?:(?<=^|\/)index)?\.md$/, '')}`
 
 /** Vue would evaluate `{{ }}`. The only HTML in the documents is the `<br>` of generated tables. */
