@@ -1,13 +1,17 @@
 // Handlers for user, ACL and quota requests. The broker that forwarded the request has already authorized it.
 import type { Clock } from '../base/clock.ts'
+import { countWhile } from '../base/count-while.ts'
 import type { AccessImage } from '../core/metadata/cluster-image.ts'
+import {
+  type AccessContext,
+  type AuthorizerConfig,
+  decideAlterQuotas,
+  decideAlterUser,
+  decideCreateAcls,
+  decideDeleteAcls,
+  RecentCredentials,
+} from '../core/metadata/decisions/decide-access.ts'
 import type { Decision, MetadataChangeResponse } from '../core/metadata/decisions/decision.ts'
-import type { AccessContext, AuthorizerConfig } from '../core/metadata/security/access-decision.ts'
-import { decideCreateAcls, decideDeleteAcls } from '../core/metadata/security/decide-acls.ts'
-import { decideAlterQuotas } from '../core/metadata/security/decide-quotas.ts'
-import { decideAlterUser } from '../core/metadata/security/decide-user.ts'
-import { Paginator } from '../core/metadata/security/paginator.ts'
-import { RecentCredentials } from '../core/metadata/security/recent-credentials.ts'
 import {
   alterQuotas,
   alterUser,
@@ -19,13 +23,14 @@ import {
 } from '../formats/protocol/security/access-admin.ts'
 import type { Router } from '../io/net/router.ts'
 import { aclMatcher } from '../model/acl-filter.ts'
+import { SECURITY_ENTRIES_PER_PAGE_MAX } from '../model/limits.ts'
 import { quotaMatcher, toQuotaValueList } from '../model/quotas.ts'
 import { toUserListing } from '../model/users.ts'
 import type { Controller } from './controller.ts'
 
 const BROKERS_APPLY_WAIT_MS = 2_000
 
-export interface AccessHandlerOptions {
+interface AccessHandlerOptions {
   /** Throws NOT_CONTROLLER if this node is not a running quorum member. */
   readonly controller: () => Controller
   readonly clock: Clock
@@ -90,4 +95,31 @@ async function commitAccessChange<Response extends MetadataChangeResponse>(
   const waitMs = Math.min(BROKERS_APPLY_WAIT_MS, Math.max(0, deadlineMs - clock.monotonicMs()) / 2)
   await controller.sessions?.whenAppliedByAllBrokers(body.metadataOffset, waitMs)
   return { body }
+}
+
+interface Page<Value> {
+  readonly entries: readonly Value[]
+  /** The last key of this page; null on the last page. */
+  readonly next: string | null
+}
+
+/** Paginates users, ACLs and quotas by key, so that changes between requests do not cause other entries to be skipped. */
+export class Paginator {
+  readonly #sortedKeys = new WeakMap<object, readonly string[]>()
+
+  page<Value>(
+    map: ReadonlyMap<string, Value>,
+    after: string | null,
+    matches: (value: Value) => boolean = () => true,
+  ): Page<Value> {
+    const keys = this.#sortedKeys.get(map) ?? [...map.keys()].sort()
+    this.#sortedKeys.set(map, keys)
+    const entries: Value[] = []
+    let at = after === null ? 0 : countWhile(keys.length, (i) => keys[i]! <= after)
+    for (; at < keys.length && entries.length < SECURITY_ENTRIES_PER_PAGE_MAX; at++) {
+      const value = map.get(keys[at]!)!
+      if (matches(value)) entries.push(value)
+    }
+    return { entries, next: at < keys.length ? keys[at - 1]! : null }
+  }
 }

@@ -4,37 +4,30 @@ import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import type { Random } from '../base/random.ts'
 import { RateLimitedLog } from '../base/rate-limited-log.ts'
-import type { ClusterImage } from '../core/metadata/cluster-image.ts'
-import { decideAlterBrokerConfigs } from '../core/metadata/decisions/decide-alter-broker-configs.ts'
-import { decideAlterTopicConfigs } from '../core/metadata/decisions/decide-alter-configs.ts'
-import { decideAlterGroupConfigs } from '../core/metadata/decisions/decide-alter-group-configs.ts'
+import { type ClusterImage, partitionsOf } from '../core/metadata/cluster-image.ts'
+import { decideCordonBroker, decideUnregisterBroker } from '../core/metadata/decisions/decide-brokers.ts'
 import {
-  decideCordonBroker,
-  decideUnregisterBroker,
-} from '../core/metadata/decisions/decide-broker-removal.ts'
-import { decideChangeTopic } from '../core/metadata/decisions/decide-change-topic.ts'
-import {
-  decideOffsetsTopic,
-  decideTimersTopic,
-  decideTransactionsTopic,
-} from '../core/metadata/decisions/decide-coordinator-topic.ts'
-import { decideCreatePartitions } from '../core/metadata/decisions/decide-create-partitions.ts'
-import {
-  type CreateTopic,
-  decideCreateTopic,
-  type PlacementContext,
-} from '../core/metadata/decisions/decide-create-topic.ts'
-import { decideDeleteTopic } from '../core/metadata/decisions/decide-delete-topic.ts'
+  decideAlterBrokerConfigs,
+  decideAlterGroupConfigs,
+  decideAlterTopicConfigs,
+} from '../core/metadata/decisions/decide-configs.ts'
+import type { ElectLeadersResult } from '../core/metadata/decisions/decide-elections.ts'
 import { decideKeyCheckReport } from '../core/metadata/decisions/decide-key-check.ts'
 import { decideReassign, partitionsThatGain } from '../core/metadata/decisions/decide-reassign.ts'
 import { decideReplicaRole } from '../core/metadata/decisions/decide-replica-role.ts'
+import {
+  type BrokersExpectedToRegister,
+  type CreateTopic,
+  decideChangeTopic,
+  decideCoordinatorTopic,
+  decideCreatePartitions,
+  decideCreateTopic,
+  decideDeleteTopic,
+  type PlacementContext,
+} from '../core/metadata/decisions/decide-topics.ts'
 import type { DecisionContext } from '../core/metadata/decisions/decision.ts'
-import type { ElectLeadersResult } from '../core/metadata/decisions/election-results.ts'
-import { partitionsOf } from '../core/metadata/partition-change.ts'
-import type { BrokersExpectedToRegister } from '../core/metadata/placement/awaited-brokers.ts'
 import { whyMoveWaits } from '../core/metadata/reassignment.ts'
-import type { GroupConfigBounds } from '../core/metadata/settings/group-configs.ts'
-import { newDeadLetterTopic } from '../core/metadata/settings/share-group-configs.ts'
+import { type GroupConfigBounds, newDeadLetterTopic } from '../core/metadata/settings/group-configs.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'
 import type { cordonBroker, unregisterBroker } from '../formats/protocol/broker-removal.ts'
 import type { alterConfigs } from '../formats/protocol/configs.ts'
@@ -55,7 +48,9 @@ import type { createTransactionsTopic } from '../formats/protocol/transactions/c
 import type { electUncleanLeaders, planUncleanElections } from '../formats/protocol/unclean-elections.ts'
 import type { Call } from '../io/net/router.ts'
 import { VltavaError } from '../model/errors.ts'
+import { OFFSETS_TOPIC } from '../model/group-names.ts'
 import { CONFIG_REFUSAL_LINES_MAX, PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
+import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../model/topic-name.ts'
 import type { Controller, DecideCommand } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
 import { withoutCredentials } from './credential-secrecy.ts'
@@ -102,13 +97,17 @@ export class AdminHandlers {
   }
 
   createOffsetsTopic({ body }: Call<typeof createOffsetsTopic>): Reply<typeof createOffsetsTopic> {
-    return this.#run(body, (context) => decideOffsetsTopic(this.#placementContext(context), body))
+    return this.#run(body, (context) =>
+      decideCoordinatorTopic(this.#placementContext(context), OFFSETS_TOPIC, body),
+    )
   }
 
   createTransactionsTopic({
     body,
   }: Call<typeof createTransactionsTopic>): Reply<typeof createTransactionsTopic> {
-    return this.#run(body, (context) => decideTransactionsTopic(this.#placementContext(context), body))
+    return this.#run(body, (context) =>
+      decideCoordinatorTopic(this.#placementContext(context), TRANSACTIONS_TOPIC, body),
+    )
   }
 
   reportKeyCheck({ body }: Call<typeof reportKeyCheck>): Reply<typeof reportKeyCheck> {
@@ -116,7 +115,9 @@ export class AdminHandlers {
   }
 
   createTimersTopic({ body }: Call<typeof createTimersTopic>): Reply<typeof createTimersTopic> {
-    return this.#run(body, (context) => decideTimersTopic(this.#placementContext(context), body))
+    return this.#run(body, (context) =>
+      decideCoordinatorTopic(this.#placementContext(context), TIMERS_TOPIC, body),
+    )
   }
 
   createPartitions({ body }: Call<typeof createPartitions>): Reply<typeof createPartitions> {

@@ -2,19 +2,19 @@
 // vote belongs to a data directory. If a voter has lost its disk, its new directory replaces the old one once that has been silent for a
 // while.
 //
-// This file tracks when each controller was last heard from, and decide-auto-join.ts chooses each step. It needs no timer: a learner
+// This file tracks when each controller was last heard from, and decide-voters.ts chooses each step. It needs no timer: a learner
 // responds to every Raft heartbeat, and each of its messages triggers the next step.
 
 import type { TaskRun } from '../base/async/task-monitor.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
+import { hasVote } from '../core/metadata/cluster-image.ts'
 import {
   decideAutoJoin,
   type NonVoter,
   nonVotersOf,
   type ObservedController,
   type QuorumObservation,
-} from '../core/metadata/decisions/decide-auto-join.ts'
-import { hasVote } from '../core/metadata/vote-changes.ts'
+} from '../core/metadata/decisions/decide-voters.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { DirectoryId } from '../model/ids.ts'
 import { QUORUM_MEMBERS_MAX } from '../model/limits.ts'

@@ -6,10 +6,9 @@ import {
   type AlterPartitionResult,
   decideAlterPartition,
 } from '../core/metadata/decisions/decide-alter-partition.ts'
-import { autoFinalizeRecords } from '../core/metadata/decisions/decide-finalize.ts'
+import { decideRegisterBroker } from '../core/metadata/decisions/decide-brokers.ts'
+import { autoFinalizeRecords, decideProducerIds } from '../core/metadata/decisions/decide-cluster.ts'
 import { decideHeartbeat } from '../core/metadata/decisions/decide-heartbeat.ts'
-import { decideProducerIds } from '../core/metadata/decisions/decide-producer-ids.ts'
-import { decideRegisterBroker } from '../core/metadata/decisions/decide-register-broker.ts'
 import { checkMetadataVersion } from '../core/metadata/readable-records.ts'
 import type { Snapshot } from '../core/raft/raft-log.ts'
 import type { alterPartition } from '../formats/protocol/alter-partition.ts'

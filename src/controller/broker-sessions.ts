@@ -13,16 +13,15 @@ import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { RUNNING_TIME_TICK_MS, RunningTime } from '../base/running-time.ts'
 import { untilNextTickMs } from '../base/ticks.ts'
-import { BrokerHealth, type HealthReport } from '../core/metadata/broker-health.ts'
+import { BrokerHealth, type HealthReport, StandbyReports } from '../core/metadata/broker-health.ts'
 import {
   BrokerLiveness,
   type ExpiredBroker,
   type LivenessSettings,
 } from '../core/metadata/broker-liveness.ts'
 import { type BrokerImage, type ClusterImage, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
-import type { IncarnationLiveness } from '../core/metadata/decisions/decide-broker-removal.ts'
+import type { IncarnationLiveness } from '../core/metadata/decisions/decide-brokers.ts'
 import { LeaderHandover } from '../core/metadata/decisions/decide-hand-over.ts'
-import { StandbyReports } from '../core/metadata/standby-reports.ts'
 import { describeReplicas } from '../formats/protocol/describe-replicas.ts'
 import type { Connection, PeerIdentity } from '../io/net/connection.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'

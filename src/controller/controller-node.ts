@@ -10,7 +10,7 @@ import { assert } from '../base/assert.ts'
 import { deferred } from '../base/async/deferred.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'
-import type { AuthorizerConfig } from '../core/metadata/security/access-decision.ts'
+import type { AuthorizerConfig } from '../core/metadata/decisions/decide-access.ts'
 import { alterPartition } from '../formats/protocol/alter-partition.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'
 import {

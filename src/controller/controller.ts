@@ -12,12 +12,9 @@ import type { TaskRun } from '../base/async/task-monitor.ts'
 import { NEVER, type TaskScope } from '../base/async/task-scope.ts'
 import type { ExpiredBroker } from '../core/metadata/broker-liveness.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'
-import { decidePreferredLeaders } from '../core/metadata/decisions/decide-elect-leader.ts'
-import { decideFenceBroker } from '../core/metadata/decisions/decide-fence-broker.ts'
-import {
-  decideFormCluster,
-  type InitialClusterConfig,
-} from '../core/metadata/decisions/decide-form-cluster.ts'
+import { decideFenceBroker } from '../core/metadata/decisions/decide-brokers.ts'
+import { decideFormCluster, type InitialClusterConfig } from '../core/metadata/decisions/decide-cluster.ts'
+import { decidePreferredLeaders } from '../core/metadata/decisions/decide-elections.ts'
 import type { Decision, DecisionContext } from '../core/metadata/decisions/decision.ts'
 import { applyBatch } from '../core/metadata/image-apply.ts'
 import { type MetadataRecord, metadataBatchSchema } from '../core/metadata/metadata-records.ts'

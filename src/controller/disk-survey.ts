@@ -6,9 +6,10 @@ import {
   type ClusterImage,
   isBrokerActive,
   ordinaryBrokers,
+  partitionsOf,
+  type TopicAndPartitionImage,
 } from '../core/metadata/cluster-image.ts'
-import { partitionsOf, type TopicAndPartitionImage } from '../core/metadata/partition-change.ts'
-import type { DiskFacts } from '../core/metadata/placement/disk-facts.ts'
+import type { DiskFacts } from '../core/metadata/placement/broker-capacity.ts'
 import { addingReplicas } from '../core/metadata/reassignment.ts'
 import { measureLogs } from '../formats/protocol/reassign.ts'
 import type { DiskReport } from '../model/disk-space.ts'

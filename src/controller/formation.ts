@@ -12,7 +12,7 @@
 // learner a vote without an operator.
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { randomId } from '../base/random.ts'
-import { sameMembers } from '../core/metadata/partition-change.ts'
+import { sameMembers } from '../core/metadata/cluster-image.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'
 import { quorumProbe } from '../formats/protocol/quorum.ts'
 import { backoffMs } from '../io/net/backoff.ts'

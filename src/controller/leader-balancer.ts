@@ -2,7 +2,7 @@
 // never get its leaderships back.
 import type { Clock, Timer } from '../base/clock.ts'
 import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
-import { hasLeaderImbalance } from '../core/metadata/decisions/decide-elect-leader.ts'
+import { hasLeaderImbalance } from '../core/metadata/decisions/decide-elections.ts'
 import type { ControllerSettings } from './controller-environment.ts'
 
 /** Debounce delay after a broker state change, so that leaders move only once when several nodes start in sequence. */

@@ -2,8 +2,12 @@
 // the leader epochs and any damage. One such round of requests is a survey. It resembles GetReplicaLogInfo in KIP-966.
 import type { TaskScope } from '../base/async/task-scope.ts'
 import type { Clock } from '../base/clock.ts'
-import { type BrokerImage, type ClusterImage, isBrokerActive } from '../core/metadata/cluster-image.ts'
-import type { TopicAndPartitionImage } from '../core/metadata/partition-change.ts'
+import {
+  type BrokerImage,
+  type ClusterImage,
+  isBrokerActive,
+  type TopicAndPartitionImage,
+} from '../core/metadata/cluster-image.ts'
 import type { BrokerLogReports, LogSurvey } from '../core/metadata/replica-logs.ts'
 import type { RequestOf } from '../formats/protocol/api.ts'
 import { describeLogEnds } from '../formats/protocol/unclean-elections.ts'

@@ -2,8 +2,12 @@
 // the leader epoch.
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'
-import { imageOfRecords, recordsOfImage } from '../core/metadata/image-snapshot.ts'
-import { type SnapshotRecord, snapshotRecordSchema } from '../core/metadata/snapshot-records.ts'
+import {
+  imageOfRecords,
+  recordsOfImage,
+  type SnapshotRecord,
+  snapshotRecordSchema,
+} from '../core/metadata/image-snapshot.ts'
 import type { VoterKey } from '../core/raft/messages.ts'
 import type { Snapshot } from '../core/raft/raft-log.ts'
 import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'

@@ -1,8 +1,8 @@
 // Tells whether this controller has its vote in the quorum, still waits for it, or is not due to get one. The node's in-sync check uses the
 // answer. Only committed metadata counts, and only once the node has caught up: the log on a disk that was away still shows the vote that
 // the node had back then.
-import { type ClusterImage, isStandbyNode } from '../core/metadata/cluster-image.ts'
-import { type ControllerIdentity, hasVote, isRemovedByOperator } from '../core/metadata/vote-changes.ts'
+import { type ClusterImage, hasVote, isStandbyNode } from '../core/metadata/cluster-image.ts'
+import { type ControllerIdentity, isRemovedByOperator } from '../core/metadata/decisions/decide-voters.ts'
 import type { DirectoryId, NodeId } from '../model/ids.ts'
 import { VOTERS_MAX } from '../model/limits.ts'
 

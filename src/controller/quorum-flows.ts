@@ -4,13 +4,13 @@ import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import { SchemaError } from '../base/schema.ts'
+import { hasVote } from '../core/metadata/cluster-image.ts'
+import { decideFinalize } from '../core/metadata/decisions/decide-cluster.ts'
 import {
   decideAddVoter,
   decideRemoveVoter,
   type VotersChanged,
-} from '../core/metadata/decisions/decide-change-voters.ts'
-import { decideFinalize } from '../core/metadata/decisions/decide-finalize.ts'
-import { hasVote } from '../core/metadata/vote-changes.ts'
+} from '../core/metadata/decisions/decide-voters.ts'
 import { type Message, raftMessageSchema } from '../core/raft/messages.ts'
 import type { RequestOf, ResponseOf } from '../formats/protocol/api.ts'
 import type { raftMessage } from '../formats/protocol/quorum.ts'

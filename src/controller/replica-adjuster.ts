@@ -1,6 +1,6 @@
 // Brings topics to the replication factor that they should have (ADR 66): after an operator has changed it, or when the cluster has grown
 // enough to give internal topics more replicas. The active controller works in steps. Each step starts a few reassignments, which
-// decide-adjust-replicas.ts chooses. This file schedules the steps, collects what they need from the brokers' heartbeats, and handles the
+// `decideAdjustReplicas` chooses. This file schedules the steps, collects what they need from the brokers' heartbeats, and handles the
 // requests that set or describe a replication factor.
 
 import type { TaskRun } from '../base/async/task-monitor.ts'
@@ -11,13 +11,11 @@ import { type ClusterImage, ordinaryBrokers, topicNamed } from '../core/metadata
 import {
   type AdjustmentFacts,
   decideAdjustReplicas,
+  decideReplicationFactor,
   obstacleTo,
+  partitionsLeft,
   partitionsToGrow,
   topicsToAdjust,
-} from '../core/metadata/decisions/decide-adjust-replicas.ts'
-import {
-  decideReplicationFactor,
-  partitionsLeft,
 } from '../core/metadata/decisions/decide-replication-factor.ts'
 import { highestInternalFactors, settledReplicationFactor } from '../core/metadata/replication-factor.ts'
 import type { RequestOf } from '../formats/protocol/api.ts'

@@ -24,7 +24,7 @@ import {
   awaitsRemovalCheck,
   decideReplicaRemoval,
   isRemovalCheckCurrent,
-} from '../core/metadata/decisions/decide-replica-removal.ts'
+} from '../core/metadata/decisions/decide-reassign.ts'
 import { addingReplicas, removingReplicas } from '../core/metadata/reassignment.ts'
 import {
   CONCURRENT_REMOVAL_CHECKS_MAX,

@@ -9,9 +9,9 @@ import {
   nonObserverReplicas,
   ordinaryBrokers,
   type PartitionImage,
+  partitionsOf,
 } from '../core/metadata/cluster-image.ts'
-import { partitionsOf } from '../core/metadata/partition-change.ts'
-import { replicaLimit, sharesOf } from '../core/metadata/placement/replica-limit.ts'
+import { sharesOf } from '../core/metadata/placement/broker-capacity.ts'
 import { REPLICAS_MAX } from '../model/limits.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import {
@@ -19,6 +19,7 @@ import {
   brokersWithoutRack,
   isRackGain,
   offersChoice,
+  replicaLimit,
   topologyOf,
 } from '../model/replica-spread.ts'
 

@@ -5,23 +5,26 @@
 // The background task (`#recover`) covers the leaderless partitions that allow unclean elections, and those whose ELR members must be
 // compared first, for example because one may have an old copy of its disk. It can wait for a while for replicas that have not reported.
 import { NEVER, type TaskLoop, type TaskScope } from '../base/async/task-scope.ts'
-import { type ClusterImage, partitionOf } from '../core/metadata/cluster-image.ts'
-import { decideElectLeaders } from '../core/metadata/decisions/decide-elect-leader.ts'
-import { awaitsComparison } from '../core/metadata/decisions/decide-log-comparison.ts'
 import {
+  type ClusterImage,
+  partitionOf,
+  type TopicAndPartitionImage,
+} from '../core/metadata/cluster-image.ts'
+import {
+  decideElectLeaders,
   decidePlannedElections,
+  type ElectLeadersResult,
   planUncleanElection,
   selectPartitions,
-} from '../core/metadata/decisions/decide-unclean-election.ts'
+} from '../core/metadata/decisions/decide-elections.ts'
 import {
+  awaitsComparison,
   type RecoveryWait,
   recoverablePartitions,
   recoverPartition,
   waitsFor,
 } from '../core/metadata/decisions/decide-unclean-recovery.ts'
 import type { Decision, DecisionContext } from '../core/metadata/decisions/decision.ts'
-import type { ElectLeadersResult } from '../core/metadata/decisions/election-results.ts'
-import type { TopicAndPartitionImage } from '../core/metadata/partition-change.ts'
 import { type LogSurvey, replicaLogs } from '../core/metadata/replica-logs.ts'
 import type { RequestOf, ResponseOf } from '../formats/protocol/api.ts'
 import type { electLeaders } from '../formats/protocol/elect-leaders.ts'

@@ -8,8 +8,8 @@
 //   of its log with what other controllers and brokers have seen.
 
 import type { TaskScope } from '../base/async/task-scope.ts'
-import { brokersExpectedToRegister } from '../core/metadata/placement/awaited-brokers.ts'
-import { isSoleVoter } from '../core/metadata/vote-changes.ts'
+import { isSoleVoter } from '../core/metadata/cluster-image.ts'
+import { brokersExpectedToRegister } from '../core/metadata/decisions/decide-topics.ts'
 import { chooseIdleHeartbeatIntervalMs, RAFT_DEFAULTS, type RaftConfig } from '../core/raft/config.ts'
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../core/raft/messages.ts'
 import { RaftNode } from '../core/raft/raft-node.ts'

@@ -89,3 +89,7 @@ export function aclValidationError({ principal, host, resource, name, pattern }:
     ? `Only the literal name * stands for all, got the ${pattern} "${name}". Write a prefix without a star, with the pattern prefixed.`
     : null
 }
+
+export function affectsClusterAlter({ resource, operation }: Acl): boolean {
+  return resource === 'cluster' && (operation === 'alter' || operation === 'all')
+}

@@ -43,6 +43,11 @@ export function partitionOfKey(key: PartitionKey): TopicPartition {
   return { topicId, partition: Number(partition) }
 }
 
+/** How messages name a partition, such as `orders/3`. */
+export function partitionName({ topic, partition }: { topic: string; partition: number }): string {
+  return `${topic}/${partition}`
+}
+
 /** A map by topic and partition, for the partitions of requests: building and hashing a PartitionKey for each costs far more. */
 export class PartitionMap<V> {
   readonly #topics = new Map<TopicId, Map<PartitionIndex, V>>()

@@ -3,11 +3,12 @@
 import { existsSync } from 'node:fs'
 import { homedir, hostname } from 'node:os'
 import { isQuantityUnit, plainConfigRate, readQuantity } from '../base/units.ts'
+import { allowedValues, canonicalValue } from '../core/metadata/settings/config-values.ts'
 import {
   type AuthorizerSettings,
   parseAuthorizerSettings,
-} from '../core/metadata/settings/authorizer-settings.ts'
-import type { StaticSettings } from '../core/metadata/settings/current-settings.ts'
+  type StaticSettings,
+} from '../core/metadata/settings/current-settings.ts'
 import {
   type IntegerSetting,
   type IntegerSettingName,
@@ -18,12 +19,11 @@ import {
   type NodeSettingName,
   type TextSetting,
 } from '../core/metadata/settings/node-settings.ts'
-import { allowedValues, canonicalValue } from '../core/metadata/settings/topic-config-values.ts'
 import {
   isTopicDefault,
   TOPIC_DEFAULTS,
   type TopicDefaultName,
-} from '../core/metadata/settings/topic-default-settings.ts'
+} from '../core/metadata/settings/topic-defaults.ts'
 import { JOURNAL_MIN_BYTES } from '../io/storage/journal/journal-format.ts'
 import {
   type ConfigSources,

@@ -2,8 +2,7 @@
 // setting of their own.
 import type { BrokerSettings } from '../broker/common/broker-environment.ts'
 import type { ControllerSettings } from '../controller/controller-environment.ts'
-import type { CurrentSettings } from '../core/metadata/settings/current-settings.ts'
-import { storeSettings } from '../core/metadata/settings/remote-storage-settings.ts'
+import { type CurrentSettings, storeSettings } from '../core/metadata/settings/current-settings.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../io/storage/log-directory.ts'
 import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
 import { ROUND_TRIP_TIMEOUT_MS } from '../model/limits.ts'

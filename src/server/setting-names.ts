@@ -5,7 +5,7 @@ import {
   NODE_SETTING_NAMES,
   type NodeSettingName,
 } from '../core/metadata/settings/node-settings.ts'
-import { defaultNamesOf } from '../core/metadata/settings/topic-default-settings.ts'
+import { defaultNamesOf } from '../core/metadata/settings/topic-defaults.ts'
 
 export function environmentVariable(name: NodeSettingName): string {
   return `VLTAVA_${name.toUpperCase().replace(/[.-]/g, '_')}`

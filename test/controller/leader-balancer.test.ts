@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { LeaderBalancer } from '../../src/controller/leader-balancer.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
-import { decideFenceBroker } from '../../src/core/metadata/decisions/decide-fence-broker.ts'
+import { decideFenceBroker } from '../../src/core/metadata/decisions/decide-brokers.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import {
   clusterOf,

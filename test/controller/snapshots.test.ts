@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { imageOfRecords } from '../../src/core/metadata/image-snapshot.ts'
-import { type SnapshotRecord, snapshotRecordSchema } from '../../src/core/metadata/snapshot-records.ts'
+import {
+  imageOfRecords,
+  type SnapshotRecord,
+  snapshotRecordSchema,
+} from '../../src/core/metadata/image-snapshot.ts'
 import { fetchSnapshot } from '../../src/formats/protocol/broker-lifecycle.ts'
 import { createTopic, deleteTopic } from '../../src/formats/protocol/topics.ts'
 import { decodeWire } from '../../src/formats/protocol/wire/codec.ts'

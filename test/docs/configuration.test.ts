@@ -3,26 +3,26 @@
 import { describe, expect, it } from 'vitest'
 import { resolveConsumerOptions } from '../../src/client/consumer/consumer-options.ts'
 import { resolveProducerOptions } from '../../src/client/producer/producer-options.ts'
+import { allowedValues, type TopicSetting } from '../../src/core/metadata/settings/config-values.ts'
 import {
   allowedGroupConfigValues,
   GROUP_CONFIGS,
+  type GroupConfigSpec,
   nodeSettingOfGroupConfig,
 } from '../../src/core/metadata/settings/group-configs.ts'
-import type { GroupConfigSpec } from '../../src/core/metadata/settings/inert-group-configs.ts'
 import {
   isDynamicSetting,
   NODE_SETTINGS,
   type NodeSetting,
   type NodeSettingName,
 } from '../../src/core/metadata/settings/node-settings.ts'
-import { allowedValues, type TopicSetting } from '../../src/core/metadata/settings/topic-config-values.ts'
 import { TOPIC_SETTINGS } from '../../src/core/metadata/settings/topic-configs.ts'
 import {
   DEFAULT_TARGETS,
   defaultNamesOf,
   isTopicDefault,
   TOPIC_DEFAULTS,
-} from '../../src/core/metadata/settings/topic-default-settings.ts'
+} from '../../src/core/metadata/settings/topic-defaults.ts'
 import { environmentVariable } from '../../src/server/setting-names.ts'
 import { expectGenerated, readDocument } from './documents.ts'
 import { code, table } from './markdown.ts'

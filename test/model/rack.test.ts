@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Schema } from '../../src/base/schema.ts'
+import { snapshotRecordSchema } from '../../src/core/metadata/image-snapshot.ts'
 import { metadataRecordSchema } from '../../src/core/metadata/metadata-records.ts'
-import { snapshotRecordSchema } from '../../src/core/metadata/snapshot-records.ts'
 import { registerBroker } from '../../src/formats/protocol/broker-lifecycle.ts'
 import { clusterMetadata } from '../../src/formats/protocol/cluster-metadata.ts'
 import { RACK_MAX_CHARACTERS } from '../../src/model/limits.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { TopicDefaultName } from '../../src/core/metadata/settings/topic-default-settings.ts'
+import type { TopicDefaultName } from '../../src/core/metadata/settings/topic-defaults.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { environmentVariable, nearestSetting } from '../../src/server/setting-names.ts'
 

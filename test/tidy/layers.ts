@@ -138,7 +138,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'wire',
     ],
   ],
-  ['core/metadata', ['settings', '.', 'placement', 'decisions', 'security', 'object-storage', 'recovery']],
+  ['core/metadata', ['settings', '.', 'placement', 'decisions', 'object-storage', 'recovery']],
   [
     'io/storage',
     ['files', 'segment', 'journal', 'append', 'upkeep', 'partition-log', 'keys', 'directory', 'inspect', '.'],

@@ -3,8 +3,11 @@
 import { concatBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
-import { imageOfRecords } from '../../core/metadata/image-snapshot.ts'
-import { type SnapshotRecord, snapshotRecordSchema } from '../../core/metadata/snapshot-records.ts'
+import {
+  imageOfRecords,
+  type SnapshotRecord,
+  snapshotRecordSchema,
+} from '../../core/metadata/image-snapshot.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { type fetchMetadata, fetchSnapshot } from '../../formats/protocol/broker-lifecycle.ts'
 import { decodeWire } from '../../formats/protocol/wire/codec.ts'

@@ -1,7 +1,6 @@
 // A request that waits for a stalled disk cannot be ended from outside, and on a Kafka connection it holds up every later one. So once other
 // brokers have taken over, this one disconnects its clients. Every client then asks for metadata, and repeats its requests elsewhere.
-import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
-import { partitionsOf } from '../../core/metadata/partition-change.ts'
+import { type ClusterImage, partitionsOf } from '../../core/metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 
 export class StalledClients {

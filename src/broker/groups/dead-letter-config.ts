@@ -3,7 +3,7 @@
 // topics, so the broker that forwards the change checks this. The coordinator checks the topics that are added later.
 
 import { deadLetterCycleError } from '../../core/groups/share-topics.ts'
-import { newDeadLetterTopic } from '../../core/metadata/settings/share-group-configs.ts'
+import { newDeadLetterTopic } from '../../core/metadata/settings/group-configs.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { alterConfigs } from '../../formats/protocol/configs.ts'
 import { listShareTopics } from '../../formats/protocol/queues/share-group-peer-apis.ts'

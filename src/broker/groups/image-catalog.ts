@@ -1,7 +1,7 @@
 import { changedKeys } from '../../base/layered-map.ts'
 import type { TopicCatalog, TopicInfo } from '../../core/groups/context.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
-import { queueDeadLettersRefusal } from '../../core/metadata/settings/key-index-rules.ts'
+import { queueDeadLettersRefusal } from '../../core/metadata/settings/topic-rules.ts'
 import { partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 import { generationOf } from '../../model/recovery.ts'
 

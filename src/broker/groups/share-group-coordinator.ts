@@ -18,7 +18,7 @@ import type {
 import type { ShareHeartbeatResult } from '../../core/groups/share-membership.ts'
 import type { ShareReset, ShareStateLoad, ShareStateWrite } from '../../core/groups/share-states.ts'
 import type { ShareCaller } from '../../core/groups/share-topics.ts'
-import { queueConfigOf } from '../../core/metadata/settings/share-group-configs.ts'
+import { queueConfigOf } from '../../core/metadata/settings/group-configs.ts'
 import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionOfKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'

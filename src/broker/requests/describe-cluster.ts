@@ -2,9 +2,13 @@
 
 import type { ClusterImage, PartitionImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import { intendedReplicationFactor } from '../../core/metadata/replication-factor.ts'
-import { expiresByOldDefault, ownConfigs } from '../../core/metadata/settings/default-retention.ts'
 import { expiresRecords, valueIfMissing } from '../../core/metadata/settings/topic-configs.ts'
-import { type TopicDefaults, topicDefaultsOf } from '../../core/metadata/settings/topic-defaults.ts'
+import {
+  expiresByOldDefault,
+  ownConfigs,
+  type TopicDefaults,
+  topicDefaultsOf,
+} from '../../core/metadata/settings/topic-defaults.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { type clusterMetadata, PRODUCER_CONFIGS } from '../../formats/protocol/cluster-metadata.ts'
 import { wireError } from '../../formats/protocol/error-schema.ts'

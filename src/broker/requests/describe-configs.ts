@@ -1,14 +1,13 @@
 // Describes the configs of a topic, a group, this broker or all brokers: each value, its default, and where it comes from.
 import { type ClusterImage, mayTakeReplicas, topicNamed } from '../../core/metadata/cluster-image.ts'
+import { allowedValues, type TopicSetting } from '../../core/metadata/settings/config-values.ts'
 import type { CurrentSettings } from '../../core/metadata/settings/current-settings.ts'
-import { ownConfigs } from '../../core/metadata/settings/default-retention.ts'
 import {
   allowedGroupConfigValues,
   GROUP_CONFIGS,
   groupConfigSpec,
   nodeSettingOfGroupConfig,
 } from '../../core/metadata/settings/group-configs.ts'
-import { inheritedConfigs } from '../../core/metadata/settings/indexed-defaults.ts'
 import {
   DYNAMIC_SETTING_NAMES,
   describeAllowedNodeValues,
@@ -18,7 +17,6 @@ import {
   type NodeSettingName,
   parseBoundedInteger,
 } from '../../core/metadata/settings/node-settings.ts'
-import { allowedValues, type TopicSetting } from '../../core/metadata/settings/topic-config-values.ts'
 import {
   TOPIC_SETTINGS,
   type TopicSettingName,
@@ -27,16 +25,16 @@ import {
 } from '../../core/metadata/settings/topic-configs.ts'
 import {
   builtInReplicationFactor,
-  isTopicDefault,
-  TOPIC_DEFAULT_NAMES,
-  TOPIC_DEFAULTS,
-  type TopicDefaultName,
-} from '../../core/metadata/settings/topic-default-settings.ts'
-import {
   clusterDefaultConfigs,
   defaultsForTopic,
   defaultValuesOf,
   effectiveDefault,
+  inheritedConfigs,
+  isTopicDefault,
+  ownConfigs,
+  TOPIC_DEFAULT_NAMES,
+  TOPIC_DEFAULTS,
+  type TopicDefaultName,
   type TopicDefaults,
   topicDefaultsOf,
 } from '../../core/metadata/settings/topic-defaults.ts'

@@ -1,8 +1,8 @@
 // Refuses to turn tiering on while this broker's check of the object store fails. The controller cannot see the store: it only
 // knows whether the cluster ever had one.
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
-import type { ConfigChange } from '../../core/metadata/decisions/decide-alter-configs.ts'
-import { canonicalValue } from '../../core/metadata/settings/topic-config-values.ts'
+import type { ConfigChange } from '../../core/metadata/decisions/decide-configs.ts'
+import { canonicalValue } from '../../core/metadata/settings/config-values.ts'
 import { isTiered, TOPIC_SETTINGS } from '../../core/metadata/settings/topic-configs.ts'
 import type { AnyApi, RequestOf } from '../../formats/protocol/api.ts'
 import { alterConfigs } from '../../formats/protocol/configs.ts'

@@ -7,7 +7,7 @@ import { type OngoingReassignment, partitionName } from '../../client/admin/reas
 import { describedDefaults, oldDefaultRetention } from '../../client/admin/retention/configs-after.ts'
 import { type MetadataResponse, overridesOf, type PartitionView } from '../../client/cluster/cluster-view.ts'
 import { toConfigMap } from '../../core/metadata/settings/topic-configs.ts'
-import { defaultNamesOf } from '../../core/metadata/settings/topic-default-settings.ts'
+import { defaultNamesOf } from '../../core/metadata/settings/topic-defaults.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { hasKeyIndex } from '../../model/keys.ts'

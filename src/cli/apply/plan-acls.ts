@@ -5,8 +5,7 @@
 // A caller that prunes its own permission to change ACLs can send no further request. So that ACL is the last of the allow ACLs, and goes
 // in one request with the deny ACLs.
 import type { Permissions } from '../../client/admin/permissions.ts'
-import { affectsClusterAlter } from '../../core/metadata/security/lock-out.ts'
-import { ACL_WILDCARD, type Acl, ANY_PRINCIPAL, aclKey } from '../../model/acls.ts'
+import { ACL_WILDCARD, type Acl, ANY_PRINCIPAL, aclKey, affectsClusterAlter } from '../../model/acls.ts'
 import { ACLS_MAX } from '../../model/limits.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
 import { formatCount } from '../terminal/output.ts'

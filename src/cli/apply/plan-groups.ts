@@ -1,5 +1,5 @@
 import type { Permissions } from '../../client/admin/permissions.ts'
-import { DEAD_LETTER_TOPIC_CONFIG } from '../../core/metadata/settings/share-group-configs.ts'
+import { DEAD_LETTER_TOPIC_CONFIG } from '../../core/metadata/settings/group-configs.ts'
 import { QUEUE_PAUSED_CONFIG, QUEUE_PINNED_CONFIG } from '../../model/queues/queue-config.ts'
 import type { Configs } from './actual-state.ts'
 import { diffValues, type Plan, type ValueChange } from './changes.ts'

@@ -6,16 +6,19 @@
 import { operand } from '../../base/printable.ts'
 import { recordLossWarnings } from '../../client/admin/retention/config-losses.ts'
 import { withOldDefault } from '../../client/admin/retention/configs-after.ts'
-import { inheritedConfigs } from '../../core/metadata/settings/indexed-defaults.ts'
-import { addedPartitionsRefusal } from '../../core/metadata/settings/key-index-rules.ts'
-import { builtInReplicationFactor } from '../../core/metadata/settings/topic-default-settings.ts'
 import {
+  builtInReplicationFactor,
   configResolver,
   defaultReplicationFactor,
+  inheritedConfigs,
   type ResolveConfigs,
   type TopicDefaults,
 } from '../../core/metadata/settings/topic-defaults.ts'
-import { type TopicConfigs, topicRefusals } from '../../core/metadata/settings/topic-rules.ts'
+import {
+  addedPartitionsRefusal,
+  type TopicConfigs,
+  topicRefusals,
+} from '../../core/metadata/settings/topic-rules.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'

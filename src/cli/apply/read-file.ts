@@ -14,7 +14,7 @@ import {
   isTopicSetting,
   TOPIC_SETTINGS,
 } from '../../core/metadata/settings/topic-configs.ts'
-import { TOPIC_DEFAULT_NAMES } from '../../core/metadata/settings/topic-default-settings.ts'
+import { TOPIC_DEFAULT_NAMES } from '../../core/metadata/settings/topic-defaults.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { topicNameValidationError } from '../../model/topic-name.ts'

@@ -4,8 +4,10 @@
 import { Document, isScalar, visit } from 'yaml'
 import { groupBy } from '../../base/group-by.ts'
 import { starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
-import { builtInReplicationFactor } from '../../core/metadata/settings/topic-default-settings.ts'
-import { defaultReplicationFactor } from '../../core/metadata/settings/topic-defaults.ts'
+import {
+  builtInReplicationFactor,
+  defaultReplicationFactor,
+} from '../../core/metadata/settings/topic-defaults.ts'
 import { ACL_OPERATIONS, ACL_WILDCARD, type Acl } from '../../model/acls.ts'
 import { userNameOf } from '../../model/login.ts'
 import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'

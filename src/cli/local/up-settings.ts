@@ -1,5 +1,5 @@
 // Validates the settings of `cluster up` before anything is created, including the environment variables that brokers inherit.
-import { LISTENER_SETTINGS } from '../../core/metadata/settings/listener-settings.ts'
+import { LISTENER_SETTINGS } from '../../core/metadata/settings/node-settings.ts'
 import { type NodeConfig, readConfig } from '../../server/config.ts'
 import { environmentVariable } from '../../server/setting-names.ts'
 import { parseSetOptions } from '../terminal/set-option.ts'

@@ -5,7 +5,7 @@ import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {
   decideStaticTopicDefaults,
   type StaticDefaultsReport,
-} from '../../core/metadata/decisions/decide-topic-defaults.ts'
+} from '../../core/metadata/decisions/decide-configs.ts'
 import type { Decision, DecisionContext } from '../../core/metadata/decisions/decision.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { brokerHeartbeat } from '../../formats/protocol/broker-lifecycle.ts'

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
+import type { AuthorizerConfig } from '../../core/metadata/decisions/decide-access.ts'
 import type { Decision, DecisionContext } from '../../core/metadata/decisions/decision.ts'
-import type { AuthorizerConfig } from '../../core/metadata/security/access-decision.ts'
 
 /** The part of the Controller that the handlers of this directory use. */
 export interface CommandRunner {

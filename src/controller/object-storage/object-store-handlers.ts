@@ -1,5 +1,4 @@
-import { decideBindStore } from '../../core/metadata/object-storage/decide-bind-store.ts'
-import { decideClaim } from '../../core/metadata/object-storage/decide-store-ownership.ts'
+import { decideBindStore, decideClaim } from '../../core/metadata/object-storage/decide-store-ownership.ts'
 import { bindObjectStore } from '../../formats/protocol/object-storage/object-store.ts'
 import { claimObjectStore } from '../../formats/protocol/object-storage/store-ownership.ts'
 import type { Router } from '../../io/net/router.ts'

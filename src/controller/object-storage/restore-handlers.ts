@@ -5,9 +5,9 @@
 // stops or ends their download to the replicas. `expectedBrokers` are the brokers that may still register after a start of the cluster,
 // which matters for placing the restored partitions.
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import type { BrokersExpectedToRegister } from '../../core/metadata/decisions/decide-topics.ts'
 import { decideRestoreChange } from '../../core/metadata/object-storage/decide-restore.ts'
 import { decideInPlaceChange } from '../../core/metadata/object-storage/in-place-history.ts'
-import type { BrokersExpectedToRegister } from '../../core/metadata/placement/awaited-brokers.ts'
 import { changeInPlaceHistory, changeRestore } from '../../formats/protocol/object-storage/restore-apis.ts'
 import type { Router } from '../../io/net/router.ts'
 import type { TieringHandlerOptions } from './command-runner.ts'

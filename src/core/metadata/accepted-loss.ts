@@ -3,7 +3,7 @@
 // derives it from the causes of the partition changes, so the elections that releases up to 0.4.0 stored count too.
 import type { LeaderEpoch, NodeId } from '../../model/ids.ts'
 import type { AcceptedLoss, PartitionImage } from './cluster-image.ts'
-import type { Cause } from './metadata-records.ts'
+import type { Cause, MetadataRecordOf } from './metadata-records.ts'
 
 /** Updates `acceptedLoss` of a partition that has just changed. */
 export function trackAcceptedLoss(partition: PartitionImage, cause: Cause['kind']): PartitionImage {
@@ -35,4 +35,24 @@ export function discardableBelowEpoch({ acceptedLoss }: PartitionImage, brokerId
   return acceptedLoss === undefined || acceptedLoss.rejoined.includes(brokerId)
     ? -1
     : acceptedLoss.leaderEpoch
+}
+
+/**
+ * Decides whether the winner of an election may have a disk that was rolled back to an older copy. Such an election is called suspect.
+ * Normally a follower can safely truncate the records that a new leader lacks, because a leader has every committed record. A leader on a
+ * rolled-back disk breaks that rule, and a follower cannot always tell, because its high watermark may lag behind the commits. So the image
+ * remembers the leader epoch of the last suspect election, and a follower saves records from before that epoch to a file before it
+ * truncates them, unless an unclean election or a forced recovery has given them up (ADR 92).
+ *
+ * A disk can only be rolled back across a restart, and a restart takes a broker out of the ISR. So a winner from inside the ISR is never
+ * suspect. A winner from outside it is suspect, unless the cause of the change shows that the winner's log is current.
+ */
+export function isSuspectElection(
+  previous: PartitionImage,
+  { leader, cause }: MetadataRecordOf<'partition-changed'>,
+): boolean {
+  if (leader === null || previous.isr.includes(leader)) return false
+  // With `broker-caught-up`, the winner is a returning broker whose heartbeat did not report an unclean start.
+  // With `replica-caught-up`, the winner has just caught up with the previous leader, which ends a reassignment.
+  return cause.kind !== 'broker-caught-up' && cause.kind !== 'replica-caught-up'
 }

@@ -1,4 +1,5 @@
-// The immutable cluster metadata, like Kafka's MetadataImage. Only the active controller's image includes uncommitted records.
+// The immutable cluster metadata, like Kafka's MetadataImage, and the questions that many modules ask of it. Only the active controller's
+// image includes uncommitted records.
 
 import type { Acl } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -10,13 +11,16 @@ import type {
   LeaderEpoch,
   MetadataOffset,
   NodeId,
+  Offset,
   PartitionEpoch,
   PartitionIndex,
   TopicId,
   TopicName,
   TopicPartition,
 } from '../../model/ids.ts'
+import { partitionName } from '../../model/ids.ts'
 import type { KeyCheck } from '../../model/key-check.ts'
+import { NODES_MAX } from '../../model/limits.ts'
 import type { AdvertisedListeners } from '../../model/listeners/advertised-listeners.ts'
 import type { BackupState } from '../../model/object-storage/backup-state.ts'
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
@@ -26,7 +30,6 @@ import type { StoreOwnership } from '../../model/object-storage/store-ownership.
 import type { Quota } from '../../model/quotas.ts'
 import type { Recovery } from '../../model/recovery.ts'
 import type { User } from '../../model/users.ts'
-import type { TruncatedLogEnd } from './truncated-log-ends.ts'
 
 export interface VoterImage {
   readonly nodeId: NodeId
@@ -103,6 +106,14 @@ export interface AcceptedLoss {
   readonly rejoined: readonly NodeId[]
 }
 
+/** Where a replica's log ends after crash recovery has truncated its tail. */
+export interface TruncatedLogEnd {
+  readonly brokerId: NodeId
+  /** The leader epoch of the last remaining batch; -1 if the log is empty. */
+  readonly leaderEpoch: LeaderEpoch
+  readonly endOffset: Offset
+}
+
 export interface PartitionImage {
   readonly partition: PartitionIndex
   readonly replicas: readonly NodeId[]
@@ -166,6 +177,11 @@ export interface TopicImage {
   readonly keyCheck?: KeyCheck | undefined
 }
 
+export interface TopicAndPartitionImage {
+  readonly topic: TopicImage
+  readonly partition: PartitionImage
+}
+
 /** Users, ACLs and quotas. Each Map object is reused until a record changes it, so it can serve as a cache key. */
 export interface AccessImage {
   readonly users: ReadonlyMap<string, User>
@@ -178,6 +194,7 @@ export interface RemoteStorageImage {
   readonly backups: ReadonlyMap<string, BackupState>
   /** The ids of the last BACKUPS_MAX removed backups. Their remains in the store may be deleted. */
   readonly removedBackups: readonly string[]
+  /** When a check of all objects was requested, and how the last one ended. */
   readonly storeCheck: StoreCheckState
   readonly restores: ReadonlyMap<string, RestoreState>
   /** Added to the number of each block of producer ids, so that a restored cluster repeats no id of the original. */
@@ -244,6 +261,28 @@ export const EMPTY_IMAGE: ClusterImage = {
   metadataVersion: 0,
 }
 
+/** A vote belongs to a node together with its data directory. */
+export function hasVote(
+  { voters }: Pick<ClusterImage, 'voters'>,
+  node: { readonly nodeId: NodeId; readonly directoryId: DirectoryId },
+): boolean {
+  return voters.some(({ nodeId, directoryId }) => nodeId === node.nodeId && directoryId === node.directoryId)
+}
+
+/** The only voter needs no checkpoint of the metadata that it has applied, because no other disk can contradict its own. */
+export function isSoleVoter({ voters }: ClusterImage, nodeId: NodeId): boolean {
+  return voters.length === 1 && voters[0]!.nodeId === nodeId
+}
+
+/** Keeps the latest change of the NODES_MAX nodes that changed last. */
+export function withVoteChange(
+  changes: ClusterImage['voteChanges'],
+  { nodeId, change, formerDirectoryId }: VoteChange,
+): ClusterImage['voteChanges'] {
+  const others = [...changes].filter(([id]) => id !== nodeId).slice(1 - NODES_MAX)
+  return new Map([...others, [nodeId, { nodeId, change, formerDirectoryId }]])
+}
+
 /** Whether a broker may be elected and may join an ISR. */
 export function isBrokerActive(broker: BrokerImage | undefined): boolean {
   return broker !== undefined && !broker.fenced && !broker.shuttingDown
@@ -268,28 +307,24 @@ export function ordinaryBrokers({ brokers }: Pick<ClusterImage, 'brokers'>): Bro
 }
 
 /** Cluster-wide tasks run on the active ordinary broker with the lowest id. With stale metadata, two brokers can believe to be it. */
-export function choreBrokerOf(image: Pick<ClusterImage, 'brokers'>): NodeId | null {
+export function choreBrokerOf(image: ClusterImage): NodeId | null {
   const ids = ordinaryBrokers(image).flatMap((broker) => (isBrokerActive(broker) ? [broker.brokerId] : []))
   return ids.length === 0 ? null : Math.min(...ids)
 }
 
 /** Whether this node is the one that runs the cluster-wide tasks; see `choreBrokerOf`. */
-export function isChoreBroker(image: Pick<ClusterImage, 'brokers'>, nodeId: NodeId): boolean {
+export function isChoreBroker(image: ClusterImage, nodeId: NodeId): boolean {
   return choreBrokerOf(image) === nodeId
 }
 
 /** Whether the node keeps a log of the partition, as a replica or as a standby. */
-export function hostsPartition(
-  image: Pick<ClusterImage, 'standbys'>,
-  { replicas }: Pick<PartitionImage, 'replicas'>,
-  nodeId: NodeId,
-): boolean {
+export function hostsPartition(image: ClusterImage, { replicas }: PartitionImage, nodeId: NodeId): boolean {
   return replicas.includes(nodeId) || isStandbyNode(image, nodeId)
 }
 
 /** The replicas of the partition, and then the standbys that have registered. */
 export function hostsOf(
-  { standbys, brokers }: Pick<ClusterImage, 'standbys' | 'brokers'>,
+  { standbys, brokers }: ClusterImage,
   { replicas }: Pick<PartitionImage, 'replicas'>,
 ): readonly NodeId[] {
   return standbys === undefined
@@ -331,6 +366,15 @@ export function isInIsrOrElr({ isr, elr }: PartitionImage, brokerId: NodeId): bo
   return isr.includes(brokerId) || elr.includes(brokerId)
 }
 
+export function sameOrder(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  return a.length === b.length && a.every((brokerId, i) => brokerId === b[i])
+}
+
+/** Compares two broker lists, ignoring order. Neither may contain duplicates. */
+export function sameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  return a === b || (a.length === b.length && a.every((brokerId) => b.includes(brokerId)))
+}
+
 export function partitionOf(
   image: ClusterImage,
   { topicId, partition }: TopicPartition,
@@ -338,12 +382,35 @@ export function partitionOf(
   return image.topics.get(topicId)?.partitions[partition] ?? null
 }
 
+/** Yields every partition of the cluster, in the order in which the topics were created. */
+export function* partitionsOf(image: ClusterImage): Iterable<TopicAndPartitionImage> {
+  for (const topic of image.topics.values()) {
+    for (const partition of topic.partitions) yield { topic, partition }
+  }
+}
+
+export function partitionNameOf({ topic, partition }: TopicAndPartitionImage): string {
+  return partitionName({ topic: topic.name, partition: partition.partition })
+}
+
+export function findTopic(image: ClusterImage, name: string): TopicImage | undefined {
+  return image.topics.get(image.topicIds.get(name) ?? '')
+}
+
 export function topicNamed(image: ClusterImage, name: string): TopicImage {
-  const topic = image.topics.get(image.topicIds.get(name) ?? '')
+  const topic = findTopic(image, name)
   if (topic !== undefined) return topic
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${JSON.stringify(name)}.`)
 }
 
 export function noSuchPartitionMessage(topic: TopicImage, index: PartitionIndex): string {
   return `Topic ${topic.name} has ${topic.partitions.length} partitions, none with index ${index}.`
+}
+
+/**
+ * Whether the image lists the backup, or remembers its removal. It is false for a backup that is newer than the image, as after the
+ * controllers were started from old copies of their disks.
+ */
+export function hasKnownBackup({ backups, removedBackups }: RemoteStorageImage, backupId: string): boolean {
+  return backups.has(backupId) || removedBackups.includes(backupId)
 }

@@ -5,7 +5,7 @@ import { assert } from '../../base/assert.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
 import { damageWithin, type LogDamage } from '../../model/object-storage/log-damage.ts'
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
-import { trackAcceptedLoss } from './accepted-loss.ts'
+import { isSuspectElection, trackAcceptedLoss } from './accepted-loss.ts'
 import {
   type ClusterImage,
   isBrokerActive,
@@ -13,15 +13,13 @@ import {
   isStandbyNode,
   type PartitionImage,
   type TopicImage,
+  withVoteChange,
 } from './cluster-image.ts'
 import { minIsrOf } from './eligible-replicas.ts'
-import { ImageDraft } from './image-draft.ts'
+import { applyRemoteStorageRecord, ImageDraft } from './image-draft.ts'
 import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
 import { metadataVersionNeeded } from './readable-records.ts'
-import { applyRemoteStorageRecord } from './remote-storage-image.ts'
 import { toConfigMap } from './settings/topic-configs.ts'
-import { isSuspectElection } from './suspect-election.ts'
-import { withVoteChange } from './vote-changes.ts'
 
 /** Applies one batch atomically. `metadataOffset` is its Raft index; a leader's no-op entry has no records. */
 export function applyBatch(
@@ -94,10 +92,16 @@ function applyByType(draft: ImageDraft, record: MetadataRecord, metadataOffset: 
     case 'queue-patches-enabled':
       return
     case 'topic-created':
+      applyTopicCreated(draft, record)
+      return
     case 'topic-configs-changed':
+      draft.setOverrides(record.topicId, toConfigMap(record.configs))
+      return
     case 'replication-factor-changed':
+      draft.setReplication(record.topicId, record.replication)
+      return
     case 'topic-deleted':
-      applyTopicRecord(draft, record, metadataOffset)
+      draft.removeTopic(record.topicId, metadataOffset)
       return
     case 'standbys-changed':
       draft.setStandbys({ nodeIds: record.nodeIds, removedDirectoryIds: record.removedDirectoryIds })
@@ -115,11 +119,17 @@ function applyByType(draft: ImageDraft, record: MetadataRecord, metadataOffset: 
       draft.setStaticTopicDefaults(toConfigMap(record.configs))
       return
     case 'partition-created':
+      applyPartitionCreated(draft, record)
+      return
     case 'partition-changed':
+      applyPartitionChanged(draft, record)
+      return
     case 'partition-restored':
     case 'remote-log-changed':
+      applyRemoteLog(draft, record)
+      return
     case 'remote-damage-changed':
-      applyPartitionRecord(draft, record)
+      applyRemoteDamage(draft, record)
       return
     case 'user-changed':
       draft.access.apply({ ...record, createdAtOffset: metadataOffset })
@@ -149,115 +159,6 @@ function applyQuorumRecord(
   assert(draft.clusterId !== null, 'the voters change before the cluster is formed')
   if (record.type === 'vote-changed') draft.voteChanges = withVoteChange(draft.voteChanges, record)
   else draft.voters = record.voters
-}
-
-function applyTopicRecord(
-  draft: ImageDraft,
-  record: MetadataRecordOf<
-    'topic-created' | 'topic-configs-changed' | 'replication-factor-changed' | 'topic-deleted'
-  >,
-  metadataOffset: MetadataOffset,
-): void {
-  if (record.type === 'topic-created') applyTopicCreated(draft, record)
-  else if (record.type === 'topic-deleted') applyTopicDeleted(draft, record, metadataOffset)
-  else if (record.type === 'topic-configs-changed')
-    draft.setOverrides(record.topicId, toConfigMap(record.configs))
-  else draft.setReplication(record.topicId, record.replication)
-}
-
-function applyPartitionRecord(
-  draft: ImageDraft,
-  record: Extract<MetadataRecord, { readonly partition: unknown }>,
-): void {
-  if (record.type === 'partition-created') applyPartitionCreated(draft, record)
-  else if (record.type === 'partition-changed') applyPartitionChanged(draft, record)
-  else if (record.type === 'remote-damage-changed') applyRemoteDamage(draft, record)
-  else applyRemoteLog(draft, record)
-}
-
-function applyRemoteDamage(draft: ImageDraft, record: MetadataRecordOf<'remote-damage-changed'>): void {
-  const previous = draft.partition(record)
-  assert(previous?.remoteLog !== undefined, `partition ${record.topicId}/${record.partition} has no objects`)
-  const remoteLog = withDamage(previous.remoteLog, record.damage ?? undefined)
-  draft.setPartition(record.topicId, { ...previous, remoteLog })
-}
-
-/** Sets the known damage of a remote log. Damage at offsets that the log no longer has is dropped, whatever has deleted them. */
-function withDamage(previous: RemoteLog, known: LogDamage | undefined): RemoteLog {
-  const { damage: _, ...remoteLog } = previous
-  const damage = damageWithin(known, remoteLog.range)
-  return damage === undefined ? remoteLog : { ...remoteLog, damage }
-}
-
-function applyRemoteLog(
-  draft: ImageDraft,
-  record: MetadataRecordOf<'partition-restored' | 'remote-log-changed'>,
-): void {
-  const { topicId, remoteLog } = record
-  const previous = draft.partition(record)
-  const label = `partition ${topicId}/${record.partition}`
-  assert(previous !== undefined, `${label} does not exist`)
-  const previousVersion = previous.remoteLog?.version ?? 0
-  assert(
-    remoteLog.version === previousVersion + 1,
-    `${label}: version ${remoteLog.version} of the remote log does not follow ${previousVersion}`,
-  )
-  if (record.type === 'remote-log-changed') {
-    draft.setPartition(topicId, { ...previous, remoteLog: withDamage(remoteLog, previous.remoteLog?.damage) })
-    return
-  }
-  assert(previousVersion === 0 && previous.partitionEpoch === 0, `${label} is restored, but is not new`)
-  draft.setPartition(topicId, { ...previous, leaderEpoch: record.leaderEpoch, remoteLog })
-}
-
-function applyTopicDeleted(
-  draft: ImageDraft,
-  record: MetadataRecordOf<'topic-deleted'>,
-  metadataOffset: MetadataOffset,
-): void {
-  const topic = draft.topic(record.topicId)
-  assert(topic !== undefined, `deleted topic ${record.topicId} does not exist`)
-  draft.removeTopic(topic, metadataOffset)
-}
-
-function applyTopicCreated(draft: ImageDraft, record: MetadataRecordOf<'topic-created'>): void {
-  assert(draft.topic(record.topicId) === undefined, `topic id ${record.topicId} is used twice`)
-  assert(draft.topicIdOf(record.name) === undefined, `topic ${record.name} exists already`)
-  draft.addTopic({ topicId: record.topicId, name: record.name, overrides: toConfigMap(record.configs) })
-  const requested = record.requestedReplicationFactor
-  if (requested !== undefined) draft.setReplication(record.topicId, { requested, target: null })
-}
-
-function applyBrokerChange(
-  draft: ImageDraft,
-  record: MetadataRecordOf<'broker-cordon-changed' | 'kafka-address-changed' | 'listeners-changed'>,
-): void {
-  const broker = draft.broker(record.brokerId)
-  assert(broker !== undefined, `${record.type} of broker ${record.brokerId}, which is not registered`)
-  if (record.type === 'broker-cordon-changed') draft.setBroker({ ...broker, cordoned: record.cordoned })
-  else if (record.type === 'listeners-changed') draft.setBroker({ ...broker, listeners: record.listeners })
-  else {
-    const { kafkaAddress, host } = record
-    draft.setBroker({ ...broker, kafkaAddress, ...(host !== undefined && { host }) })
-  }
-}
-
-function applyFencing(
-  draft: ImageDraft,
-  record: MetadataRecordOf<'broker-fencing-changed'>,
-  metadataOffset: MetadataOffset,
-): void {
-  const broker = draft.broker(record.brokerId)
-  assert(broker !== undefined, `fencing of broker ${record.brokerId}, which is not registered`)
-  assert(
-    broker.brokerEpoch === record.brokerEpoch,
-    `fencing under broker epoch ${record.brokerEpoch}, registered is ${broker.brokerEpoch}`,
-  )
-  const { fenced, shuttingDown } = record
-  const unfencedEpoch = fenced ? broker.unfencedEpoch : broker.brokerEpoch
-  const metadataVersion = record.metadataVersion ?? broker.metadataVersion
-  const changed = { fenced, shuttingDown, unfencedEpoch, metadataVersion, stateOffset: metadataOffset }
-  draft.setBroker({ ...broker, ...changed })
 }
 
 function applyRegistration(
@@ -294,6 +195,38 @@ function applyRegistration(
   })
 }
 
+function applyFencing(
+  draft: ImageDraft,
+  record: MetadataRecordOf<'broker-fencing-changed'>,
+  metadataOffset: MetadataOffset,
+): void {
+  const broker = draft.broker(record.brokerId)
+  assert(broker !== undefined, `fencing of broker ${record.brokerId}, which is not registered`)
+  assert(
+    broker.brokerEpoch === record.brokerEpoch,
+    `fencing under broker epoch ${record.brokerEpoch}, registered is ${broker.brokerEpoch}`,
+  )
+  const { fenced, shuttingDown } = record
+  const unfencedEpoch = fenced ? broker.unfencedEpoch : broker.brokerEpoch
+  const metadataVersion = record.metadataVersion ?? broker.metadataVersion
+  const changed = { fenced, shuttingDown, unfencedEpoch, metadataVersion, stateOffset: metadataOffset }
+  draft.setBroker({ ...broker, ...changed })
+}
+
+function applyBrokerChange(
+  draft: ImageDraft,
+  record: MetadataRecordOf<'broker-cordon-changed' | 'kafka-address-changed' | 'listeners-changed'>,
+): void {
+  const broker = draft.broker(record.brokerId)
+  assert(broker !== undefined, `${record.type} of broker ${record.brokerId}, which is not registered`)
+  if (record.type === 'broker-cordon-changed') draft.setBroker({ ...broker, cordoned: record.cordoned })
+  else if (record.type === 'listeners-changed') draft.setBroker({ ...broker, listeners: record.listeners })
+  else {
+    const { kafkaAddress, host } = record
+    draft.setBroker({ ...broker, kafkaAddress, ...(host !== undefined && { host }) })
+  }
+}
+
 function applyUnregistration(draft: ImageDraft, record: MetadataRecordOf<'broker-unregistered'>): void {
   const { brokerId, brokerEpoch } = record
   const broker = draft.broker(brokerId)
@@ -309,6 +242,14 @@ function applyUnregistration(draft: ImageDraft, record: MetadataRecordOf<'broker
   draft.removeBroker(brokerId)
   // A node that is still a controller voter keeps its dynamic configs.
   if (!draft.voters.some(({ nodeId }) => nodeId === brokerId)) draft.setBrokerConfigs(brokerId, new Map())
+}
+
+function applyTopicCreated(draft: ImageDraft, record: MetadataRecordOf<'topic-created'>): void {
+  assert(draft.topic(record.topicId) === undefined, `topic id ${record.topicId} is used twice`)
+  assert(draft.topicIdOf(record.name) === undefined, `topic ${record.name} exists already`)
+  draft.addTopic({ topicId: record.topicId, name: record.name, overrides: toConfigMap(record.configs) })
+  const requested = record.requestedReplicationFactor
+  if (requested !== undefined) draft.setReplication(record.topicId, { requested, target: null })
 }
 
 function applyPartitionCreated(draft: ImageDraft, record: MetadataRecordOf<'partition-created'>): void {
@@ -369,6 +310,41 @@ function applyPartitionChanged(draft: ImageDraft, record: MetadataRecordOf<'part
   assertValidReplicas(changed)
   assertValidIsr(changed)
   draft.setPartition(record.topicId, trackAcceptedLoss(changed, record.cause.kind))
+}
+
+function applyRemoteLog(
+  draft: ImageDraft,
+  record: MetadataRecordOf<'partition-restored' | 'remote-log-changed'>,
+): void {
+  const { topicId, remoteLog } = record
+  const previous = draft.partition(record)
+  const label = `partition ${topicId}/${record.partition}`
+  assert(previous !== undefined, `${label} does not exist`)
+  const previousVersion = previous.remoteLog?.version ?? 0
+  assert(
+    remoteLog.version === previousVersion + 1,
+    `${label}: version ${remoteLog.version} of the remote log does not follow ${previousVersion}`,
+  )
+  if (record.type === 'remote-log-changed') {
+    draft.setPartition(topicId, { ...previous, remoteLog: withDamage(remoteLog, previous.remoteLog?.damage) })
+    return
+  }
+  assert(previousVersion === 0 && previous.partitionEpoch === 0, `${label} is restored, but is not new`)
+  draft.setPartition(topicId, { ...previous, leaderEpoch: record.leaderEpoch, remoteLog })
+}
+
+function applyRemoteDamage(draft: ImageDraft, record: MetadataRecordOf<'remote-damage-changed'>): void {
+  const previous = draft.partition(record)
+  assert(previous?.remoteLog !== undefined, `partition ${record.topicId}/${record.partition} has no objects`)
+  const remoteLog = withDamage(previous.remoteLog, record.damage ?? undefined)
+  draft.setPartition(record.topicId, { ...previous, remoteLog })
+}
+
+/** Sets the known damage of a remote log. Damage at offsets that the log no longer has is dropped, whatever has deleted them. */
+function withDamage(previous: RemoteLog, known: LogDamage | undefined): RemoteLog {
+  const { damage: _, ...remoteLog } = previous
+  const damage = damageWithin(known, remoteLog.range)
+  return damage === undefined ? remoteLog : { ...remoteLog, damage }
 }
 
 function assertValidReplicas({ partition, replicas, reassignment }: PartitionImage): void {

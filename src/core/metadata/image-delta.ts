@@ -10,7 +10,7 @@ import {
   type TopicImage,
 } from './cluster-image.ts'
 
-export interface PartitionDelta {
+interface PartitionDelta {
   readonly topic: TopicImage
   /** Null if the partition is new. */
   readonly before: PartitionImage | null

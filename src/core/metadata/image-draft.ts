@@ -3,13 +3,17 @@
 //
 // A topic's `overrides` are the configs that were set for it. Its `configs` also have the cluster-wide defaults that it inherits.
 
-import { assert } from '../../base/assert.ts'
-import { MapDraft } from '../../base/layered-map.ts'
+import { assert, unreachable } from '../../base/assert.ts'
+import { copyMapWithChanges, MapDraft } from '../../base/layered-map.ts'
+import { type Acl, aclKey } from '../../model/acls.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName, TopicPartition } from '../../model/ids.ts'
 import type { KeyCheck } from '../../model/key-check.ts'
 import { DELETED_TOPICS_MAX } from '../../model/limits.ts'
-import { AccessDraft } from './access-draft.ts'
+import { BACKUPS_MAX } from '../../model/object-storage/backup-state.ts'
+import { type Quota, quotaKey, toQuotaValues } from '../../model/quotas.ts'
+import type { ScramCredential, User } from '../../model/users.ts'
 import {
+  type AccessImage,
   type BrokerImage,
   type ClusterImage,
   type PartitionImage,
@@ -19,14 +23,9 @@ import {
   type TopicReplication,
   withStandbyRole,
 } from './cluster-image.ts'
-import { remoteStorageOf } from './remote-storage-image.ts'
-import type { ConfigMap } from './settings/topic-configs.ts'
-import {
-  configResolver,
-  isSameConfigs,
-  type ResolveConfigs,
-  topicDefaultsOf,
-} from './settings/topic-defaults.ts'
+import type { MetadataRecordOf } from './metadata-records.ts'
+import { type ConfigMap, isSameConfigs } from './settings/topic-configs.ts'
+import { configResolver, type ResolveConfigs, topicDefaultsOf } from './settings/topic-defaults.ts'
 
 export class ImageDraft {
   /** Users, ACLs and quotas. */
@@ -146,7 +145,9 @@ export class ImageDraft {
     this.#groupConfigs.set(groupId, configs.size === 0 ? null : configs)
   }
 
-  removeTopic(topic: TopicImage, metadataOffset: MetadataOffset): void {
+  removeTopic(topicId: TopicId, metadataOffset: MetadataOffset): void {
+    const topic = this.topic(topicId)
+    assert(topic !== undefined, `deleted topic ${topicId} does not exist`)
     this.#deletedTopics.set(topic.topicId, metadataOffset)
     if (this.#deletedTopics.size > DELETED_TOPICS_MAX) {
       const [oldest] = this.#deletedTopics.entries()
@@ -236,4 +237,119 @@ export class ImageDraft {
     }
     return partitions
   }
+}
+
+type AccessRecord =
+  | MetadataRecordOf<'acl-added' | 'acl-removed' | 'quota-changed'>
+  | (MetadataRecordOf<'user-changed'> & Pick<User, 'createdAtOffset'>)
+
+/** Collects changes to users, ACLs and quotas, from log records or snapshot records. A null value stands for a removal. */
+export class AccessDraft {
+  readonly #users: [string, User | null][] = []
+  readonly #acls: [string, Acl | null][] = []
+  readonly #quotas: [string, Quota | null][] = []
+
+  /** The `createdAtOffset` of a user's record counts only if the user is new. */
+  apply(record: AccessRecord): void {
+    switch (record.type) {
+      case 'user-changed': {
+        const { name, createdAtOffset } = record
+        const credentials = record.credentials.map(copyCredential)
+        this.#users.push([name, credentials.length === 0 ? null : { name, credentials, createdAtOffset }])
+        return
+      }
+      case 'acl-added':
+      case 'acl-removed':
+        this.#acls.push([aclKey(record.acl), record.type === 'acl-added' ? record.acl : null])
+        return
+      case 'quota-changed': {
+        const { entity, values } = record
+        this.#quotas.push([
+          quotaKey(entity),
+          values.length === 0 ? null : { entity, values: toQuotaValues(values) },
+        ])
+        return
+      }
+      default:
+        unreachable(record)
+    }
+  }
+
+  finish(base: AccessImage): AccessImage {
+    const latest = new Map<string, User | null>()
+    const users = this.#users.map(([name, user]): [string, User | null] => {
+      const before = latest.has(name) ? latest.get(name) : base.users.get(name)
+      latest.set(name, user && { ...user, createdAtOffset: (before ?? user).createdAtOffset })
+      return [name, latest.get(name)!]
+    })
+    return {
+      users: copyMapWithChanges(base.users, users),
+      acls: copyMapWithChanges(base.acls, this.#acls),
+      quotas: copyMapWithChanges(base.quotas, this.#quotas),
+    }
+  }
+}
+
+/** Decoded bytes are views, which would pin a whole message or snapshot in memory. */
+function copyCredential({ salt, storedKey, serverKey, ...rest }: ScramCredential): ScramCredential {
+  return {
+    ...rest,
+    salt: new Uint8Array(salt),
+    storedKey: new Uint8Array(storedKey),
+    serverKey: new Uint8Array(serverKey),
+  }
+}
+
+type RemoteStorageRecord = MetadataRecordOf<
+  | 'backup-changed'
+  | 'backup-removed'
+  | 'restore-changed'
+  | 'restore-removed'
+  | 'producer-id-base-raised'
+  | 'object-store-changed'
+  | 'store-ownership-changed'
+  | 'store-check-changed'
+>
+
+export function remoteStorageOf(image: RemoteStorageImage): RemoteStorageImage {
+  const { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership, storeCheck } =
+    image
+  return { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership, storeCheck }
+}
+
+/** Applies a record about backups, restores or the object store as a whole. That state is small, so each record copies it. */
+export function applyRemoteStorageRecord(
+  image: RemoteStorageImage,
+  record: RemoteStorageRecord,
+): RemoteStorageImage {
+  switch (record.type) {
+    case 'backup-changed':
+      return { ...image, backups: new Map(image.backups).set(record.backup.backupId, record.backup) }
+    case 'backup-removed':
+      return {
+        ...image,
+        backups: without(image.backups, record.backupId),
+        removedBackups: [...image.removedBackups, record.backupId].slice(-BACKUPS_MAX),
+      }
+    case 'store-check-changed':
+      return { ...image, storeCheck: record.check }
+    case 'restore-changed':
+      return { ...image, restores: new Map(image.restores).set(record.restore.restoreId, record.restore) }
+    case 'restore-removed':
+      return { ...image, restores: without(image.restores, record.restoreId) }
+    case 'producer-id-base-raised':
+      return { ...image, producerIdBase: Math.max(image.producerIdBase, record.base) }
+    case 'object-store-changed':
+      return { ...image, objectStoreId: record.storeId }
+    case 'store-ownership-changed':
+      return { ...image, storeOwnership: record.ownership }
+    default:
+      return unreachable(record)
+  }
+}
+
+function without<Value>(map: ReadonlyMap<string, Value>, key: string): ReadonlyMap<string, Value> {
+  const copy = new Map(map)
+  copy.delete(key)
+  return copy
 }

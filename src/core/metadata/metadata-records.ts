@@ -120,7 +120,7 @@ export const storedReplicationSchema = struct({
   throttleBytesPerSecond: optional(moveThrottleSchema),
 })
 
-const voters = list(
+export const votersSchema = list(
   struct({
     nodeId: nodeIdSchema,
     directoryId: directoryIdSchema,
@@ -212,7 +212,7 @@ export const metadataRecordSchema = union({
   /** The first record of a cluster. */
   'cluster-formed': struct({
     clusterId: clusterIdSchema,
-    voters,
+    voters: votersSchema,
   }),
   /** Registers a new broker incarnation, initially fenced. Its broker epoch is the metadata offset of this batch. */
   'broker-registered': struct({
@@ -299,7 +299,7 @@ export const metadataRecordSchema = union({
   /** A voter was added to or removed from the controller quorum. The record's Raft entry lists the same voters. */
   'voters-changed': struct({
     /** The new voter set. */
-    voters,
+    voters: votersSchema,
     cause: causeSchema,
   }),
   /** Replaces all dynamic configs of one node, or the cluster-wide defaults. */

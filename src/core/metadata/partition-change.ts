@@ -14,24 +14,22 @@ import {
   isInIsrOrElr,
   nonObserverReplicas,
   type PartitionImage,
-  type TopicImage,
+  sameMembers,
+  sameOrder,
+  type TopicAndPartitionImage,
+  type TruncatedLogEnd,
 } from './cluster-image.ts'
-import { computeElr, minIsrOf } from './eligible-replicas.ts'
+import {
+  computeElr,
+  electFromElr,
+  minIsrOf,
+  sameTruncations,
+  truncationsOfElrMembers,
+} from './eligible-replicas.ts'
 import { type Cause, DETAIL_MAX_CHARACTERS, type MetadataRecordOf } from './metadata-records.ts'
 import { mayRemoveLastCopy } from './reassignment.ts'
-import {
-  electFromElr,
-  sameTruncations,
-  type TruncatedLogEnd,
-  truncationsOfElrMembers,
-} from './truncated-log-ends.ts'
 
 export type PartitionChanged = MetadataRecordOf<'partition-changed'>
-
-export interface TopicAndPartitionImage {
-  readonly topic: TopicImage
-  readonly partition: PartitionImage
-}
 
 /** Which brokers may lead or stay in an ISR once the whole batch of metadata records is applied. */
 export interface BrokerEligibility {
@@ -42,7 +40,7 @@ export interface BrokerEligibility {
 }
 
 /** A partition as it is now, and the facts from which its next state follows. */
-export interface PartitionChange extends TopicAndPartitionImage {
+interface PartitionChange extends TopicAndPartitionImage {
   readonly brokers: BrokerEligibility
   /** Brokers whose logs may lack committed records; they are removed from the ISR and ELR. */
   readonly distrusted?: readonly NodeId[]
@@ -51,7 +49,7 @@ export interface PartitionChange extends TopicAndPartitionImage {
   /** Elect a new leader even though the current one stays in the ISR. Default false. */
   readonly handsOver?: boolean
   /**
-   * Leave the partition without a leader where an ELR member with an untruncated log would be elected. decide-log-comparison.ts then
+   * Leave the partition without a leader where an ELR member with an untruncated log would be elected. decide-unclean-recovery.ts then
    * compares the logs first, because that member's disk may be an old copy. Default false.
    */
   readonly comparesLogs?: boolean
@@ -274,20 +272,4 @@ export function unconditionalChangeRecord(change: ChangeTarget, state: Partition
     replicas: changesReplicas ? replicas : null,
     reassignment,
   }
-}
-
-export function sameOrder(a: readonly NodeId[], b: readonly NodeId[]): boolean {
-  return a.length === b.length && a.every((brokerId, i) => brokerId === b[i])
-}
-
-/** Yields every partition of the cluster, in the order in which the topics were created. */
-export function* partitionsOf(image: ClusterImage): Iterable<TopicAndPartitionImage> {
-  for (const topic of image.topics.values()) {
-    for (const partition of topic.partitions) yield { topic, partition }
-  }
-}
-
-/** Compares two broker lists, ignoring order. Neither may contain duplicates. */
-export function sameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {
-  return a === b || (a.length === b.length && a.every((brokerId) => b.includes(brokerId)))
 }

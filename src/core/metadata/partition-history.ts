@@ -1,8 +1,8 @@
 // Renders the history of one partition for `vltava explain`: each relevant metadata record as a sentence with its cause.
 import type { MetadataOffset, NodeId, TopicPartition } from '../../model/ids.ts'
-import type { PartitionImage, Reassignment } from './cluster-image.ts'
+import { type PartitionImage, type Reassignment, sameMembers } from './cluster-image.ts'
 import type { Cause, MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
-import { type PartitionChanged, sameMembers } from './partition-change.ts'
+import type { PartitionChanged } from './partition-change.ts'
 
 export interface HistoryEvent {
   readonly metadataOffset: MetadataOffset
@@ -108,7 +108,7 @@ export class PartitionHistory {
     this.#replicas = replicas
     this.#state = { isr, elr: [], leader, leaderEpoch: 0, synced, observers, reassignment: null }
     return [
-      `${this.#topicName}/${record.partition} was created with replicas ${formatNodeIdList(replicas)}.`,
+      `${this.#topicName}/${record.partition} was created with replicas ${replicas.join(', ')}.`,
       leader === null ? 'The partition has no leader.' : `Broker ${leader} leads in leader epoch 0.`,
     ]
   }
@@ -148,7 +148,7 @@ function describeInitialState({ leader, leaderEpoch, isr }: PartitionChanged): r
     leader === null
       ? 'The partition has no leader.'
       : `Broker ${leader} leads in leader epoch ${leaderEpoch}.`,
-    `The in-sync set is ${isr.length === 0 ? 'empty' : formatNodeIdList(isr)}.`,
+    `The in-sync set is ${isr.length === 0 ? 'empty' : isr.join(', ')}.`,
   ]
 }
 
@@ -168,8 +168,8 @@ function describeReplicasChange(before: readonly NodeId[], after: readonly NodeI
     ...(removed.length === 0 ? [] : [`${brokersText(removed)} left the replicas`]),
   ]
   return changes.length === 0
-    ? [`The order of the replicas is ${formatNodeIdList(after)} now.`]
-    : [`${capitalize(changes.join(' and '))}, which are ${formatNodeIdList(after)} now.`]
+    ? [`The order of the replicas is ${after.join(', ')} now.`]
+    : [`${capitalize(changes.join(' and '))}, which are ${after.join(', ')} now.`]
 }
 
 function describeReassignmentChange(
@@ -178,7 +178,7 @@ function describeReassignmentChange(
 ): readonly string[] {
   if (after === null) return before === null ? [] : ['The move of the replicas ended.']
   if (before !== null && before.target.join() === after.target.join()) return []
-  return [`The replicas move from ${formatNodeIdList(after.original)} to ${formatNodeIdList(after.target)}.`]
+  return [`The replicas move from ${after.original.join(', ')} to ${after.target.join(', ')}.`]
 }
 
 function describeReplicaRoleChange(
@@ -211,7 +211,7 @@ function describeLeaderChange(
   }
   if (leader === null) {
     return [
-      `Broker ${before.leader ?? '-'} leads no more, and no broker does: the partition waits for ${formatNodeIdList([...isr, ...elr]) || 'an order by an operator'}.`,
+      `Broker ${before.leader ?? '-'} leads no more, and no broker does: the partition waits for ${[...isr, ...elr].join(', ') || 'an order by an operator'}.`,
     ]
   }
   const instead = before.leader === null ? '; no broker led before' : `, in place of broker ${before.leader}`
@@ -227,7 +227,7 @@ function describeIsrChange(before: readonly NodeId[], after: readonly NodeId[]):
     ...(joined.length === 0 ? [] : [`${brokersText(joined)} joined the in-sync set`]),
   ]
   return [
-    `${capitalize(changes.join(' and '))}, which is ${after.length === 0 ? 'empty' : formatNodeIdList(after)} now.`,
+    `${capitalize(changes.join(' and '))}, which is ${after.length === 0 ? 'empty' : after.join(', ')} now.`,
   ]
 }
 
@@ -239,11 +239,7 @@ export function describeFencingChange(record: MetadataRecordOf<'broker-fencing-c
 }
 
 function brokersText(ids: readonly NodeId[]): string {
-  return `${ids.length === 1 ? 'broker' : 'brokers'} ${formatNodeIdList(ids)}`
-}
-
-function formatNodeIdList(ids: readonly NodeId[]): string {
-  return ids.join(', ')
+  return `${ids.length === 1 ? 'broker' : 'brokers'} ${ids.join(', ')}`
 }
 
 function capitalize(text: string): string {

@@ -10,13 +10,12 @@ import type { ClusterImage } from './cluster-image.ts'
 import type { Cause, MetadataRecord } from './metadata-records.ts'
 
 type RecordType = MetadataRecord['type']
-type RecordWithCause = Extract<MetadataRecord, { readonly cause: Cause }>
 
 /**
  * What one metadata version added: a record type, a record field, or a new kind of `cause`, the reason that is stored with a change. A
  * reader below that version gets the kind `before` instead. A field needs the new version unless its value is `without`.
  */
-export type FormatChange =
+type FormatChange =
   | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
   | { readonly record: RecordType; readonly field: string; readonly without: unknown }
   | { readonly record: RecordType }
@@ -24,28 +23,15 @@ export type FormatChange =
 /** Returns the ids of the nodes that do not support a metadata version; empty if it may be written. */
 export type NodesBelowVersion = (version: number) => readonly NodeId[]
 
-interface VersionedCauseKind {
-  readonly version: number
-  readonly fallbackKind: Cause['kind']
-}
-
-interface VersionedRecordField {
-  readonly version: number
-  readonly field: string
-  readonly without: unknown
-}
+type AddedCauseKind = { readonly version: number; readonly fallbackKind: Cause['kind'] }
+type AddedField = { readonly version: number; readonly field: string; readonly without: unknown }
+type FormatVersionIndex = ReturnType<typeof buildFormatVersionIndex>
 
 /** The metadata version that introduced each record type, each record field, and each kind of a record's `cause`. */
-export interface FormatVersionIndex {
-  readonly addedCauseKinds: ReadonlyMap<Cause['kind'], VersionedCauseKind>
-  readonly versionByRecordType: ReadonlyMap<RecordType, number>
-  readonly addedFieldsByRecordType: ReadonlyMap<RecordType, readonly VersionedRecordField[]>
-}
-
-export function buildFormatVersionIndex(table: readonly FormatChange[]): FormatVersionIndex {
-  const addedCauseKinds = new Map<Cause['kind'], VersionedCauseKind>()
+export function buildFormatVersionIndex(table: readonly FormatChange[]) {
+  const addedCauseKinds = new Map<Cause['kind'], AddedCauseKind>()
   const versionByRecordType = new Map<RecordType, number>()
-  const addedFieldsByRecordType = new Map<RecordType, readonly VersionedRecordField[]>()
+  const addedFieldsByRecordType = new Map<RecordType, readonly AddedField[]>()
   for (const [i, change] of table.entries()) {
     const version = i + 1
     if ('cause' in change) addedCauseKinds.set(change.cause, { version, fallbackKind: change.before })
@@ -122,7 +108,7 @@ export function recordsForVersion(
 }
 
 function downgradeCause(
-  record: RecordWithCause,
+  record: Extract<MetadataRecord, { readonly cause: Cause }>,
   version: number,
   { addedCauseKinds }: FormatVersionIndex,
 ): MetadataRecord {

@@ -12,8 +12,12 @@ import {
 } from '../../model/ids.ts'
 import type { LogReport, ReplicaOutcome } from '../../model/unclean-election.ts'
 import { discardableBelowEpoch } from './accepted-loss.ts'
-import { type ClusterImage, isBrokerActive, type PartitionImage } from './cluster-image.ts'
-import type { TopicAndPartitionImage } from './partition-change.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  type PartitionImage,
+  type TopicAndPartitionImage,
+} from './cluster-image.ts'
 
 export interface BrokerLogReports {
   readonly brokerEpoch: BrokerEpoch
@@ -43,32 +47,10 @@ export type ReportedLog = ReplicaLog & { readonly log: LogReport }
  */
 export function replicaLogs(
   image: ClusterImage,
-  target: TopicAndPartitionImage,
-  survey: LogSurvey,
+  { topic, partition }: TopicAndPartitionImage,
+  { reports, isRunning }: LogSurvey,
+  brokerIds = partition.replicas,
 ): readonly ReplicaLog[] {
-  return logsOf(target.partition.replicas, { image, target, survey })
-}
-
-/** Like `replicaLogs`. No election can choose a standby, but its log shows what the replicas lack. */
-export function standbyLogs(
-  image: ClusterImage,
-  target: TopicAndPartitionImage,
-  survey: LogSurvey,
-): readonly ReplicaLog[] {
-  return logsOf(image.standbys?.nodeIds ?? [], { image, target, survey })
-}
-
-function logsOf(
-  brokerIds: readonly NodeId[],
-  known: {
-    readonly image: ClusterImage
-    readonly target: TopicAndPartitionImage
-    readonly survey: LogSurvey
-  },
-): readonly ReplicaLog[] {
-  const { image } = known
-  const { topic, partition } = known.target
-  const { reports, isRunning } = known.survey
   const key = partitionKey(topic.topicId, partition.partition)
   return brokerIds.map((brokerId): ReplicaLog => {
     const unknown = { brokerId, isObserver: partition.observers.includes(brokerId), log: null }
@@ -82,6 +64,15 @@ function logsOf(
     if (report?.leaderEpoch !== partition.leaderEpoch) return { ...unknown, state: 'silent' }
     return { ...unknown, state: report.log === null ? 'unreadable' : 'reported', log: report.log }
   })
+}
+
+/** Like `replicaLogs`. No election can choose a standby, but its log shows what the replicas lack. */
+export function standbyLogs(
+  image: ClusterImage,
+  target: TopicAndPartitionImage,
+  survey: LogSurvey,
+): readonly ReplicaLog[] {
+  return replicaLogs(image, target, survey, image.standbys?.nodeIds ?? [])
 }
 
 export function isReported(replica: ReplicaLog): replica is ReportedLog {
@@ -137,7 +128,7 @@ export function mostRecentLog(
  * But an unclean election or a forced recovery gives up deletions along with records. So the start of a log that has not followed that
  * decision does not count, even if it is the latest.
  */
-export function validStartOffset(equal: readonly ReportedLog[], partition: PartitionImage): Offset {
+function validStartOffset(equal: readonly ReportedLog[], partition: PartitionImage): Offset {
   const preferring = (
     logs: readonly ReportedLog[],
     test: (one: ReportedLog) => boolean,

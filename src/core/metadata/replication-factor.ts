@@ -3,6 +3,7 @@
 // The *internal* topics are those of the coordinators: offsets, transactions and timers. Each has a factor of its own, which the brokers
 // report from their configurations, and where 0 stands for the default.
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { NodeId } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { hasWorkerTopicPrefix, isCoordinatorTopic, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { InternalTopicFactors } from '../../model/topic-replication.ts'
@@ -15,8 +16,11 @@ import {
   type PartitionImage,
   type TopicImage,
 } from './cluster-image.ts'
-import { REPLICATION_FACTOR_DEFAULT } from './settings/topic-default-settings.ts'
-import { defaultReplicationFactor, topicDefaultsOf } from './settings/topic-defaults.ts'
+import {
+  defaultReplicationFactor,
+  REPLICATION_FACTOR_DEFAULT,
+  topicDefaultsOf,
+} from './settings/topic-defaults.ts'
 
 /**
  * The highest replication factor that any broker's configuration asks for each internal topic. Without reports it is 1, so nothing grows.
@@ -79,9 +83,14 @@ export function growsAutomatically({ name, overrides }: TopicImage): boolean {
   )
 }
 
+/** The synchronous replicas that the partition has once its reassignment, if any, has ended. */
+export function settledSynchronous({ reassignment, replicas, observers }: PartitionImage): readonly NodeId[] {
+  return nonObserverReplicas({ replicas: reassignment?.target ?? replicas, observers })
+}
+
 /** The replication factor of a partition once its reassignment, if any, has ended. */
-export function settledReplicationFactor({ reassignment, replicas, observers }: PartitionImage): number {
-  return nonObserverReplicas({ replicas: reassignment?.target ?? replicas, observers }).length
+export function settledReplicationFactor(partition: PartitionImage): number {
+  return settledSynchronous(partition).length
 }
 
 /** The replication factor of a partition once its reassignment and its topic's change of the factor, if any, have ended. */

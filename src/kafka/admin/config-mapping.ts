@@ -1,12 +1,14 @@
 // Translates configs between Vltava's own (native) form and that of Kafka's admin APIs: their sources, types and "no limit" values.
-import type { ConfigChange } from '../../core/metadata/decisions/decide-alter-configs.ts'
-import { GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
-import type { GroupConfigSpec } from '../../core/metadata/settings/inert-group-configs.ts'
+import type { ConfigChange } from '../../core/metadata/decisions/decide-configs.ts'
+import type { TopicSetting } from '../../core/metadata/settings/config-values.ts'
+import { GROUP_CONFIGS, type GroupConfigSpec } from '../../core/metadata/settings/group-configs.ts'
 import { NODE_SETTINGS, type NodeSetting } from '../../core/metadata/settings/node-settings.ts'
-import type { TopicSetting } from '../../core/metadata/settings/topic-config-values.ts'
 import { TOPIC_SETTINGS } from '../../core/metadata/settings/topic-configs.ts'
-import { isTopicDefault, TOPIC_DEFAULTS } from '../../core/metadata/settings/topic-default-settings.ts'
-import { NO_TOPIC_DEFAULTS } from '../../core/metadata/settings/topic-defaults.ts'
+import {
+  isTopicDefault,
+  NO_TOPIC_DEFAULTS,
+  TOPIC_DEFAULTS,
+} from '../../core/metadata/settings/topic-defaults.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { isUnsetDefault, type NativeConfig, ownSynonyms, topicSynonyms } from './config-synonyms.ts'
 import { CONFIG_NAME_MAX_CHARACTERS, toTopicConfigChanges } from './topic-config-changes.ts'

@@ -3,12 +3,10 @@
 import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
 import {
   defaultNamesOf,
-  isTopicDefault,
-  TOPIC_DEFAULTS,
-} from '../../core/metadata/settings/topic-default-settings.ts'
-import {
   defaultValuesOf,
   effectiveDefault,
+  isTopicDefault,
+  TOPIC_DEFAULTS,
   type TopicDefaults,
 } from '../../core/metadata/settings/topic-defaults.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'

@@ -8,12 +8,15 @@ import type { BrokerNode } from '../../broker/broker-node.ts'
 import { checkDeadLetterConfig } from '../../broker/groups/dead-letter-config.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import { topicNamed } from '../../core/metadata/cluster-image.ts'
-import type { ConfigChange } from '../../core/metadata/decisions/decide-alter-configs.ts'
-import { expiresByOldDefault } from '../../core/metadata/settings/default-retention.ts'
+import type { ConfigChange } from '../../core/metadata/decisions/decide-configs.ts'
 import { GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
 import { DYNAMIC_SETTING_NAMES } from '../../core/metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../core/metadata/settings/topic-configs.ts'
-import { defaultsForTopic, topicDefaultsOf } from '../../core/metadata/settings/topic-defaults.ts'
+import {
+  defaultsForTopic,
+  expiresByOldDefault,
+  topicDefaultsOf,
+} from '../../core/metadata/settings/topic-defaults.ts'
 import type {
   alterConfigsApi,
   describeConfigsApi,

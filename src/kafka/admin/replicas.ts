@@ -6,7 +6,7 @@ import {
   nonObserverReplicas,
   type PartitionImage,
 } from '../../core/metadata/cluster-image.ts'
-import { awaitsComparison } from '../../core/metadata/decisions/decide-log-comparison.ts'
+import { awaitsComparison } from '../../core/metadata/decisions/decide-unclean-recovery.ts'
 import type {
   alterPartitionReassignmentsApi,
   electLeadersApi,

@@ -1,9 +1,6 @@
 // Passes the topic configs of a Kafka request to the controller.
-import type { ConfigChange } from '../../core/metadata/decisions/decide-alter-configs.ts'
-import {
-  CONFIG_VALUE_MAX_CHARACTERS,
-  canonicalValue,
-} from '../../core/metadata/settings/topic-config-values.ts'
+import type { ConfigChange } from '../../core/metadata/decisions/decide-configs.ts'
+import { CONFIG_VALUE_MAX_CHARACTERS, canonicalValue } from '../../core/metadata/settings/config-values.ts'
 import { isTopicSetting, topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
 
 /** The limits of the native requests on a config's name and on the number of changes. Longer input is invalid, even once truncated. */

@@ -1,10 +1,9 @@
 // Serves Kafka's CreateTopics, DeleteTopics and CreatePartitions through the active controller, and DeleteRecords on this broker.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
-import type { Assignments } from '../../core/metadata/placement/manual-placement.ts'
-import { withDefaultRetention } from '../../core/metadata/settings/default-retention.ts'
+import type { Assignments } from '../../core/metadata/placement/place-new-partitions.ts'
 import { checkTopicConfigs } from '../../core/metadata/settings/topic-configs.ts'
-import { topicDefaultsOf } from '../../core/metadata/settings/topic-defaults.ts'
+import { topicDefaultsOf, withDefaultRetention } from '../../core/metadata/settings/topic-defaults.ts'
 import type {
   createPartitionsApi,
   createTopicsApi,

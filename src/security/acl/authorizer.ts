@@ -1,7 +1,7 @@
 // A node's entry point to authorization, for all protocols. It decides whether ACLs apply to a client at all, keeps an index of the ACLs in
 // the current metadata, and creates the `Permissions` object that checks one request.
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
-import type { AuthorizerSettings } from '../../core/metadata/settings/authorizer-settings.ts'
+import type { AuthorizerSettings } from '../../core/metadata/settings/current-settings.ts'
 import { AclIndex } from '../../core/security/acl-index.ts'
 import { AclPrincipals, type PrincipalPredicate } from '../../core/security/acl-principals.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,7 +1,11 @@
 // Only the active controller reports metrics derived from cluster metadata, because the others may lag.
 import type { ControllerNode } from '../../controller/controller-node.ts'
-import { type ClusterImage, nonObserverReplicas, ordinaryBrokers } from '../../core/metadata/cluster-image.ts'
-import { partitionsOf } from '../../core/metadata/partition-change.ts'
+import {
+  type ClusterImage,
+  nonObserverReplicas,
+  ordinaryBrokers,
+  partitionsOf,
+} from '../../core/metadata/cluster-image.ts'
 import { NON_VOTER_STATES } from '../../model/non-voter-states.ts'
 import { countWhere } from './hosted-partitions.ts'
 import { type MetricDefinition, optionalGauge, type ValueOf } from './metric-row.ts'

@@ -1,7 +1,6 @@
 // Describes what a node has found out about its own disk and CPU time as findings. No I/O.
 import { duration, plural } from '../../base/number-text.ts'
-import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
-import { partitionsOf } from '../../core/metadata/partition-change.ts'
+import { type ClusterImage, partitionsOf } from '../../core/metadata/cluster-image.ts'
 import type { DiskCondition } from '../../core/replication/disk-judge.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'

@@ -2,9 +2,11 @@ import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
-import { decideAlterBrokerConfigs } from '../../../src/core/metadata/decisions/decide-alter-broker-configs.ts'
-import { decideAlterTopicConfigs } from '../../../src/core/metadata/decisions/decide-alter-configs.ts'
-import { decideCreateTopic } from '../../../src/core/metadata/decisions/decide-create-topic.ts'
+import {
+  decideAlterBrokerConfigs,
+  decideAlterTopicConfigs,
+} from '../../../src/core/metadata/decisions/decide-configs.ts'
+import { decideCreateTopic } from '../../../src/core/metadata/decisions/decide-topics.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import { apply, clusterOf, contextOf, decided, id128 } from '../../core/metadata/cluster-fixture.ts'

@@ -8,7 +8,7 @@ import {
   withPlainNumbers,
   withReadableRange,
 } from '../../../src/client/common/config-text.ts'
-import { describeAllowedRange } from '../../../src/core/metadata/settings/allowed-range.ts'
+import { describeAllowedRange } from '../../../src/core/metadata/settings/config-values.ts'
 import { NODE_SETTINGS } from '../../../src/core/metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../../src/core/metadata/settings/topic-configs.ts'
 

@@ -3,7 +3,7 @@ import { isQuantityUnit } from '../../../src/base/units.ts'
 import { configUnit, withPlainNumbers } from '../../../src/client/common/config-text.ts'
 import { NODE_SETTINGS } from '../../../src/core/metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../../src/core/metadata/settings/topic-configs.ts'
-import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/core/metadata/settings/topic-default-settings.ts'
+import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/core/metadata/settings/topic-defaults.ts'
 
 describe('units in configs', () => {
   it('every topic config and node setting: its name gives the unit that its table has', () => {

@@ -6,9 +6,9 @@ import type { ShareCaller } from '../../../src/core/groups/share-topics.ts'
 import {
   checkGroupConfigValue,
   type GroupConfigBounds,
+  queueConfigOf,
 } from '../../../src/core/metadata/settings/group-configs.ts'
 import type { ComponentSettings } from '../../../src/core/metadata/settings/node-settings.ts'
-import { queueConfigOf } from '../../../src/core/metadata/settings/share-group-configs.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { NO_QUEUE_OPTIONS, type QueueProtocol } from '../../../src/model/queues/queue-config.ts'
 import type {

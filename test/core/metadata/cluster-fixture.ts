@@ -7,10 +7,9 @@ import {
   type PartitionImage,
 } from '../../../src/core/metadata/cluster-image.ts'
 import type { Decision, DecisionContext } from '../../../src/core/metadata/decisions/decision.ts'
-import { minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
+import { elrMembersAwaitedAsLeader, minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
 import { applyBatch } from '../../../src/core/metadata/image-apply.ts'
 import type { Cause, MetadataRecord } from '../../../src/core/metadata/metadata-records.ts'
-import { elrMembersAwaitedAsLeader } from '../../../src/core/metadata/truncated-log-ends.ts'
 import type { BrokerEpoch, DirectoryId, IncarnationId, NodeId, TopicId } from '../../../src/model/ids.ts'
 import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 

@@ -4,14 +4,14 @@ import {
   type ClusterImage,
   isInIsrOrElr,
   nonObserverReplicas,
+  partitionsOf,
 } from '../../../src/core/metadata/cluster-image.ts'
 import {
   awaitsRemovalCheck,
   decideReplicaRemoval,
-} from '../../../src/core/metadata/decisions/decide-replica-removal.ts'
+} from '../../../src/core/metadata/decisions/decide-reassign.ts'
 import { minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
 import { imageDeltaForBroker } from '../../../src/core/metadata/image-delta.ts'
-import { partitionsOf } from '../../../src/core/metadata/partition-change.ts'
 import { addingReplicas } from '../../../src/core/metadata/reassignment.ts'
 import { topicConfigOf } from '../../../src/core/metadata/settings/topic-configs.ts'
 import { type PartitionKey, partitionKey } from '../../../src/model/ids.ts'

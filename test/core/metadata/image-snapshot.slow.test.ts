@@ -2,8 +2,12 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import { applyBatch } from '../../../src/core/metadata/image-apply.ts'
-import { imageOfRecords, recordsOfImage } from '../../../src/core/metadata/image-snapshot.ts'
-import { type SnapshotRecord, snapshotRecordSchema } from '../../../src/core/metadata/snapshot-records.ts'
+import {
+  imageOfRecords,
+  recordsOfImage,
+  type SnapshotRecord,
+  snapshotRecordSchema,
+} from '../../../src/core/metadata/image-snapshot.ts'
 import { decodeWire, encodeWire } from '../../../src/formats/protocol/wire/codec.ts'
 import { DELETED_TOPICS_MAX } from '../../../src/model/limits.ts'
 import { id128 } from './cluster-fixture.ts'

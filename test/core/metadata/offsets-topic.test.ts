@@ -1,20 +1,17 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { type ClusterImage, topicNamed } from '../../../src/core/metadata/cluster-image.ts'
-import { decideAlterTopicConfigs } from '../../../src/core/metadata/decisions/decide-alter-configs.ts'
-import {
-  decideOffsetsTopic,
-  decideTransactionsTopic,
-} from '../../../src/core/metadata/decisions/decide-coordinator-topic.ts'
+import { decideAlterTopicConfigs } from '../../../src/core/metadata/decisions/decide-configs.ts'
+import { decideCoordinatorTopic } from '../../../src/core/metadata/decisions/decide-topics.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import { clusterOf, contextOf, decided } from './cluster-fixture.ts'
 
 const decide = (image: ClusterImage) =>
-  decideOffsetsTopic(
-    { ...contextOf(image), random: seededRandom(1) },
-    { partitions: 2, replicationFactor: null },
-  )
+  decideCoordinatorTopic({ ...contextOf(image), random: seededRandom(1) }, OFFSETS_TOPIC, {
+    partitions: 2,
+    replicationFactor: null,
+  })
 const withGroups = (image: ClusterImage): ClusterImage => decided(image, decide(image))
 
 it.each([
@@ -30,10 +27,10 @@ it.each([
 })
 
 const decideTransactions = (image: ClusterImage) =>
-  decideTransactionsTopic(
-    { ...contextOf(image), random: seededRandom(1) },
-    { partitions: 2, replicationFactor: null },
-  )
+  decideCoordinatorTopic({ ...contextOf(image), random: seededRandom(1) }, TRANSACTIONS_TOPIC, {
+    partitions: 2,
+    replicationFactor: null,
+  })
 
 it.each([
   ['cleanup.policy', 'delete'],

@@ -1,7 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import type { PartitionImage, TopicImage } from '../../../src/core/metadata/cluster-image.ts'
-import { changePartition, sameMembers } from '../../../src/core/metadata/partition-change.ts'
-import { type TruncatedLogEnd, withTruncatedLogEnd } from '../../../src/core/metadata/truncated-log-ends.ts'
+import {
+  type PartitionImage,
+  sameMembers,
+  type TopicImage,
+  type TruncatedLogEnd,
+} from '../../../src/core/metadata/cluster-image.ts'
+import { withTruncatedLogEnd } from '../../../src/core/metadata/eligible-replicas.ts'
+import { changePartition } from '../../../src/core/metadata/partition-change.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { CAUSE, show, TOPIC } from './cluster-fixture.ts'
 

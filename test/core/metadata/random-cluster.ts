@@ -1,30 +1,30 @@
 // A cluster under random commands: everything the controller can be asked for, in any order, also nonsense.
 
 import fc from 'fast-check'
-import type { Random } from '../../../src/base/random.ts'
-import { seededRandom } from '../../../src/base/random.ts'
+import { type Random, seededRandom } from '../../../src/base/random.ts'
 import {
   type ClusterImage,
   EMPTY_IMAGE,
   type PartitionImage,
+  partitionsOf,
 } from '../../../src/core/metadata/cluster-image.ts'
-import { decideAlterBrokerConfigs } from '../../../src/core/metadata/decisions/decide-alter-broker-configs.ts'
-import { decideAlterTopicConfigs } from '../../../src/core/metadata/decisions/decide-alter-configs.ts'
 import { decideAlterPartition } from '../../../src/core/metadata/decisions/decide-alter-partition.ts'
 import {
   decideCordonBroker,
+  decideFenceBroker,
+  decideRegisterBroker,
   decideUnregisterBroker,
-} from '../../../src/core/metadata/decisions/decide-broker-removal.ts'
-import { decideCreateTopic } from '../../../src/core/metadata/decisions/decide-create-topic.ts'
-import { decideDeleteTopic } from '../../../src/core/metadata/decisions/decide-delete-topic.ts'
-import { decideFenceBroker } from '../../../src/core/metadata/decisions/decide-fence-broker.ts'
+} from '../../../src/core/metadata/decisions/decide-brokers.ts'
+import {
+  decideAlterBrokerConfigs,
+  decideAlterTopicConfigs,
+} from '../../../src/core/metadata/decisions/decide-configs.ts'
 import { decideHeartbeat } from '../../../src/core/metadata/decisions/decide-heartbeat.ts'
 import { decideReassign } from '../../../src/core/metadata/decisions/decide-reassign.ts'
-import { decideRegisterBroker } from '../../../src/core/metadata/decisions/decide-register-broker.ts'
 import { decideReplicaRole } from '../../../src/core/metadata/decisions/decide-replica-role.ts'
+import { decideCreateTopic, decideDeleteTopic } from '../../../src/core/metadata/decisions/decide-topics.ts'
 import type { Decision } from '../../../src/core/metadata/decisions/decision.ts'
-import { partitionsOf } from '../../../src/core/metadata/partition-change.ts'
-import { defaultNamesOf } from '../../../src/core/metadata/settings/topic-default-settings.ts'
+import { defaultNamesOf } from '../../../src/core/metadata/settings/topic-defaults.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import { contextOf, decided, directory, id128, incarnation } from './cluster-fixture.ts'

@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import type { TruncatedLogEnd } from '../../../src/core/metadata/cluster-image.ts'
 import {
   electableReplicaWithLongestLog,
   electFromElr,
   elrMembersAwaitedAsLeader,
-  type TruncatedLogEnd,
-} from '../../../src/core/metadata/truncated-log-ends.ts'
+} from '../../../src/core/metadata/eligible-replicas.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 
 const seed = 30_301

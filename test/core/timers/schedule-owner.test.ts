@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { AccessDraft } from '../../../src/core/metadata/access-draft.ts'
 import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
+import { AccessDraft } from '../../../src/core/metadata/image-draft.ts'
 import { isOfDeletedUser, type UsersImage, withUserStamp } from '../../../src/core/timers/schedule-owner.ts'
 import {
   decodeSchedule,

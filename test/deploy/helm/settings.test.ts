@@ -4,13 +4,13 @@ import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { DURATION_FORMS, SIZE_FORMS } from '../../../src/base/units.ts'
+import { allowedValues, type TopicSetting } from '../../../src/core/metadata/settings/config-values.ts'
 import {
   NODE_SETTINGS,
   type NodeSetting,
   type TextSetting,
 } from '../../../src/core/metadata/settings/node-settings.ts'
-import { allowedValues, type TopicSetting } from '../../../src/core/metadata/settings/topic-config-values.ts'
-import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/core/metadata/settings/topic-default-settings.ts'
+import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/core/metadata/settings/topic-defaults.ts'
 import { expectGeneratedPage } from '../../docs/documents.ts'
 import { readableRange, type Unit } from '../../docs/readable-values.ts'
 

@@ -1,7 +1,7 @@
 // What a tool that copies topics from Kafka meets.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
-import type { ConfigChange } from '../../../src/core/metadata/decisions/decide-alter-configs.ts'
+import type { ConfigChange } from '../../../src/core/metadata/decisions/decide-configs.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,

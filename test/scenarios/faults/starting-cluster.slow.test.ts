@@ -1,6 +1,6 @@
 // Topics and leaderships while a cluster starts, and while one of its brokers is away.
 import { describe, expect, it } from 'vitest'
-import { BROKER_REGISTRATION_WAIT_MS } from '../../../src/core/metadata/placement/awaited-brokers.ts'
+import { BROKER_REGISTRATION_WAIT_MS } from '../../../src/core/metadata/decisions/decide-topics.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
 describe('a cluster that starts', () => {

@@ -2,8 +2,11 @@
 import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
-import { decideCreateAcls, decideDeleteAcls } from '../../../src/core/metadata/security/decide-acls.ts'
-import { decideAlterQuotas } from '../../../src/core/metadata/security/decide-quotas.ts'
+import {
+  decideAlterQuotas,
+  decideCreateAcls,
+  decideDeleteAcls,
+} from '../../../src/core/metadata/decisions/decide-access.ts'
 import type { Acl } from '../../../src/model/acls.ts'
 import { quotaMatcher } from '../../../src/model/quotas.ts'
 import { Authorizer } from '../../../src/security/acl/authorizer.ts'

@@ -4,12 +4,11 @@ import {
   type ClusterImage,
   isInIsrOrElr,
   nonObserverReplicas,
+  sameMembers,
 } from '../../../src/core/metadata/cluster-image.ts'
 import { minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
-import { sameMembers } from '../../../src/core/metadata/partition-change.ts'
 import type { IsrState } from '../../../src/core/replication/isr.ts'
-import type { NodeId, Offset, PartitionKey } from '../../../src/model/ids.ts'
-import { partitionKey } from '../../../src/model/ids.ts'
+import { type NodeId, type Offset, type PartitionKey, partitionKey } from '../../../src/model/ids.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from './violation.ts'
 

@@ -1,7 +1,7 @@
 // The plan of a seed with conditional appends and reads by key. It keeps the random cluster, faults and operators, and replaces the
 // topics and the load.
 import type { Random } from '../../../src/base/random.ts'
-import { KEY_INDEX_SETTINGS } from '../../../src/core/metadata/settings/key-index-settings.ts'
+import { NODE_SETTINGS } from '../../../src/core/metadata/settings/node-settings.ts'
 import { KEY_INDEX, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../../src/model/keys.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import type { SimulationPlan, TopicPlan } from '../run/simulation-plan.ts'
@@ -25,7 +25,7 @@ export function withKeys(plan: SimulationPlan, random: Random): SimulationPlan {
     topics: randomTopics(plan, random, isCompacted),
     settings: {
       ...coordinated.settings,
-      'key.index.max.bytes': KEY_INDEX_SETTINGS['key.index.max.bytes'].min,
+      'key.index.max.bytes': NODE_SETTINGS['key.index.max.bytes'].min,
       'log.cleaner.erase.max.lag.ms': ERASE_MAX_LAG_MS,
       'log.retention.check.interval.ms': coordinated.settings['log.retention.check.interval.ms'] ?? 2_000,
       // Bounds the wait for a transaction that a dead leader of the timer topic has left open.

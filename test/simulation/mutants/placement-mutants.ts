@@ -40,7 +40,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     name: 'a broker is unregistered while it hosts replicas',
     item: 'REMOVAL',
     edit: {
-      file: 'src/core/metadata/decisions/decide-broker-removal.ts',
+      file: 'src/core/metadata/decisions/decide-brokers.ts',
       text: 'if (first === null) return null',
       replacement: 'if (first === null || replicas > 0) return null',
     },

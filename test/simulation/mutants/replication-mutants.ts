@@ -211,10 +211,10 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'a broker with an empty disk stays eligible',
     item: 'REP-29',
     edit: {
-      file: 'src/core/metadata/decisions/decide-register-broker.ts',
-      text: "if (trust !== 'all') records.push(...removeFromIsrs(context, { brokerId, trust, detail }))",
+      file: 'src/core/metadata/decisions/decide-brokers.ts',
+      text: "if (trust !== 'all') records.push(...removeFromIsrs(context, brokerId, trust, detail))",
       replacement:
-        'if (registered === undefined) records.push(...removeFromIsrs(context, { brokerId, trust, detail }))',
+        'if (registered === undefined) records.push(...removeFromIsrs(context, brokerId, trust, detail))',
     },
     killer: {
       kind: 'tests',

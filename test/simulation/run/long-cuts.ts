@@ -4,10 +4,10 @@ import type { Random } from '../../../src/base/random.ts'
 import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import {
   type ClusterImage,
+  hasVote,
   isInIsrOrElr,
   type PartitionImage,
 } from '../../../src/core/metadata/cluster-image.ts'
-import { hasVote } from '../../../src/core/metadata/vote-changes.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
 import { randomElement, shuffled } from '../../../src/testing/process/random-choices.ts'

@@ -9,9 +9,8 @@ import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
-import { isChoreBroker } from '../../../core/metadata/cluster-image.ts'
+import { hasKnownBackup, isChoreBroker } from '../../../core/metadata/cluster-image.ts'
 import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
-import { hasKnownBackup } from '../../../core/metadata/remote-storage-image.ts'
 import {
   expiredBackups,
   isBackupOverdue,

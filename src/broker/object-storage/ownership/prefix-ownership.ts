@@ -7,10 +7,8 @@
 //
 // The store probe drives it: `inspect` before it writes anything, `establish` before it reports the store as ready, and then `renew`.
 
-import { isBrokerActive } from '../../../core/metadata/cluster-image.ts'
-import { isStorePinned } from '../../../core/metadata/object-storage/decide-bind-store.ts'
-import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
-import { hasKnownBackup } from '../../../core/metadata/remote-storage-image.ts'
+import { hasKnownBackup, isBrokerActive } from '../../../core/metadata/cluster-image.ts'
+import { isStorePinned, ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import { type ClaimPlan, matchSites, planClaim, type SiteMatch } from '../../../core/object-storage/claims.ts'
 import {
   BackupCatalog,

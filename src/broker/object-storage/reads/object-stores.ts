@@ -1,5 +1,5 @@
 import { type Bytes, equalBytes } from '../../../base/bytes.ts'
-import type { StoreSettings } from '../../../core/metadata/settings/remote-storage-settings.ts'
+import type { StoreSettings } from '../../../core/metadata/settings/current-settings.ts'
 import type {
   ObjectStore,
   OpenObjectStore,

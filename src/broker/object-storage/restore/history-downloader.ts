@@ -13,7 +13,7 @@ import {
   type InPlaceTopic,
   inPlaceTopics,
 } from '../../../core/metadata/object-storage/in-place-history.ts'
-import { downloadableBytes } from '../../../core/metadata/object-storage/restore-space.ts'
+import { downloadableBytes } from '../../../core/metadata/object-storage/restore-step.ts'
 import { UNKNOWN } from '../../../core/replication/isr.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
 import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'

@@ -5,17 +5,17 @@
 // disks, or stay *in place* and are read from the object store.
 import type { Random } from '../../../base/random.ts'
 import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
-import { newTopicId } from '../../../core/metadata/decisions/decide-create-topic.ts'
+import { newTopicId } from '../../../core/metadata/decisions/decide-topics.ts'
 import { checkRestoreTarget, nameList } from '../../../core/metadata/object-storage/decide-restore.ts'
 import { checkTopicIsNew, originalConfigs } from '../../../core/metadata/object-storage/restore-step.ts'
 import {
   type ConfigEntry,
   checkTopicConfigs,
+  isSameConfigs,
   isTiered,
   toConfigList,
   toConfigMap,
 } from '../../../core/metadata/settings/topic-configs.ts'
-import { isSameConfigs } from '../../../core/metadata/settings/topic-defaults.ts'
 import { topicRefusals } from '../../../core/metadata/settings/topic-rules.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
 import {

@@ -6,7 +6,7 @@ import type { GroupRecord } from '../../../core/groups/group-records.ts'
 import { decodeRecord, encodeRecord } from '../../../core/groups/record-format.ts'
 import { progressRecords } from '../../../core/groups/restored-progress.ts'
 import { nameList } from '../../../core/metadata/object-storage/decide-restore.ts'
-import { queueConfigOf } from '../../../core/metadata/settings/share-group-configs.ts'
+import { queueConfigOf } from '../../../core/metadata/settings/group-configs.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
 import {

@@ -3,8 +3,7 @@
 // reads.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
-import { hasKnownBackup } from '../../../core/metadata/remote-storage-image.ts'
+import { type ClusterImage, hasKnownBackup } from '../../../core/metadata/cluster-image.ts'
 import { type ManifestReference, rootOf } from '../../../core/object-storage/manifest.ts'
 import {
   logsDirectory,

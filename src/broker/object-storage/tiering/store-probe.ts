@@ -20,7 +20,7 @@ import {
   isBrokerActive,
   ordinaryBrokers,
 } from '../../../core/metadata/cluster-image.ts'
-import { isStorePinned } from '../../../core/metadata/object-storage/decide-bind-store.ts'
+import { isStorePinned } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import { storeMarkerKey } from '../../../core/object-storage/object-names.ts'
 import {
   bindObjectStore,

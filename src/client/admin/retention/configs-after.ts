@@ -1,5 +1,5 @@
 // Works out the configs that topics would have after a change of their own configs, or of the cluster's topic defaults.
-import { holdsState } from '../../../core/metadata/settings/indexed-defaults.ts'
+
 import {
   type ConfigMap,
   checkTopicConfigValue,
@@ -7,9 +7,11 @@ import {
 } from '../../../core/metadata/settings/topic-configs.ts'
 import {
   checkedTopicDefault,
+  configResolver,
+  holdsState,
   isTopicDefault,
-} from '../../../core/metadata/settings/topic-default-settings.ts'
-import { configResolver, type TopicDefaults } from '../../../core/metadata/settings/topic-defaults.ts'
+  type TopicDefaults,
+} from '../../../core/metadata/settings/topic-defaults.ts'
 import { type MetadataResponse, overridesOf } from '../../cluster/cluster-view.ts'
 import { withPlainNumbers } from '../../common/config-text.ts'
 import type { Admin } from '../admin.ts'

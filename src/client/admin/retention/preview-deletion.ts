@@ -1,7 +1,7 @@
 // Tells which stored records a change of configs would delete, so that the console and the CLI can ask before they make it.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import { plural } from '../../../base/number-text.ts'
-import { isTopicDefault } from '../../../core/metadata/settings/topic-default-settings.ts'
+import { isTopicDefault } from '../../../core/metadata/settings/topic-defaults.ts'
 import { toVltavaError } from '../../../model/errors.ts'
 import type { Admin } from '../admin.ts'
 import { affectsStoredRecords, configLosses } from './config-losses.ts'

@@ -6,6 +6,9 @@ import {
   type BrokerImage,
   noSuchPartitionMessage,
   type PartitionImage,
+  partitionNameOf,
+  sameMembers,
+  type TopicAndPartitionImage,
   type TopicImage,
 } from '../cluster-image.ts'
 import { computeElr, minIsrOf } from '../eligible-replicas.ts'
@@ -17,8 +20,6 @@ import {
   changeRecordIfDifferent,
   maybeCompleteReassignment,
   type PartitionChanged,
-  sameMembers,
-  type TopicAndPartitionImage,
 } from '../partition-change.ts'
 import { flushMessagesOf } from '../settings/topic-configs.ts'
 import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
@@ -42,7 +43,7 @@ export interface IsrProposal extends TopicPartition {
   readonly synced?: boolean
 }
 
-export interface AlterPartition {
+interface AlterPartition {
   /** The sender's id, from the authenticated connection. */
   readonly brokerId: NodeId
   readonly brokerEpoch: BrokerEpoch
@@ -115,7 +116,7 @@ interface IsrProposalContext extends TopicAndPartitionImage {
 function validateProposal(proposed: IsrProposalContext): PartitionError | null {
   const { sender, topic, partition, proposal } = proposed
   const { leaderEpoch, partitionEpoch, isr } = proposal
-  const label = `${topic.name}/${partition.partition}`
+  const label = partitionNameOf({ topic, partition })
   if (leaderEpoch > partition.leaderEpoch || partitionEpoch > partition.partitionEpoch) {
     return {
       code: 'NOT_CONTROLLER',

@@ -9,10 +9,11 @@ import {
   isInIsrOrElr,
   nonObserverReplicas,
   type PartitionImage,
+  type TopicAndPartitionImage,
 } from '../cluster-image.ts'
 import { minIsrLookup } from '../eligible-replicas.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import { brokerEligibility, changePartition, type TopicAndPartitionImage } from '../partition-change.ts'
+import { brokerEligibility, changePartition } from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** Keeps the metadata batch within its size limit; remaining leaders move on the next heartbeat. */

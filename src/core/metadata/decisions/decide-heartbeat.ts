@@ -17,16 +17,19 @@ import {
 } from '../../../model/ids.ts'
 import { type AdvertisedListeners, isSameListeners } from '../../../model/listeners/advertised-listeners.ts'
 import type { LogConflict } from '../../../model/log-conflict.ts'
-import { type BrokerImage, isInIsrOrElr, type PartitionImage } from '../cluster-image.ts'
-import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import {
-  brokerEligibilityWithOverride,
-  changePartition,
+  type BrokerImage,
+  isInIsrOrElr,
+  type PartitionImage,
   partitionsOf,
   type TopicAndPartitionImage,
-} from '../partition-change.ts'
-import { type TruncatedLogEnd, withTruncatedLogEnd } from '../truncated-log-ends.ts'
-import { awaitsComparison, suspendLeaders } from './decide-log-comparison.ts'
+  type TruncatedLogEnd,
+} from '../cluster-image.ts'
+import { withTruncatedLogEnd } from '../eligible-replicas.ts'
+import type { Cause, MetadataRecord } from '../metadata-records.ts'
+import { brokerEligibilityWithOverride, changePartition } from '../partition-change.ts'
+import { fencingRecord } from './decide-brokers.ts'
+import { awaitsComparison, suspendLeaders } from './decide-unclean-recovery.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** A partition whose log tail was truncated by crash recovery, with its new log end. */
@@ -58,7 +61,7 @@ export interface Heartbeat {
   readonly isIncarnationRunning?: (incarnationId: IncarnationId) => boolean
 }
 
-export interface HeartbeatResponse {
+interface HeartbeatResponse {
   readonly fenced: boolean
   readonly mayShutDown: boolean
 }
@@ -97,25 +100,6 @@ function registeredBroker(context: DecisionContext, { brokerId, brokerEpoch }: H
   return broker
 }
 
-function fencingRecord(
-  broker: BrokerImage,
-  change: {
-    readonly fenced?: boolean
-    readonly shuttingDown?: boolean
-    readonly cause: Cause
-  },
-): MetadataRecord {
-  return {
-    type: 'broker-fencing-changed',
-    brokerId: broker.brokerId,
-    brokerEpoch: broker.brokerEpoch,
-    fenced: change.fenced ?? broker.fenced,
-    shuttingDown: change.shuttingDown ?? broker.shuttingDown,
-    cause: change.cause,
-    metadataVersion: null,
-  }
-}
-
 /** Records the addresses and the host that a heartbeat reports, where the metadata has others. */
 function addressRecords(
   broker: BrokerImage,
@@ -141,7 +125,7 @@ function brokerCaughtUpCause(context: DecisionContext, broker: BrokerImage): Cau
 
 /**
  * The cause of the elections that a returning broker wins. Its kind tells the followers whether the new leader's disk may be an old copy
- * (suspect-election.ts).
+ * (accepted-loss.ts).
  */
 function electionCause(context: DecisionContext, broker: BrokerImage, { uncleanStart }: Heartbeat): Cause {
   const cause = brokerCaughtUpCause(context, broker)
@@ -160,7 +144,7 @@ interface HeartbeatContext {
  * The partition changes caused by a heartbeat:
  * - A replica whose log is missing or has an unknown end leaves the ISR and ELR; electing it would lose acknowledged records.
  * - A replica with a corrupt range leaves the ISR if another member can lead.
- * - A newly unfenced broker is elected for leaderless partitions where it is eligible (but see truncated-log-ends.ts).
+ * - A newly unfenced broker is elected for leaderless partitions where it is eligible (but see eligible-replicas.ts).
  */
 function partitionChanges(
   context: DecisionContext,

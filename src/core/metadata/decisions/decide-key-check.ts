@@ -17,7 +17,7 @@ import {
   type MetadataChangeResponse,
 } from './decision.ts'
 
-export interface KeyIndexChange {
+interface KeyIndexChange {
   /** The topic's own configs to store now. They lack `key.index` while the check runs. */
   readonly overrides: ConfigMap
   /** The topic's own configs once the check has passed. The rules about valid combinations of configs apply to these already. */

@@ -1,15 +1,22 @@
-// The controller's decision to start, replace or cancel partition reassignments. It rejects any that could lose records or leave too few
-// replicas. A cordoned broker takes no new replicas, and a drain is the set of reassignments that moves its replicas away.
+// Starts, replaces, cancels and completes partition reassignments, and rejects any that could lose records or leave too few replicas. A
+// cordoned broker takes no new replicas, and a drain is the set of reassignments that moves its replicas away.
 import type { DiskRoom } from '../../../model/disk-space.ts'
 import type { Tally } from '../../../model/even-shares.ts'
 import type { MetadataOffset, NodeId, PartitionIndex, TopicId, TopicPartition } from '../../../model/ids.ts'
 import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
+import { replicaLimit } from '../../../model/replica-spread.ts'
 import {
   type ClusterImage,
+  findTopic,
   isBrokerActive,
   nonObserverReplicas,
   noSuchPartitionMessage,
   type PartitionImage,
+  partitionNameOf,
+  partitionOf,
+  sameOrder,
+  type TopicAndPartitionImage,
+  type TopicImage,
 } from '../cluster-image.ts'
 import { computeElr, minIsrOf } from '../eligible-replicas.ts'
 import { applyRecord } from '../image-apply.ts'
@@ -21,17 +28,19 @@ import {
   maybeCompleteReassignment,
   type PartitionChanged,
   type PartitionState,
-  sameOrder,
-  type TopicAndPartitionImage,
 } from '../partition-change.ts'
-import { neededBytes, roomAfterMoves } from '../placement/disk-facts.ts'
-import { replicaLimit, sharesOf } from '../placement/replica-limit.ts'
+import { neededBytes, roomAfterMoves, sharesOf } from '../placement/broker-capacity.ts'
 import { combinedReplicas } from '../reassignment.ts'
-import { explicitMinIsr, settledReplicationFactor } from '../replication-factor.ts'
-import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
-import { dropsOnlyCordonedReplicas, recordsOfOperatorsChoice } from './operator-replication-factor.ts'
+import {
+  explicitMinIsr,
+  growsAutomatically,
+  isOnlyGrowing,
+  settledReplicationFactor,
+} from '../replication-factor.ts'
+import { REPLICATION_FACTOR_DEFAULT } from '../settings/topic-defaults.ts'
+import { causeOf, type Decision, type DecisionContext, decisionOf, type PartitionError } from './decision.ts'
 
-export interface PartitionReassignRequest {
+interface PartitionReassignRequest {
   readonly topic: string
   readonly partition: PartitionIndex
   /** The target replicas, preferred leader first; null cancels the reassignment in progress. */
@@ -47,11 +56,6 @@ interface PartitionReassignResult {
   readonly error: PartitionError | null
 }
 
-export interface ReassignResult {
-  readonly metadataOffset: MetadataOffset
-  readonly partitions: readonly PartitionReassignResult[]
-}
-
 /** Whether the broker's last heartbeat reported damage in this log. */
 type IsKnownDamaged = (brokerId: NodeId, log: TopicPartition) => boolean
 
@@ -61,7 +65,7 @@ export function partitionsThatGain(
   request: readonly PartitionReassignRequest[],
 ): readonly TopicAndPartitionImage[] {
   return request.flatMap((wanted) => {
-    const topic = image.topics.get(image.topicIds.get(wanted.topic) ?? '')
+    const topic = findTopic(image, wanted.topic)
     const partition = topic?.partitions[wanted.partition]
     return topic && partition && wanted.replicas?.some((id) => !partition.replicas.includes(id))
       ? [{ topic, partition }]
@@ -74,7 +78,10 @@ export function decideReassign(
   context: DecisionContext,
   request: readonly PartitionReassignRequest[],
   isKnownDamaged: IsKnownDamaged = () => false,
-): Decision<ReassignResult> {
+): Decision<{
+  readonly metadataOffset: MetadataOffset
+  readonly partitions: readonly PartitionReassignResult[]
+}> {
   const draft = new ImageDraft(context.image)
   const replicaCounts = sharesOf(context.image).replicas
   const room = roomAfterMoves(context)
@@ -99,8 +106,7 @@ export function decideReassign(
   // The operator's choice of replicas can change the topic's requested replication factor, or end a change of that factor.
   for (const topicId of changedTopics)
     records.push(...recordsOfOperatorsChoice(context, draft.topic(topicId)!))
-  const metadataOffset = records.length === 0 ? context.image.metadataOffset : context.nextOffset
-  return { records, response: { metadataOffset, partitions } }
+  return { records, response: { ...decisionOf(context, records).response, partitions } }
 }
 
 interface PartitionReassignContext {
@@ -127,7 +133,7 @@ function reassign(
     return { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail }
   }
   const target = { topic, partition }
-  const label = `${topic.name}/${partition.partition}`
+  const label = partitionNameOf({ topic, partition })
   const { replicas, throttleBytesPerSecond } = wanted
   const { reassignment } = partition
   if (replicas === null) return cancelReassignment(context, target, isKnownDamaged)
@@ -231,7 +237,7 @@ function cancelReassignment(
   isKnownDamaged: IsKnownDamaged,
 ): PartitionError | PartitionChanged | null {
   const { topic, partition } = target
-  const label = `${topic.name}/${partition.partition}`
+  const label = partitionNameOf({ topic, partition })
   if (partition.reassignment === null) {
     return { code: 'NO_REASSIGNMENT_IN_PROGRESS', detail: `The replicas of ${label} are not being moved.` }
   }
@@ -364,4 +370,127 @@ function invalidTargetBrokerReason(
   return limit < REPLICAS_PER_BROKER_MAX
     ? `hosts all the replicas that its memory limit allows (${limit}). Give it more memory.`
     : `hosts ${limit} replicas already, which is the limit.`
+}
+
+/** Whether a reassignment removes replicas only because their brokers are leaving the cluster. */
+function dropsOnlyCordonedReplicas(
+  { brokers }: ClusterImage,
+  before: readonly NodeId[],
+  after: readonly NodeId[],
+): boolean {
+  const dropped = before.filter((brokerId) => !after.includes(brokerId))
+  return dropped.length > 0 && dropped.every((brokerId) => brokers.get(brokerId)?.cordoned === true)
+}
+
+/**
+ * An operator can change a topic's replication factor just by reassigning its partitions. This records that choice in the topic's
+ * `replication`: `requested` is the factor that somebody chose, and `target` is the factor of a change in progress. Otherwise the
+ * controller would undo the reassignments, and the health check would take a deliberately lower factor for an accident.
+ *
+ * The record, if any, that updates the topic's `replication` after an operator's reassignments. A reassignment to fewer replicas requests
+ * that factor, unless it only drops cordoned brokers. A change of the factor that is in progress ends if the operator reassigns a partition
+ * to another factor, or cancels one of the change's reassignments.
+ * @param after the topic with the reassignments applied
+ */
+function recordsOfOperatorsChoice(context: DecisionContext, after: TopicImage): MetadataRecord[] {
+  const { image } = context
+  const before = image.topics.get(after.topicId)!
+  const previous = before.replication ?? { requested: null, target: null }
+  let { requested, target } = previous
+  // A partition's *settled* factor is the one that it has once its reassignment ends. `fewest` is the lowest of all partitions, and
+  // `lowest` the lowest to which the operator has just chosen to reduce one.
+  let fewest = Number.POSITIVE_INFINITY
+  let lowest = Number.POSITIVE_INFINITY
+  for (const partition of after.partitions) {
+    const old = before.partitions[partition.partition]!
+    const factor = settledReplicationFactor(partition)
+    fewest = Math.min(fewest, factor)
+    if (factor === settledReplicationFactor(old)) continue
+    // The operator has cancelled or replaced a reassignment. One that only added replicas is taken for a step of the change in progress.
+    if (old.reassignment !== null) {
+      if (isOnlyGrowing(old)) target = null
+      continue
+    }
+    const isLower = factor < settledReplicationFactor(old)
+    const replicas = partition.reassignment?.target ?? partition.replicas
+    if (isLower && dropsOnlyCordonedReplicas(image, old.replicas, replicas)) continue
+    if (factor !== target) target = null
+    if (isLower && !mayEndMoveInTwoSteps(before, old)) lowest = Math.min(lowest, factor)
+  }
+  // If no change is in progress, a reduction lowers the requested factor, or sets one. Without a reduction, a requested factor rises once
+  // every partition has more replicas than that.
+  if (Number.isFinite(lowest)) requested = target === null ? Math.min(lowest, requested ?? lowest) : requested
+  else if (requested !== null && target === null) requested = Math.max(requested, fewest)
+  if (requested === previous.requested && target === previous.target) return []
+  const cause = causeOf(context, 'operator', `an operator reassigned partitions of ${after.name}`)
+  // A change that goes on keeps its throttle.
+  const replication = { ...(target !== null && previous), requested, target }
+  return [{ type: 'replication-factor-changed', topicId: after.topicId, replication, cause }]
+}
+
+/**
+ * Whether a reassignment to fewer replicas may only be the second half of a move, as from [1] to [1, 2] and then to [2]. That is no choice
+ * of a factor, so the health check must go on reporting that the topic has too few replicas. It is assumed if nobody has chosen a factor,
+ * the controller does not add replicas to the topic by itself, and the partition was below REPLICATION_FACTOR_DEFAULT already.
+ */
+function mayEndMoveInTwoSteps(topic: TopicImage, old: PartitionImage): boolean {
+  const isChosen = (topic.replication?.requested ?? null) !== null
+  return !isChosen && !growsAutomatically(topic) && settledReplicationFactor(old) < REPLICATION_FACTOR_DEFAULT
+}
+
+/**
+ * Completes a reassignment that could delete the last intact copy of a record. Such a reassignment waits until the controller has checked
+ * that the replicas which stay have everything that the removed replicas have (ADR 94). controller/replica-removals.ts runs that check.
+ *
+ * Call this after the check has passed. The response says whether the reassignment completes.
+ */
+export function decideReplicaRemoval(
+  context: DecisionContext,
+  checked: ClusterImage,
+  target: TopicPartition,
+): Decision<boolean> {
+  const { image } = context
+  if (!isRemovalCheckCurrent(image, checked, target)) return { records: [], response: false }
+  const partition = partitionOf(image, target)!
+  const cause = causeOf(
+    context,
+    'operator',
+    'the reassignment ends: no replica that it removes has a last copy',
+  )
+  const record = changeRecordIfDifferent(
+    { topic: image.topics.get(target.topicId)!, partition, cause },
+    maybeCompleteReassignment(
+      { partition, brokers: brokerEligibility(image), isRemovalChecked: true },
+      partition,
+    ),
+  )
+  return { records: record === null ? [] : [record], response: record !== null }
+}
+
+/** Whether the partition has a reassignment that waits for nothing but the check of the replicas that stay. */
+export function awaitsRemovalCheck(image: ClusterImage, partition: PartitionImage): boolean {
+  if (partition.reassignment === null) return false
+  const checked = { partition, brokers: brokerEligibility(image), isRemovalChecked: true }
+  return maybeCompleteReassignment(checked, partition).reassignment === null
+}
+
+/**
+ * Whether a check that began with the image `checked` is still valid. The reassignment must be the same, and none of its target brokers may
+ * have restarted, because a restarted broker may have another disk.
+ */
+export function isRemovalCheckCurrent(
+  image: ClusterImage,
+  checked: ClusterImage,
+  target: TopicPartition,
+): boolean {
+  const now = partitionOf(image, target)
+  const before = partitionOf(checked, target)
+  if (!now?.reassignment || !before?.reassignment) return false
+  return (
+    sameOrder(now.reassignment.original, before.reassignment.original) &&
+    sameOrder(now.reassignment.target, before.reassignment.target) &&
+    now.reassignment.target.every(
+      (id) => image.brokers.get(id)?.brokerEpoch === checked.brokers.get(id)?.brokerEpoch,
+    )
+  )
 }

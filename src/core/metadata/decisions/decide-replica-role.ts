@@ -4,24 +4,26 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../../model/ids.ts'
 import { checkExistingTopicName } from '../../../model/topic-name.ts'
-import { noSuchPartitionMessage, topicNamed } from '../cluster-image.ts'
-import { computeElr, minIsrOf } from '../eligible-replicas.ts'
 import {
-  type PartitionChanged,
+  noSuchPartitionMessage,
+  partitionNameOf,
   type TopicAndPartitionImage,
-  unconditionalChangeRecord,
-} from '../partition-change.ts'
+  topicNamed,
+} from '../cluster-image.ts'
+import { computeElr, minIsrOf } from '../eligible-replicas.ts'
+import { type PartitionChanged, unconditionalChangeRecord } from '../partition-change.ts'
 import {
   causeOf,
   type Decision,
   type DecisionContext,
   decisionOf,
+  invalidRequest,
   type MetadataChangeResponse,
 } from './decision.ts'
 
 export type ReplicaRole = 'voter' | 'observer'
 
-export interface ChangeReplicaRole {
+interface ChangeReplicaRole {
   readonly topic: string
   readonly partition: PartitionIndex
   readonly brokerId: NodeId
@@ -36,9 +38,8 @@ export function decideReplicaRole(
   const { partition } = target
   const { brokerId, role } = request
   if (!partition.replicas.includes(brokerId)) {
-    throw new VltavaError(
-      'INVALID_REQUEST',
-      `Broker ${brokerId} is none of the replicas [${partition.replicas.join(', ')}] of ${partitionName(target)}.`,
+    throw invalidRequest(
+      `Broker ${brokerId} is none of the replicas [${partition.replicas.join(', ')}] of ${partitionNameOf(target)}.`,
     )
   }
   if ((role === 'observer') === partition.observers.includes(brokerId)) return decisionOf(context, [])
@@ -46,7 +47,7 @@ export function decideReplicaRole(
     const { original, target: wanted } = partition.reassignment
     throw new VltavaError(
       'REASSIGNMENT_IN_PROGRESS',
-      `${partitionName(target)} moves from [${original.join(', ')}] to [${wanted.join(', ')}], which counts on the roles there are; ` +
+      `${partitionNameOf(target)} moves from [${original.join(', ')}] to [${wanted.join(', ')}], which counts on the roles there are; ` +
         'wait for the end or cancel it first.',
     )
   }
@@ -92,9 +93,8 @@ function demoteToObserver(
 ): PartitionChanged {
   const { topic, partition } = target
   if (partition.leader === brokerId) {
-    throw new VltavaError(
-      'INVALID_REQUEST',
-      `Broker ${brokerId} leads ${partitionName(target)}. Have another replica elected first ` +
+    throw invalidRequest(
+      `Broker ${brokerId} leads ${partitionNameOf(target)}. Have another replica elected first ` +
         '(vltava partition elect --to), and mind that the preferred one is elected again when it is in sync.',
     )
   }
@@ -103,7 +103,7 @@ function demoteToObserver(
   if (isr.length < needed) {
     throw new VltavaError(
       'POLICY_VIOLATION',
-      `Without broker ${brokerId} the ISR of ${partitionName(target)} would be [${isr.join(', ')}], and min.insync.replicas asks for ` +
+      `Without broker ${brokerId} the ISR of ${partitionNameOf(target)} would be [${isr.join(', ')}], and min.insync.replicas asks for ` +
         `${needed} members. Wait until more replicas are in sync, promote another observer, or lower min.insync.replicas.`,
     )
   }
@@ -113,8 +113,4 @@ function demoteToObserver(
     { ...target, cause },
     { ...partition, isr, elr: [], lastKnownElr: [], observers },
   )
-}
-
-function partitionName({ topic, partition }: TopicAndPartitionImage): string {
-  return `${topic.name}/${partition.partition}`
 }

@@ -7,22 +7,26 @@ import {
   isBrokerActive,
   isStandbyNode,
   nonObserverReplicas,
+  partitionNameOf,
+  partitionsOf,
   type StandbysImage,
+  type TopicAndPartitionImage,
 } from '../cluster-image.ts'
 import { type MetadataRecord, REMOVED_STANDBYS_MAX } from '../metadata-records.ts'
-import { partitionsOf, type TopicAndPartitionImage, unconditionalChangeRecord } from '../partition-change.ts'
-import { checkReplicasPerBrokerLimit, type LimitRefusal } from '../placement/replica-limit.ts'
-import { type IncarnationLiveness, stillRunningMessage } from './decide-broker-removal.ts'
+import { unconditionalChangeRecord } from '../partition-change.ts'
+import { checkReplicasPerBrokerLimit, type LimitRefusal } from '../placement/broker-capacity.ts'
+import { type IncarnationLiveness, stillRunningMessage } from './decide-brokers.ts'
 import { startReassignment } from './decide-reassign.ts'
 import {
   causeOf,
   type Decision,
   type DecisionContext,
   decisionOf,
+  invalidRequest,
   type MetadataChangeResponse,
 } from './decision.ts'
 
-export interface ChangeStandby {
+interface ChangeStandby {
   readonly nodeId: NodeId
   /** Further nodes that `add` makes standbys in the same batch. */
   readonly otherNodeIds?: readonly NodeId[] | undefined
@@ -48,7 +52,7 @@ export function decideStandbyChange(
   const { nodeIds } = context.image.standbys ?? NO_STANDBYS
   if (change === 'add') return decisionOf(context, addStandbyRecords(context, [nodeId, ...otherNodeIds]))
   if (!isStandbyNode(context.image, nodeId))
-    throw refusal(`Node ${nodeId} is not a standby. The standbys are [${nodeIds.join(', ')}].`)
+    throw invalidRequest(`Node ${nodeId} is not a standby. The standbys are [${nodeIds.join(', ')}].`)
   return decisionOf(
     context,
     change === 'remove' ? removeRecords(context, request) : promoteRecords(context, nodeId),
@@ -63,7 +67,7 @@ export function addStandbyRecords(context: DecisionContext, wanted: readonly Nod
   if (added.length === 0) return []
   const nodeIds = [...standbys.nodeIds, ...added].sort((a, b) => a - b)
   if (nodeIds.length > STANDBYS_MAX)
-    throw refusal(
+    throw invalidRequest(
       `A cluster can have ${STANDBYS_MAX} standbys, and this one would have ${nodeIds.length}. Remove one first.`,
     )
   const hosted = [...partitionsOf(image)].filter(({ partition }) =>
@@ -98,14 +102,14 @@ function requireNoDuties(
   const remedy =
     'Use a node that has not started yet, or run "vltava cluster move-to" with the nodes that are to take over, which makes all others standbys.'
   if (image.voters.some((voter) => voter.nodeId === nodeId))
-    throw refusal(
+    throw invalidRequest(
       `Node ${nodeId} votes in the controller quorum, and a standby must not. ${remedy} ` +
         `To remove only its vote, run "vltava quorum remove-voter ${nodeId}".`,
     )
   const synchronous = hosted.filter(({ partition }) => nonObserverReplicas(partition).includes(nodeId))
   if (synchronous.length > 0)
-    throw refusal(
-      `Broker ${nodeId} has a synchronous replica of ${partitionName(synchronous[0]!)}` +
+    throw invalidRequest(
+      `Broker ${nodeId} has a synchronous replica of ${partitionNameOf(synchronous[0]!)}` +
         `${synchronous.length > 1 ? ` and ${synchronous.length - 1} more` : ''}, and a standby must have none. ${remedy} ` +
         `To move only its replicas, run "vltava broker drain ${nodeId}".`,
     )
@@ -123,7 +127,7 @@ function removeRecords(
   const remaining = standbysWithout(context.image, nodeId)
   if (broker === undefined) return [{ type: 'standbys-changed', ...remaining }]
   const problem = stillRunningMessage(broker, incarnationLiveness(broker.incarnationId))
-  if (problem !== null) throw refusal(`Standby ${nodeId} ${problem}`)
+  if (problem !== null) throw invalidRequest(`Standby ${nodeId} ${problem}`)
   const removedDirectoryIds = [...remaining.removedDirectoryIds, broker.directoryId].slice(
     -REMOVED_STANDBYS_MAX,
   )
@@ -143,14 +147,14 @@ function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecor
   const { image } = context
   const broker = image.brokers.get(nodeId)
   if (!isBrokerActive(broker))
-    throw refusal(
+    throw invalidRequest(
       `Standby ${nodeId} is not running, or the cluster has not admitted it. Start it first. If it runs, "vltava cluster health" says why.`,
     )
   const all = [...partitionsOf(image)]
   const full = all.find(({ partition }) => partition.replicas.length >= REPLICAS_MAX)
   if (full !== undefined)
-    throw refusal(
-      `${partitionName(full)} has ${REPLICAS_MAX} replicas, which is the limit. Remove one first.`,
+    throw invalidRequest(
+      `${partitionNameOf(full)} has ${REPLICAS_MAX} replicas, which is the limit. Remove one first.`,
     )
   checkReplicasPerBrokerLimit(
     context,
@@ -192,14 +196,6 @@ function requireNoReassignment(targets: readonly TopicAndPartitionImage[]): void
   if (moving === undefined) return
   throw new VltavaError(
     'REASSIGNMENT_IN_PROGRESS',
-    `The replicas of ${partitionName(moving)} are being changed. Wait until \`vltava partition reassign --list\` lists nothing.`,
+    `The replicas of ${partitionNameOf(moving)} are being changed. Wait until \`vltava partition reassign --list\` lists nothing.`,
   )
-}
-
-function partitionName({ topic, partition }: TopicAndPartitionImage): string {
-  return `${topic.name}/${partition.partition}`
-}
-
-function refusal(detail: string): VltavaError {
-  return new VltavaError('INVALID_REQUEST', detail)
 }

@@ -1,14 +1,14 @@
-// Each file in this directory implements one controller command as a pure function, which reads the image and returns metadata
-// records and a response (like Kafka's ControllerResult). The records take effect once committed.
-
+// The files in this directory implement the controller's commands as pure functions, which read the image and return metadata records and a
+// response (like Kafka's ControllerResult). The records take effect once committed. This file has what they share.
 import type { ErrorName } from '../../../model/error-codes.ts'
+import { VltavaError } from '../../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { type Cause, DETAIL_MAX_CHARACTERS, type MetadataRecord } from '../metadata-records.ts'
-import type { DiskFacts } from '../placement/disk-facts.ts'
+import type { ClusterCapacity } from '../placement/broker-capacity.ts'
 import type { NodesBelowVersion } from '../readable-records.ts'
 
-export interface DecisionContext {
+export interface DecisionContext extends ClusterCapacity {
   /** The committed metadata plus every record proposed in this term. */
   readonly image: ClusterImage
   /** The metadata offset that the records will have. A registration uses it as the broker epoch. */
@@ -19,10 +19,6 @@ export interface DecisionContext {
   readonly wallMs: number
   /** Lists the nodes that do not support a metadata version, and so keep an upgrade from being finalized. */
   readonly nodesBelowVersion: NodesBelowVersion
-  /** Each broker's memory-based replica limit, if it has reported one in a heartbeat. */
-  readonly replicasMax?: ReadonlyMap<NodeId, number> | undefined
-  /** The free space of the brokers, and the sizes of the partitions that were measured for this command. */
-  readonly disks?: DiskFacts | undefined
 }
 
 export interface Decision<Response> {
@@ -65,4 +61,8 @@ export function causeOf(context: DecisionContext, kind: Cause['kind'], detail: s
     observedAtMs: context.wallMs,
     detail: detail.slice(0, DETAIL_MAX_CHARACTERS),
   }
+}
+
+export function invalidRequest(detail: string): VltavaError {
+  return new VltavaError('INVALID_REQUEST', detail)
 }

@@ -21,7 +21,7 @@ import { ImageDraft } from '../image-draft.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { isUploadEnabled } from '../settings/topic-configs.ts'
 
-export interface CommitResult {
+interface CommitResult {
   readonly error: PartitionError | null
   readonly version: number
 }

@@ -9,7 +9,7 @@
 // `topic` is null if it restores the whole cluster. A restore ends as `complete` or `incomplete`.
 import { unreachable } from '../../../base/assert.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { NodeId, TopicId } from '../../../model/ids.ts'
+import { type NodeId, partitionKey } from '../../../model/ids.ts'
 import {
   emptyRange,
   type RemoteLog,
@@ -33,12 +33,11 @@ import {
   type PartitionImage,
   type TopicImage,
 } from '../cluster-image.ts'
-import type { PlacementContext } from '../decisions/decide-create-topic.ts'
+import type { AccessContext } from '../decisions/decide-access.ts'
+import type { PlacementContext } from '../decisions/decide-topics.ts'
 import { type Decision, decisionOf, type MetadataChangeResponse } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import type { AccessContext } from '../security/access-decision.ts'
-import { downloadWhatFits } from './restore-space.ts'
-import { restoreStepRecords, wasTiered } from './restore-step.ts'
+import { downloadWhatFits, restoreStepRecords, wasTiered } from './restore-step.ts'
 
 type ChangeOf<Type> = Extract<RestoreChange, { readonly type: Type }>
 
@@ -244,14 +243,13 @@ function finishPartitions(
   restore: RestoreState,
   { partitions }: ChangeOf<'finish'>,
 ): MetadataRecord[] {
-  const keyOf = (topicId: TopicId, partition: number): string => `${topicId}/${partition}`
   const epochs = new Map(
-    partitions.map(({ topicId, partition, leaderEpoch }) => [keyOf(topicId, partition), leaderEpoch]),
+    partitions.map(({ topicId, partition, leaderEpoch }) => [partitionKey(topicId, partition), leaderEpoch]),
   )
   const records = restoringPartitions(image, restore.restoreId)
     .filter(
       ({ topic, partition }) =>
-        epochs.get(keyOf(topic.topicId, partition.partition)) === partition.leaderEpoch,
+        epochs.get(partitionKey(topic.topicId, partition.partition)) === partition.leaderEpoch,
     )
     .map((finished) => {
       const { range } = finished.remoteLog

@@ -1,3 +1,5 @@
+// Binds the cluster to one object store, and records its claims on its prefix there.
+//
 // A copy of a cluster's disks has the same prefix in the object store, and would delete the original's objects as garbage. So only the
 // cluster with the latest claim, an object with a rising generation number, may change the store (ADR 70). A claim is firm if the cluster
 // is sure that it is the original. Otherwise it is tentative, and deletions wait until a firm claim follows. They also wait after a
@@ -21,6 +23,7 @@ import {
   decisionOf,
   type MetadataChangeResponse,
 } from '../decisions/decision.ts'
+import { isTiered } from '../settings/topic-configs.ts'
 
 export interface ClaimProposal {
   readonly type: 'propose'
@@ -43,7 +46,7 @@ export interface ClaimConfirmation {
   readonly unknownObjects: 'unchanged' | 'keep' | 'delete'
 }
 
-export function ownershipOf({ storeOwnership }: Pick<ClusterImage, 'storeOwnership'>): StoreOwnership {
+export function ownershipOf({ storeOwnership }: ClusterImage): StoreOwnership {
   return storeOwnership ?? NO_OWNERSHIP
 }
 
@@ -98,4 +101,35 @@ export function recoveredOwnership(image: ClusterImage, keepId: string): StoreOw
   if (image.objectStoreId === null) return image.storeOwnership
   const before = ownershipOf(image)
   return { ...before, waitingSince: before.generation, keepId }
+}
+
+/** Whether the cluster must keep its store. A tiered topic counts even without objects, because an upload may be in flight. */
+export function isStorePinned({ objectStoreId, backups, topics }: ClusterImage): boolean {
+  if (objectStoreId === null) return false
+  if (backups.size > 0) return true
+  return [...topics.values()].some(
+    ({ configs, partitions }) =>
+      isTiered(configs) ||
+      partitions.some(({ remoteLog }) => remoteLog !== undefined && remoteLog.range.manifest !== null),
+  )
+}
+
+/**
+ * Binds the cluster to one object store. The metadata records a random id that is also in the store, where every broker must find it. The
+ * binding can change only while the cluster has nothing in the store that it needs.
+ *
+ * A compare-and-set: the change is accepted only if the cluster is still bound to `previousStoreId` (null for no store), and may leave that
+ * store. A refusal is no error. The response has the id that is bound afterwards.
+ */
+export function decideBindStore(
+  context: DecisionContext,
+  { storeId, previousStoreId }: { readonly storeId: string; readonly previousStoreId: string | null },
+): Decision<MetadataChangeResponse & { readonly storeId: string | null }> {
+  const { image } = context
+  const isAccepted = image.objectStoreId === previousStoreId && !isStorePinned(image)
+  const { records, response } = decisionOf(
+    context,
+    isAccepted ? [{ type: 'object-store-changed', storeId }] : [],
+  )
+  return { records, response: { ...response, storeId: isAccepted ? storeId : image.objectStoreId } }
 }

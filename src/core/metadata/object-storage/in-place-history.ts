@@ -28,7 +28,7 @@ export interface InPlaceTopic {
 }
 
 /** Only a restore gives objects to a topic that is not tiered, because turning tiering off drops them. */
-export function inPlaceHistoryOf(topic: TopicImage): InPlaceTopic | null {
+function inPlaceHistoryOf(topic: TopicImage): InPlaceTopic | null {
   if (isTiered(topic.configs)) return null
   const partitions = topic.partitions.filter(isInPlace)
   if (partitions.length === 0) return null

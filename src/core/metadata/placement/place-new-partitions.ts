@@ -9,24 +9,32 @@
 // 7. It is next on the ring of brokers, from a random start. So on equal brokers the result is a round-robin, as in Kafka.
 import type { Random } from '../../../base/random.ts'
 import { buildRing, lanesOf, rotated } from '../../../model/broker-ring.ts'
+import { VltavaError } from '../../../model/errors.ts'
 import { choose, evenOut, type Shares, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import { leastCrowded, type Topology, topologyOf, totalCrowding } from '../../../model/replica-spread.ts'
-import { isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
-import { type ClusterWithDisks, reportedRoom } from './disk-facts.ts'
-import { type Assignments, checkedAssignments } from './manual-placement.ts'
 import {
+  leastCrowded,
+  replicaLimit,
+  type Topology,
+  topologyOf,
+  totalCrowding,
+} from '../../../model/replica-spread.ts'
+import { type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
+import {
+  type ClusterCapacity,
   checkReplicaCounts,
   checkReplicasPerBrokerLimit,
-  type LimitedCluster,
-  replicaLimit,
+  reportedRoom,
   sharesOf,
-} from './replica-limit.ts'
+} from './broker-capacity.ts'
 
 /** The `drawback` of a broker that is down, which is worse than any shortage of disk space. */
 const INACTIVE = 3
 
-export interface NewPartitions {
+/** The replicas of each new partition, the preferred leader first. */
+export type Assignments = readonly (readonly NodeId[])[]
+
+interface NewPartitions {
   readonly topic: string
   /** The topic's total number of partitions, including existing ones. */
   readonly totalPartitionsCount: number
@@ -39,7 +47,7 @@ export interface NewPartitions {
   readonly existing: { readonly count: number; readonly firstPartitionReplicas: readonly NodeId[] } | null
 }
 
-type Context = LimitedCluster & ClusterWithDisks & { readonly random: Random }
+type Context = ClusterCapacity & { readonly random: Random }
 
 interface Placement extends NewPartitions {
   readonly topology: Topology
@@ -70,11 +78,7 @@ export function chooseReplicas(
     checkReplicaCounts({ replicas: shares.replicas, replicasMax }, placed)
     return placed
   }
-  const checked = checkedAssignments(image, assignments, {
-    partitions: wanted.totalPartitionsCount - (wanted.existing?.count ?? 0),
-    replicasIncludingObservers: wanted.replicasCount,
-    replicationFactor: wanted.replicationFactor,
-  })
+  const checked = checkedAssignments(image, assignments, wanted)
   checkReplicasPerBrokerLimit(context, checked)
   return checked
 }
@@ -216,4 +220,64 @@ function pick(
     chosen.push(leastCrowded(topology, { candidates, others: chosen }, compare)!)
   }
   return chosen
+}
+
+/**
+ * Validates the replicas that a request names for new partitions, in place of the controller's own placement. Returns them with the
+ * inactive brokers moved to the end, where enough others are active.
+ */
+function checkedAssignments(
+  image: ClusterImage,
+  assignments: Assignments,
+  wanted: NewPartitions,
+): Assignments {
+  const count = wanted.totalPartitionsCount - (wanted.existing?.count ?? 0)
+  if (assignments.length !== count) {
+    throw new VltavaError(
+      'INVALID_REPLICA_ASSIGNMENT',
+      `There are ${count} new partitions, but ${assignments.length} lists of replicas. Give one list for each.`,
+    )
+  }
+  for (const replicas of assignments) {
+    const problem = invalidAssignmentReason(image, replicas, wanted)
+    if (problem !== null) {
+      throw new VltavaError(
+        'INVALID_REPLICA_ASSIGNMENT',
+        `The list of replicas [${replicas.join(', ')}] ${problem}.`,
+      )
+    }
+  }
+  return assignments.map((replicas) => withActiveSynchronous(image, replicas, wanted.replicationFactor))
+}
+
+function invalidAssignmentReason(
+  { brokers }: ClusterImage,
+  replicas: readonly NodeId[],
+  wanted: NewPartitions,
+): string | null {
+  if (replicas.length !== wanted.replicasCount)
+    return `must name ${wanted.replicasCount} brokers, like that of partition 0`
+  if (new Set(replicas).size < replicas.length) return 'names a broker twice'
+  for (const brokerId of replicas) {
+    const broker = brokers.get(brokerId)
+    if (broker === undefined)
+      return `names the unknown broker ${brokerId}. Known brokers: [${[...brokers.keys()].join(', ')}]`
+    if (broker.isStandby) return `names broker ${brokerId}, which is a standby`
+    if (!mayTakeReplicas(broker)) return `names broker ${brokerId}, which is cordoned. Uncordon it first`
+  }
+  const synchronous = replicas.slice(0, wanted.replicationFactor)
+  return synchronous.some((brokerId) => isBrokerActive(brokers.get(brokerId)))
+    ? null
+    : 'needs a broker that is alive, to lead'
+}
+
+/** If enough of the brokers are active to fill the replication factor, the inactive ones become the observers. */
+function withActiveSynchronous(
+  { brokers }: ClusterImage,
+  replicas: readonly NodeId[],
+  replicationFactor: number,
+): readonly NodeId[] {
+  const active = replicas.filter((brokerId) => isBrokerActive(brokers.get(brokerId)))
+  if (active.length < replicationFactor) return replicas
+  return [...active, ...replicas.filter((brokerId) => !active.includes(brokerId))]
 }

@@ -80,7 +80,7 @@ export interface TopicAssessment {
 }
 
 /** A log that the recovered cluster will not serve. It stays on the disk, unless the metadata has the deletion of its topic. */
-export interface UnservedLog extends LocalLog {
+interface UnservedLog extends LocalLog {
   readonly topic: TopicName | null
   readonly isTopicDeleted: boolean
 }

@@ -15,14 +15,14 @@ import {
   isInIsrOrElr,
   isStandbyNode,
   type PartitionImage,
+  partitionsOf,
   type TopicImage,
   withStandbyRole,
+  withVoteChange,
 } from '../cluster-image.ts'
 import { standbysWithout } from '../decisions/decide-standby.ts'
 import { recoveredOwnership } from '../object-storage/decide-store-ownership.ts'
-import { partitionsOf } from '../partition-change.ts'
 import { finalizedVersion } from '../readable-records.ts'
-import { withVoteChange } from '../vote-changes.ts'
 import type { Assessment, PartitionOutcome, Survivor, TopicAssessment } from './assess-survivor.ts'
 
 /** Two years of one change a second. Broker epochs and blocks of producer ids are metadata offsets, so they skip it too. */

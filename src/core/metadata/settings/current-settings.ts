@@ -1,5 +1,6 @@
+// The values that a running node has for the settings of node-settings.ts, and the forms in which its components get them.
 import type { NodeId } from '../../../model/ids.ts'
-import { describeAllowedRange } from './allowed-range.ts'
+import { describeAllowedRange } from './config-values.ts'
 import {
   type ComponentSettings,
   DYNAMIC_SETTING_NAMES,
@@ -13,7 +14,7 @@ import {
   type TextSettingName,
 } from './node-settings.ts'
 import type { ConfigEntry } from './topic-configs.ts'
-import { isTopicDefault, TOPIC_DEFAULT_NAMES } from './topic-default-settings.ts'
+import { isTopicDefault, TOPIC_DEFAULT_NAMES } from './topic-defaults.ts'
 
 /** The settings with which the node was started. */
 export interface StaticSettings {
@@ -23,28 +24,20 @@ export interface StaticSettings {
   readonly named: ReadonlySet<NodeSettingName>
 }
 
-export interface CurrentSetting {
+interface CurrentSetting {
   readonly value: number | string | null
   /** Where the value comes from: per-node dynamic config, cluster-wide dynamic config, static setting, or default. */
   readonly source: 'broker' | 'all-brokers' | 'node' | 'default'
 }
 
-interface ChangedSetting {
-  readonly name: DynamicSettingName
-  readonly from: number
-  readonly to: number
-}
-
-/** A dynamic config in the metadata that this release does not accept. */
-interface IgnoredSetting {
-  readonly name: string
-  readonly value: string
-  readonly allowed: string
-}
-
-export interface SettingsUpdate {
-  readonly changed: readonly ChangedSetting[]
-  readonly ignored: readonly IgnoredSetting[]
+interface SettingsUpdate {
+  readonly changed: readonly {
+    readonly name: DynamicSettingName
+    readonly from: number
+    readonly to: number
+  }[]
+  /** The dynamic configs in the metadata that this release does not accept. */
+  readonly ignored: readonly { readonly name: string; readonly value: string; readonly allowed: string }[]
 }
 
 /** Dynamic configs by node id; the key null holds the cluster-wide defaults. */
@@ -123,7 +116,7 @@ export class CurrentSettings {
     this.#configs = brokerConfigs
     const before = DYNAMIC_SETTING_NAMES.map((name) => this.value(name))
     const dynamicOverrides = new Map<NodeSettingName, CurrentSetting & { readonly value: number }>()
-    const ignored: IgnoredSetting[] = []
+    const ignored: SettingsUpdate['ignored'][number][] = []
     const levels = [
       { nodeId: null, source: 'all-brokers' },
       { nodeId: this.#staticSettings.integers['node.id'], source: 'broker' },
@@ -144,5 +137,59 @@ export class CurrentSettings {
     this.#dynamicOverrides = dynamicOverrides
     const changed = DYNAMIC_SETTING_NAMES.map((name, i) => ({ name, from: before[i]!, to: this.value(name) }))
     return { changed: changed.filter(({ from, to }) => from !== to), ignored }
+  }
+}
+
+export interface AuthorizerSettings {
+  readonly isOn: boolean
+  readonly superUsers: ReadonlySet<string>
+  readonly allowsEveryoneIfNoAcl: boolean
+}
+
+export function parseAuthorizerSettings(texts: StaticSettings['texts']): AuthorizerSettings {
+  const named = (texts['super.users'] ?? '').split(';').map((principal) => principal.trim())
+  return {
+    isOn: texts.authorizer === 'on',
+    superUsers: new Set(named.filter((principal) => principal !== '')),
+    allowsEveryoneIfNoAcl: texts['allow.everyone.if.no.acl.found'] === 'true',
+  }
+}
+
+/** How a node reaches any store, also the source of a restore. */
+export interface StoreAccess {
+  readonly endpoint: string | null
+  readonly region: string | null
+  readonly isPathStyle: boolean | null
+  readonly credentialsFile: string | null
+  readonly usesAwsChain: boolean
+  readonly caFile: string | null
+  readonly timeoutMs: number
+  /** Absent for the bucket's default. */
+  readonly encryption?: { readonly algorithm: string; readonly kmsKeyId: string | null } | undefined
+}
+
+export interface StoreSettings {
+  /** null if the broker has no store. */
+  readonly url: string | null
+  readonly access: StoreAccess
+}
+
+export function storeSettings(read: (name: NodeSettingName) => string | number | null): StoreSettings {
+  const text = (name: NodeSettingName): string | null => read(name)?.toString() ?? null
+  const pathStyle = text('remote.storage.s3.path.style')
+  const kmsKeyId = text('remote.storage.s3.sse.kms.key.id')
+  const algorithm = text('remote.storage.s3.sse') ?? (kmsKeyId === null ? null : 'aws:kms')
+  return {
+    url: text('remote.storage.url'),
+    access: {
+      endpoint: text('remote.storage.s3.endpoint'),
+      region: text('remote.storage.s3.region'),
+      isPathStyle: pathStyle === null ? null : pathStyle === 'true',
+      credentialsFile: text('remote.storage.s3.credentials.file'),
+      usesAwsChain: text('remote.storage.s3.credentials.provider') === 'aws-chain',
+      caFile: text('remote.storage.s3.ca.location'),
+      timeoutMs: Number(read('remote.storage.timeout.ms')),
+      encryption: algorithm === null ? undefined : { algorithm, kmsKeyId },
+    },
   }
 }

@@ -1,35 +1,32 @@
-// The table of node settings (topic configs are in topic-configs.ts). Each row has the name (Kafka's where one exists), default,
-// bounds, documentation, whether it is dynamic, and the component that uses it. Config files and --set use these names;
-// environment variables use VLTAVA_ plus the name in upper case, with _ for . and -.
-
+// biome-ignore-all lint/style/noExcessiveLinesPerFile: one table has all settings, so that a new one has one place
+// The table of all node settings; topic configs are in topic-configs.ts. A row has the name (Kafka's where one exists), the default, the
+// bounds, the documentation, and the component that uses the value. Config files and --set use these names. Environment variables use
+// VLTAVA_ plus the name in upper case, with _ for . and -.
+//
+// A new setting is one row. Its validation, its line in the manual and its field in `ComponentSettings` follow from that.
 import { VltavaError } from '../../../model/errors.ts'
 import { HOST_PATTERN } from '../../../model/host.ts'
-import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../../model/limits.ts'
+import { INT32_MAX } from '../../../model/id-schemas.ts'
+import {
+  MEMBERS_PER_GROUP_MAX,
+  PARTITIONS_PER_TOPIC_MAX,
+  REPLICAS_MAX,
+  SHARE_DELIVERY_COUNT_MAX,
+  SHARE_LOCK_MAX_MS,
+  SHARE_LOCK_MIN_MS,
+  SHARE_LOCKS_MAX,
+} from '../../../model/limits.ts'
+import { BACKUPS_MAX } from '../../../model/object-storage/backup-state.ts'
 import { RACK_PATTERN } from '../../../model/rack.ts'
-import { describeAllowedRange } from './allowed-range.ts'
-import { AUTHORIZER_SETTINGS } from './authorizer-settings.ts'
-import { BACKUP_SETTINGS } from './backup-settings.ts'
-import { COLLECTOR_SETTINGS } from './collector-settings.ts'
-import { CONNECTION_SETTINGS } from './connection-settings.ts'
-import { GROUP_SETTINGS } from './group-settings.ts'
-import { KEY_INDEX_SETTINGS } from './key-index-settings.ts'
-import { LISTENER_SETTINGS } from './listener-settings.ts'
-import { LOGIN_SETTINGS } from './login-settings.ts'
-import { RECOVERY_SETTINGS } from './recovery-settings.ts'
-import { REMOTE_STORAGE_SETTINGS } from './remote-storage-settings.ts'
-import { SHARE_GROUP_SETTINGS } from './share-group-settings.ts'
-import { STORE_CHECK_SETTINGS } from './store-check-settings.ts'
-import { TIERING_SETTINGS } from './tiering-settings.ts'
-import { TIMER_SETTINGS } from './timer-settings.ts'
-import { TLS_SETTINGS } from './tls-settings.ts'
+import { describeAllowedRange, NO_LIMIT } from './config-values.ts'
 import {
   checkedTopicDefault,
   defaultNamesOf,
   isTopicDefault,
-  TOPIC_DEFAULT_NODE_SETTINGS,
+  TOPIC_DEFAULT_NAMES,
+  TOPIC_DEFAULTS,
   type TopicDefaultName,
-} from './topic-default-settings.ts'
-import { TRANSACTION_SETTINGS } from './transaction-settings.ts'
+} from './topic-defaults.ts'
 
 interface SettingBase {
   readonly doc: string
@@ -85,198 +82,335 @@ export interface TextSetting extends SettingBase {
 
 export type NodeSetting = IntegerSetting | TextSetting
 
-type IntegerSettingRange = Pick<IntegerSetting, 'unit' | 'fallback' | 'min' | 'max'>
+type UsedAs = IntegerSetting['usedAs']
+type Range = Pick<IntegerSetting, 'unit' | 'fallback' | 'min' | 'max'>
 
-const integerSettingFactory =
-  <IsLive extends boolean>(isLive: IsLive) =>
-  <UsedAs extends IntegerSetting['usedAs']>(usedAs: UsedAs, range: IntegerSettingRange, doc: string) =>
-    ({ type: 'integer', ...range, usedAs, isLive, clusterWide: false, doc }) as const
+/** An integer whose change needs a restart. */
+function readOnlySetting<Field extends UsedAs>(usedAs: Field, range: Range, doc: string) {
+  return { type: 'integer', ...range, usedAs, isLive: false, clusterWide: false, doc } as const
+}
 
-const dynamicSetting = integerSettingFactory(true)
-const readOnlySetting = integerSettingFactory(false)
-
-const NO_LIMIT = Number.MAX_SAFE_INTEGER
+/** An integer that can change while the node runs. */
+function dynamicSetting<Field extends UsedAs>(usedAs: Field, range: Range, doc: string) {
+  return { ...readOnlySetting(usedAs, range, doc), isLive: true } as const
+}
 
 /** A dynamic rate limit in bytes per second, unlimited by default. */
-const dynamicByteRateSetting = <UsedAs extends IntegerSetting['usedAs']>(
-  usedAs: UsedAs,
-  min: number,
-  doc: string,
-) => ({
-  ...dynamicSetting(usedAs, { unit: 'bytes', fallback: NO_LIMIT, min, max: NO_LIMIT }, doc),
-  noLimit: NO_LIMIT,
-})
+function dynamicByteRateSetting<Field extends UsedAs>(usedAs: Field, min: number, doc: string) {
+  const range = { unit: 'bytes', fallback: NO_LIMIT, min, max: NO_LIMIT } as const
+  return { ...dynamicSetting(usedAs, range, doc), noLimit: NO_LIMIT }
+}
+
+/** As in Kafka, the default of 2^31 - 1 means no limit. */
+function connectionLimit<Field extends UsedAs>(usedAs: Field, doc: string) {
+  const range = { unit: 'count', fallback: INT32_MAX, min: 1, max: INT32_MAX } as const
+  return { ...dynamicSetting(usedAs, range, doc), noLimit: INT32_MAX }
+}
+
+/** The lowest or the highest value of a group config. The name of the field says which. */
+function groupConfigBound<Field extends `controller.${string}`>(usedAs: Field, range: Range, config: string) {
+  const end = usedAs.includes('Min') ? 'lowest' : 'highest'
+  return readOnlySetting(
+    usedAs,
+    range,
+    `The ${end} value that the controller accepts for the group config ${config}.`,
+  )
+}
+
+/** Unless `traits` say otherwise, a text has no default, and nodes may have different values. */
+function textSetting(traits: Partial<TextSetting>, doc: string): TextSetting {
+  return { type: 'text', fallback: null, clusterWide: false, ...traits, doc }
+}
+
+function booleanSetting(fallback: 'true' | 'false' | null, doc: string): TextSetting {
+  return textSetting({ ...choiceOf('true', 'false'), fallback, synonyms: { on: 'true', off: 'false' } }, doc)
+}
+
+/** The traits of a text that is one of these words. */
+function choiceOf(...words: readonly string[]): Partial<TextSetting> {
+  const meaning = `${words.slice(0, -1).join(', ')} or ${words.at(-1)}`
+  return { form: 'name', pattern: { regex: new RegExp(`^(${words.join('|')})$`), meaning } }
+}
 
 const DAY_MS = 86_400_000
 const MIB = 1024 * 1024
 
+/** Accepts Kafka's default of 2^31 - 1, so that a Kafka broker's value can be copied. */
+const GROUP_SIZE = { unit: 'count', fallback: MEMBERS_PER_GROUP_MAX, min: 1, max: INT32_MAX } as const
+const SESSION_TIMEOUT = { unit: 'ms', min: 100, max: 3_600_000 } as const
+const HEARTBEAT_INTERVAL = { unit: 'ms', min: 10, max: 600_000 } as const
+const ASSIGNMENT_INTERVAL = { unit: 'ms', min: 0, max: 3_600_000 } as const
+const LOCK_DURATION = { unit: 'ms', min: SHARE_LOCK_MIN_MS, max: SHARE_LOCK_MAX_MS } as const
+const DELIVERY_COUNT = { unit: 'count', min: 1, max: SHARE_DELIVERY_COUNT_MAX } as const
+const LOCK_COUNT = { unit: 'count', min: 1, max: SHARE_LOCKS_MAX } as const
+
+/** The settings of named listeners, which src/server/listeners/ parses and checks. */
+export const LISTENER_SETTINGS = {
+  listeners: textSetting(
+    { isList: true, form: 'listeners' },
+    'Named listeners for WebSocket and HTTP, such as INTERNAL://:7101,EXTERNAL://:17101. An empty host means listener.host. It replaces listener.port. A client is given the addresses of the listener that it used.',
+  ),
+  'advertised.listeners': textSetting(
+    { isList: true, form: 'advertised-urls' },
+    'Where the clients of each of the listeners reach this node, as NAME://host:port, or as NAME=wss://example.com/broker-1 behind a proxy. The default is the address that the listener is bound to.',
+  ),
+  'kafka.listeners': textSetting(
+    { isList: true, form: 'listeners' },
+    'Named listeners for Kafka clients, such as INTERNAL://:9092,EXTERNAL://:19092. An empty host means listener.host. It replaces kafka.listener.port.',
+  ),
+  'kafka.advertised.listeners': textSetting(
+    { isList: true, form: 'advertised-hosts' },
+    'Where the clients of each of the kafka.listeners reach this broker, as NAME://host:port. It replaces kafka.advertised.host and kafka.advertised.port.',
+  ),
+  'listener.security.protocol.map': textSetting(
+    { isList: true, form: 'security-protocols' },
+    'Whether the listeners of a name use TLS, such as INTERNAL:PLAINTEXT,EXTERNAL:SSL. SASL_PLAINTEXT and SASL_SSL mean the same, and need login=required. A listener that is not listed uses TLS if the node has a certificate, and accepts plaintext too with allow.plaintext.listeners=true.',
+  ),
+  'inter.broker.listener.name': textSetting(
+    { form: 'listener-name' },
+    'Which of the listeners other nodes connect to; by default the first. advertised.url and controller.quorum.voters give the address of this listener.',
+  ),
+}
+
+/** A node only reports its topic defaults to the controller, so it keeps them as text. */
+const TOPIC_DEFAULT_NODE_SETTINGS = Object.fromEntries(
+  TOPIC_DEFAULT_NAMES.map((name) => {
+    const traits = { clusterWide: true, ...(name === 'log.cleanup.policy' && { isList: true as const }) }
+    return [name, textSetting(traits, TOPIC_DEFAULTS[name].setting.doc)]
+  }),
+) as Readonly<Record<TopicDefaultName, TextSetting>>
+
 export const NODE_SETTINGS = {
+  // The node and its listeners.
   'node.id': readOnlySetting(
     null,
-    { unit: 'count', fallback: 1, min: 0, max: 2 ** 31 - 1 },
+    { unit: 'count', fallback: 1, min: 0, max: INT32_MAX },
     'The id of this node, unique in the cluster. A new broker may take the id of an unregistered one.',
   ),
-  'node.id.from.hostname': {
-    type: 'text',
-    fallback: 'false',
-    form: 'name',
-    synonyms: { on: 'true', off: 'false' },
-    pattern: { regex: /^(true|false)$/, meaning: 'true or false' },
-    doc: 'Whether node.id is the ordinal in the host name, as in a StatefulSet: the host vltava-2 is node 2.',
-    clusterWide: false,
-  },
-  'process.roles': {
-    type: 'text',
-    fallback: 'broker,controller',
-    form: 'names',
-    isList: true,
-    pattern: {
-      regex: /^(broker|controller|broker,controller|controller,broker|auto)$/,
-      meaning: '"broker", "controller" or both with a comma, or "auto"',
+  'node.id.from.hostname': booleanSetting(
+    'false',
+    'Whether node.id is the ordinal in the host name, as in a StatefulSet: the host vltava-2 is node 2.',
+  ),
+  'process.roles': textSetting(
+    {
+      fallback: 'broker,controller',
+      form: 'names',
+      isList: true,
+      pattern: {
+        regex: /^(broker|controller|broker,controller|controller,broker|auto)$/,
+        meaning: '"broker", "controller" or both with a comma, or "auto"',
+      },
     },
-    doc: 'The roles of this node. A controller must be one of controller.quorum.voters. With auto, the node is a broker, and also a controller if that list names it.',
-    clusterWide: false,
-  },
-  'log.dir': {
-    type: 'text',
-    fallback: null,
-    doc: 'The data directory. Only one process can use it at a time.',
-    clusterWide: false,
-  },
-  'listener.host': {
-    type: 'text',
-    fallback: '127.0.0.1',
-    form: 'host',
-    doc: 'The address to listen on. Any address other than loopback needs TLS and authentication, or a trusted network.',
-    clusterWide: false,
-  },
+    'The roles of this node. A controller must be one of controller.quorum.voters. With auto, the node is a broker, and also a controller if that list names it.',
+  ),
+  'log.dir': textSetting({}, 'The data directory. Only one process can use it at a time.'),
+  'listener.host': textSetting(
+    { fallback: '127.0.0.1', form: 'host' },
+    'The address to listen on. Any address other than loopback needs TLS and authentication, or a trusted network.',
+  ),
   'listener.port': readOnlySetting(
     null,
     { unit: 'count', fallback: 7101, min: 0, max: 65_535 },
     'The port for both WebSocket and HTTP. 0 picks a free port.',
   ),
-  'advertised.url': {
-    type: 'text',
-    fallback: null,
-    form: 'url',
-    pattern: { regex: /^wss?:\/\/\S+$/, meaning: 'a URL such as ws://host:7101' },
-    doc: 'The URL at which clients and other nodes reach this node; by default ws://<listener.host>:<listener.port>. A node that listens on all addresses (0.0.0.0, ::) uses its own entry in controller.quorum.voters. Without such an entry, each client is given the address that it connected to. Behind a proxy, the URL may have a path. With several listeners, it describes the inter-broker listener.',
-    clusterWide: false,
-  },
+  'advertised.url': textSetting(
+    { form: 'url', pattern: { regex: /^wss?:\/\/\S+$/, meaning: 'a URL such as ws://host:7101' } },
+    'The URL at which clients and other nodes reach this node; by default ws://<listener.host>:<listener.port>. A node that listens on all addresses (0.0.0.0, ::) uses its own entry in controller.quorum.voters. Without such an entry, each client is given the address that it connected to. Behind a proxy, the URL may have a path. With several listeners, it describes the inter-broker listener.',
+  ),
   'kafka.listener.port': readOnlySetting(
     null,
     { unit: 'count', fallback: -1, min: -1, max: 65_535 },
     'The port for Kafka clients, on listener.host. 0 picks a free port, and -1 turns the listener off. Set it on all brokers or on none. If it is not set, vltava serve without peers tries 9092, and local clusters pick free ports.',
   ),
-  'kafka.advertised.host': {
-    type: 'text',
-    fallback: null,
-    form: 'host',
-    pattern: {
-      regex: /^(?![0.:]+$)([\w.-]{1,253}|(?=.*:.*:)[\da-fA-F:.]{2,45})$/,
-      meaning: 'a name or an address that clients can dial, without a port',
+  'kafka.advertised.host': textSetting(
+    {
+      form: 'host',
+      pattern: {
+        regex: /^(?![0.:]+$)([\w.-]{1,253}|(?=.*:.*:)[\da-fA-F:.]{2,45})$/,
+        meaning: 'a name or an address that clients can dial, without a port',
+      },
     },
-    doc: 'The host at which Kafka clients reach this broker; by default the host of advertised.url.',
-    clusterWide: false,
-  },
+    'The host at which Kafka clients reach this broker; by default the host of advertised.url.',
+  ),
   'kafka.advertised.port': readOnlySetting(
     null,
     { unit: 'count', fallback: 0, min: 0, max: 65_535 },
     'The port at which Kafka clients reach this broker. 0 means the port that it listens on.',
   ),
   ...LISTENER_SETTINGS,
-  ...LOGIN_SETTINGS,
-  'auto.finalize': {
-    type: 'text',
-    fallback: 'new-cluster',
-    form: 'name',
-    pattern: {
-      regex: /^(new-cluster|always|never|[0-9]+[.][0-9]+[.][0-9]+)$/,
-      meaning: 'new-cluster, always, never or a release such as 0.7.0',
+
+  // Authentication.
+  // YAML tools such as Helm turn `off` into `false`.
+  login: textSetting(
+    { ...choiceOf('off', 'optional', 'required'), fallback: 'off', synonyms: { false: 'off' } },
+    'Whether native and Kafka clients must authenticate. With optional, unauthenticated clients are User:ANONYMOUS. A verified client certificate always counts as authentication.',
+  ),
+  'bootstrap.admin.password.file': textSetting(
+    {},
+    'A file with the password of the first user, whom the broker creates at startup if the cluster has no users. An existing password is never changed.',
+  ),
+  'bootstrap.admin.user': textSetting(
+    { fallback: 'admin' },
+    'The name of the user that bootstrap.admin.password.file creates. With the authorizer on, super.users must list it.',
+  ),
+  'sasl.enabled.mechanisms': textSetting(
+    {
+      fallback: 'SCRAM-SHA-256,SCRAM-SHA-512,PLAIN,OAUTHBEARER',
+      form: 'mechanisms',
+      isList: true,
+      pattern: {
+        regex: /^((SCRAM-SHA-256|SCRAM-SHA-512|PLAIN|OAUTHBEARER)(,|$))+$/,
+        meaning: 'some of SCRAM-SHA-256, SCRAM-SHA-512, PLAIN and OAUTHBEARER, with commas',
+      },
     },
-    doc: 'When the active controller finalizes without `vltava cluster finalize`, which rules out a rollback. With new-cluster, only when it forms the cluster. With always, also once every node is upgraded; with a release, once every node runs that one.',
-    clusterWide: false,
-  },
-  'auto.create.topics.enable': {
-    type: 'text',
-    fallback: 'true',
-    form: 'name',
-    synonyms: { on: 'true', off: 'false' },
-    pattern: { regex: /^(true|false)$/, meaning: 'true or false' },
-    doc: 'Whether a topic is created when a Kafka client requests it, with num.partitions and default.replication.factor. Native clients never create topics this way.',
-    clusterWide: false,
-  },
+    'The SASL mechanisms that clients can use. By default, PLAIN is offered only over TLS. If you list it yourself, Kafka listeners with SASL_PLAINTEXT offer it too. Tokens need OAUTHBEARER.',
+  ),
+  'sasl.oauthbearer.jwks.endpoint.url': textSetting(
+    {
+      pattern: {
+        regex:
+          /^(https:\/\/[^\s/@]+(\/\S*)?|file:\/.+|http:\/\/(localhost|127\.0\.0\.1|\[::1\])(:\d+)?\/\S*)$/,
+        meaning: 'an https:// or file:// URL, or http:// on loopback',
+      },
+    },
+    'The public keys (JWKS) of an identity provider whose JWTs are accepted. Also set the expected issuer and audience.',
+  ),
+  'sasl.oauthbearer.expected.issuer': textSetting({}, 'The value that the iss claim of a JWT must have.'),
+  'sasl.oauthbearer.expected.audience': textSetting(
+    { form: 'claims', isList: true },
+    'Comma-separated audiences. The aud claim of a JWT must contain one of them.',
+  ),
+  'sasl.oauthbearer.sub.claim.name': textSetting(
+    { fallback: 'sub' },
+    'The claim of a JWT that names the user.',
+  ),
+  'metrics.access': textSetting(
+    { ...choiceOf('anyone', 'login') },
+    'Who can read /metrics. With login, a reader needs a password (HTTP Basic, over TLS), a JWT or a certificate, and permission to describe the cluster. The default is login if authentication is required or the authorizer is on.',
+  ),
+
+  // Upgrades, and the defaults of topics.
+  'auto.finalize': textSetting(
+    {
+      fallback: 'new-cluster',
+      form: 'name',
+      pattern: {
+        regex: /^(new-cluster|always|never|[0-9]+[.][0-9]+[.][0-9]+)$/,
+        meaning: 'new-cluster, always, never or a release such as 0.7.0',
+      },
+    },
+    'When the active controller finalizes without `vltava cluster finalize`, which rules out a rollback. With new-cluster, only when it forms the cluster. With always, also once every node is upgraded; with a release, once every node runs that one.',
+  ),
+  'auto.create.topics.enable': booleanSetting(
+    'true',
+    'Whether a topic is created when a Kafka client requests it, with num.partitions and default.replication.factor. Native clients never create topics this way.',
+  ),
   'num.partitions': dynamicSetting(
     'broker.defaultPartitions',
     { unit: 'count', fallback: 1, min: 1, max: PARTITIONS_PER_TOPIC_MAX },
     'The number of partitions of a topic that a Kafka client creates without giving a number.',
   ),
   ...TOPIC_DEFAULT_NODE_SETTINGS,
-  'broker.rack': {
-    type: 'text',
-    fallback: null,
-    pattern: RACK_PATTERN,
-    doc: 'The rack or availability zone of this broker, shared by brokers that can fail together. The replicas of a partition are spread over as many racks as possible. A broker without one is in the rack of the other brokers on its host. If that leaves a broker without a rack, racks are ignored.',
-    clusterWide: false,
-  },
-  'broker.host': {
-    type: 'text',
-    fallback: null,
-    pattern: HOST_PATTERN,
-    doc: 'The machine on which this broker runs; by default its host name. After the racks, the replicas of a partition are spread over as many hosts as possible. Set it in a container, which has a host name of its own. It is only a label, and nobody connects to it.',
-    clusterWide: false,
-  },
-  'controller.quorum.voters': {
-    type: 'text',
-    fallback: null,
-    form: 'voters',
-    isList: true,
-    pattern: {
-      regex: /^\d+@[^\s,@]+(,\d+@[^\s,@]+)*$/,
-      meaning: 'a list such as 1@127.0.0.1:7101,2@127.0.0.1:7102',
+
+  // Where the node runs, and how it finds the others.
+  'broker.rack': textSetting(
+    { pattern: RACK_PATTERN },
+    'The rack or availability zone of this broker, shared by brokers that can fail together. The replicas of a partition are spread over as many racks as possible. A broker without one is in the rack of the other brokers on its host. If that leaves a broker without a rack, racks are ignored.',
+  ),
+  'broker.host': textSetting(
+    { pattern: HOST_PATTERN },
+    'The machine on which this broker runs; by default its host name. After the racks, the replicas of a partition are spread over as many hosts as possible. Set it in a container, which has a host name of its own. It is only a label, and nobody connects to it.',
+  ),
+  'controller.quorum.voters': textSetting(
+    {
+      form: 'voters',
+      isList: true,
+      pattern: {
+        regex: /^\d+@[^\s,@]+(,\d+@[^\s,@]+)*$/,
+        meaning: 'a list such as 1@127.0.0.1:7101,2@127.0.0.1:7102',
+      },
+      clusterWide: true,
     },
-    doc: 'The controllers, as id@host:port, or as id@wss://host/path behind a proxy. Without it, this node is a single-node cluster.',
-    clusterWide: true,
-  },
-  'cluster.secret.file': {
-    type: 'text',
-    fallback: null,
-    doc: 'A file with the secret that all nodes of the cluster share. Anyone who has the secret can act as any node.',
-    clusterWide: true,
-  },
-  'cluster.secret': {
-    type: 'text',
-    fallback: null,
-    doc: 'The cluster secret itself. Set it in the environment (VLTAVA_CLUSTER_SECRET), because other users can see arguments.',
-    clusterWide: true,
-  },
-  ...TLS_SETTINGS,
-  'allowed.origins': {
-    type: 'text',
-    fallback: '',
-    form: 'origins',
-    isList: true,
-    doc: "The origins of web pages that may connect, comma-separated, such as https://console.example.com. Pages served from the node's own host and port may also connect, if the host is localhost or an IP address.",
-    clusterWide: false,
-  },
-  'console.enable': {
-    type: 'text',
-    fallback: 'true',
-    form: 'name',
-    synonyms: { on: 'true', off: 'false' },
-    pattern: { regex: /^(true|false)$/, meaning: 'true or false' },
-    doc: 'Whether a broker serves the console at its port, and lets the consoles of the other brokers connect.',
-    clusterWide: false,
-  },
-  ...AUTHORIZER_SETTINGS,
-  'log.level': {
-    type: 'text',
-    fallback: 'info',
-    form: 'name',
-    pattern: { regex: /^(debug|info|warn|error|silent)$/, meaning: 'debug, info, warn, error or silent' },
-    doc: 'The lowest level of events to log.',
-    clusterWide: false,
-  },
+    'The controllers, as id@host:port, or as id@wss://host/path behind a proxy. Without it, this node is a single-node cluster.',
+  ),
+  'cluster.secret.file': textSetting(
+    { clusterWide: true },
+    'A file with the secret that all nodes of the cluster share. Anyone who has the secret can act as any node.',
+  ),
+  'cluster.secret': textSetting(
+    { clusterWide: true },
+    'The cluster secret itself. Set it in the environment (VLTAVA_CLUSTER_SECRET), because other users can see arguments.',
+  ),
+
+  // TLS. PEM files have librdkafka's names, since Kafka brokers only have key stores.
+  'ssl.certificate.location': textSetting(
+    {},
+    "A PEM file with the certificate of this node and its intermediates (Kafka's ssl.keystore.location with ssl.keystore.type=PEM). It turns on TLS for all listeners, unless listener.security.protocol.map says otherwise. The certificate, key and CA files are reloaded when they change, without a restart.",
+  ),
+  'ssl.key.location': textSetting(
+    {},
+    'A PEM file with the private key, without a passphrase. It may be the file of the certificate.',
+  ),
+  'ssl.ca.location': textSetting(
+    {},
+    "A PEM file with the root or intermediate CAs that sign the certificates of other nodes and clients (Kafka's ssl.truststore.location). Without it, nodes trust the CAs of Node.js. The identity provider's certificate may come from either set.",
+  ),
+  'ssl.client.auth': textSetting(
+    { ...choiceOf('none', 'requested', 'required'), fallback: 'none' },
+    'Whether TLS clients must present a certificate signed by a CA in ssl.ca.location. Nodes present their own certificate.',
+  ),
+  // Nodes always authenticate each other with the cluster secret instead of SASL.
+  'security.inter.broker.protocol': textSetting(
+    {
+      form: 'name',
+      synonyms: { sasl_ssl: 'ssl', sasl_plaintext: 'plaintext' },
+      pattern: { regex: /^(ssl|plaintext)$/, meaning: 'SSL or PLAINTEXT' },
+    },
+    'How this node connects to other nodes. SSL is the default if it has a certificate. Use PLAINTEXT while some nodes have none.',
+  ),
+  'allow.plaintext.listeners': booleanSetting(
+    null,
+    'With true, the ports also accept connections without TLS. With false, a node with a certificate serves them only /healthz and /readyz, and a node without one starts only on loopback. The default is false if there is a certificate, authentication, users or ACLs.',
+  ),
+
+  // Web pages.
+  'allowed.origins': textSetting(
+    { fallback: '', form: 'origins', isList: true },
+    "The origins of web pages that may connect, comma-separated, such as https://console.example.com. Pages served from the node's own host and port may also connect, if the host is localhost or an IP address.",
+  ),
+  'console.enable': booleanSetting(
+    'true',
+    'Whether a broker serves the console at its port, and lets the consoles of the other brokers connect.',
+  ),
+
+  // Authorization.
+  authorizer: textSetting(
+    { ...choiceOf('on', 'off'), fallback: 'off', synonyms: { true: 'on', false: 'off' } },
+    'Whether this node enforces ACLs, so that a client may do only what an ACL allows. Set it on controllers too.',
+  ),
+  'super.users': textSetting(
+    {
+      fallback: '',
+      form: 'principals',
+      isList: true,
+      pattern: {
+        // Reject a comma or space before "User:", which would silently merge two principals into one name.
+        regex: /^(?!.*[,\s]User:)(User:[^;*\s][^;]*(;|$))*$/,
+        meaning: 'principals with semicolons between them, such as User:admin;User:CN=ops,O=Shop',
+      },
+    },
+    'Principals that are exempt from ACLs.',
+  ),
+  'allow.everyone.if.no.acl.found': booleanSetting(
+    'false',
+    'With true, every client may do everything with a topic, a group or the cluster that no ACL applies to. Until the cluster has an ACL, that includes changing ACLs and passwords. Give all nodes the same value.',
+  ),
+
+  // Logging, failure detection and the controllers.
+  'log.level': textSetting(
+    { ...choiceOf('debug', 'info', 'warn', 'error', 'silent'), fallback: 'info' },
+    'The lowest level of events to log.',
+  ),
   'broker.heartbeat.interval.ms': readOnlySetting(
     'broker.heartbeatIntervalMs',
     { unit: 'ms', fallback: 500, min: 10, max: 60_000 },
@@ -322,6 +456,8 @@ export const NODE_SETTINGS = {
     { unit: 'ms', fallback: 10_000, min: 0, max: DAY_MS },
     'How long the controller waits for replicas that are down before it elects one that may lack acknowledged records.',
   ),
+
+  // Replication and retention.
   'replica.lag.time.max.ms': dynamicSetting(
     'broker.replicaLagTimeMaxMs',
     { unit: 'ms', fallback: 30_000, min: 100, max: DAY_MS },
@@ -365,11 +501,13 @@ export const NODE_SETTINGS = {
   'producer.id.expiration.ms': {
     ...readOnlySetting(
       'broker.producerIdExpirationMs',
-      { unit: 'ms', fallback: DAY_MS, min: 1_000, max: 2 ** 31 - 1 },
+      { unit: 'ms', fallback: DAY_MS, min: 1_000, max: INT32_MAX },
       'How long a partition remembers an idempotent producer after its last batch. Keep it above twice the deliveryTimeoutMs of producers.',
     ),
     clusterWide: true,
   },
+
+  // Consumer groups.
   'offsets.topic.num.partitions': readOnlySetting(
     'groups.topicPartitions',
     { unit: 'count', fallback: 16, min: 1, max: 1_000 },
@@ -430,17 +568,333 @@ export const NODE_SETTINGS = {
     { unit: 'ms', fallback: 1_800_000, min: 1, max: 7 * DAY_MS },
     'The longest session timeout that a member of a classic group may request.',
   ),
-  ...GROUP_SETTINGS,
-  ...SHARE_GROUP_SETTINGS,
-  ...TRANSACTION_SETTINGS,
-  ...TIMER_SETTINGS,
-  ...KEY_INDEX_SETTINGS,
-  ...RECOVERY_SETTINGS,
-  ...BACKUP_SETTINGS,
-  ...REMOTE_STORAGE_SETTINGS,
-  ...COLLECTOR_SETTINGS,
-  ...STORE_CHECK_SETTINGS,
-  ...TIERING_SETTINGS,
+  'group.max.size': readOnlySetting(
+    'groups.classicMembersMax',
+    GROUP_SIZE,
+    `The most members of a classic group. A value above ${MEMBERS_PER_GROUP_MAX} acts as ${MEMBERS_PER_GROUP_MAX}.`,
+  ),
+  'group.consumer.max.size': readOnlySetting(
+    'groups.consumerMembersMax',
+    GROUP_SIZE,
+    `The most members of a group of native clients or of Kafka clients with group.protocol=consumer. A value above ${MEMBERS_PER_GROUP_MAX} acts as ${MEMBERS_PER_GROUP_MAX}.`,
+  ),
+  'group.consumer.assignment.interval.ms': readOnlySetting(
+    'groups.assignmentIntervalMs',
+    { unit: 'ms', fallback: 0, min: 0, max: 3_600_000 },
+    'The shortest time between two assignments of a group. Members that join or leave meanwhile share one rebalance.',
+  ),
+  'group.consumer.min.session.timeout.ms': groupConfigBound(
+    'controller.groupSessionTimeoutMinMs',
+    { unit: 'ms', fallback: 45_000, min: 100, max: 3_600_000 },
+    'consumer.session.timeout.ms',
+  ),
+  'group.consumer.max.session.timeout.ms': groupConfigBound(
+    'controller.groupSessionTimeoutMaxMs',
+    { unit: 'ms', fallback: 60_000, min: 100, max: 3_600_000 },
+    'consumer.session.timeout.ms',
+  ),
+  'group.consumer.min.heartbeat.interval.ms': groupConfigBound(
+    'controller.groupHeartbeatIntervalMinMs',
+    { unit: 'ms', fallback: 5_000, min: 10, max: 3_600_000 },
+    'consumer.heartbeat.interval.ms',
+  ),
+  'group.consumer.max.heartbeat.interval.ms': groupConfigBound(
+    'controller.groupHeartbeatIntervalMaxMs',
+    { unit: 'ms', fallback: 15_000, min: 10, max: 3_600_000 },
+    'consumer.heartbeat.interval.ms',
+  ),
+  'group.consumer.min.assignment.interval.ms': groupConfigBound(
+    'controller.groupAssignmentIntervalMinMs',
+    { unit: 'ms', fallback: 0, min: 0, max: 3_600_000 },
+    'consumer.assignment.interval.ms',
+  ),
+  'group.consumer.max.assignment.interval.ms': groupConfigBound(
+    'controller.groupAssignmentIntervalMaxMs',
+    { unit: 'ms', fallback: 15_000, min: 0, max: 3_600_000 },
+    'consumer.assignment.interval.ms',
+  ),
+
+  // Share groups, which are queues.
+  'group.share.max.size': readOnlySetting(
+    'groups.shareMembersMax',
+    { unit: 'count', fallback: MEMBERS_PER_GROUP_MAX, min: 1, max: MEMBERS_PER_GROUP_MAX },
+    'The most members of a share group.',
+  ),
+  'group.share.max.share.sessions': readOnlySetting(
+    'groups.shareSessionsMax',
+    { unit: 'count', fallback: 2_000, min: 1, max: INT32_MAX },
+    'The most members of all share groups that may fetch from this broker at once.',
+  ),
+  'group.share.persist.deliveries': booleanSetting(
+    'false',
+    "Whether each attempt of a job is stored before a worker gets it, so that it counts even if the job crashes the broker too. It is for workers in the broker's process, and startBroker turns it on.",
+  ),
+  'group.share.session.timeout.ms': readOnlySetting(
+    'groups.shareSessionTimeoutMs',
+    { ...SESSION_TIMEOUT, fallback: 45_000 },
+    'A member of a share group without a heartbeat for this long is removed.',
+  ),
+  'group.share.heartbeat.interval.ms': readOnlySetting(
+    'groups.shareHeartbeatIntervalMs',
+    { ...HEARTBEAT_INTERVAL, fallback: 5_000 },
+    'How often a member of a share group sends a heartbeat; at least three times per session timeout.',
+  ),
+  'group.share.assignment.interval.ms': readOnlySetting(
+    'groups.shareAssignmentIntervalMs',
+    { ...ASSIGNMENT_INTERVAL, fallback: 0 },
+    'The shortest time between two assignments of the Kafka clients in a share group.',
+  ),
+  'group.share.record.lock.duration.ms': readOnlySetting(
+    'groups.shareLockDurationMs',
+    { ...LOCK_DURATION, fallback: 30_000 },
+    'How long a member of a share group holds a record without renewing its lock.',
+  ),
+  'group.share.delivery.count.limit': readOnlySetting(
+    'groups.shareDeliveryCountLimit',
+    { ...DELIVERY_COUNT, fallback: 5 },
+    'How often a share group delivers a record at most.',
+  ),
+  'group.share.partition.max.record.locks': readOnlySetting(
+    'groups.shareLocksMax',
+    { ...LOCK_COUNT, fallback: 2_000 },
+    'The most records of one partition that the members of a share group may hold at once.',
+  ),
+  'group.share.min.session.timeout.ms': groupConfigBound(
+    'controller.shareSessionTimeoutMinMs',
+    { ...SESSION_TIMEOUT, fallback: 45_000 },
+    'share.session.timeout.ms',
+  ),
+  'group.share.max.session.timeout.ms': groupConfigBound(
+    'controller.shareSessionTimeoutMaxMs',
+    { ...SESSION_TIMEOUT, fallback: 60_000 },
+    'share.session.timeout.ms',
+  ),
+  'group.share.min.heartbeat.interval.ms': groupConfigBound(
+    'controller.shareHeartbeatIntervalMinMs',
+    { ...HEARTBEAT_INTERVAL, fallback: 5_000 },
+    'share.heartbeat.interval.ms',
+  ),
+  'group.share.max.heartbeat.interval.ms': groupConfigBound(
+    'controller.shareHeartbeatIntervalMaxMs',
+    { ...HEARTBEAT_INTERVAL, fallback: 15_000 },
+    'share.heartbeat.interval.ms',
+  ),
+  'group.share.min.assignment.interval.ms': groupConfigBound(
+    'controller.shareAssignmentIntervalMinMs',
+    { ...ASSIGNMENT_INTERVAL, fallback: 0 },
+    'share.assignment.interval.ms',
+  ),
+  'group.share.max.assignment.interval.ms': groupConfigBound(
+    'controller.shareAssignmentIntervalMaxMs',
+    { ...ASSIGNMENT_INTERVAL, fallback: 15_000 },
+    'share.assignment.interval.ms',
+  ),
+  'group.share.min.record.lock.duration.ms': groupConfigBound(
+    'controller.shareLockDurationMinMs',
+    { ...LOCK_DURATION, fallback: 15_000 },
+    'share.record.lock.duration.ms',
+  ),
+  'group.share.max.record.lock.duration.ms': groupConfigBound(
+    'controller.shareLockDurationMaxMs',
+    { ...LOCK_DURATION, fallback: 60_000 },
+    'share.record.lock.duration.ms',
+  ),
+  'group.share.min.delivery.count.limit': groupConfigBound(
+    'controller.shareDeliveryCountLimitMin',
+    { ...DELIVERY_COUNT, fallback: 2 },
+    'share.delivery.count.limit',
+  ),
+  'group.share.max.delivery.count.limit': groupConfigBound(
+    'controller.shareDeliveryCountLimitMax',
+    { ...DELIVERY_COUNT, fallback: 10 },
+    'share.delivery.count.limit',
+  ),
+  'group.share.min.partition.max.record.locks': groupConfigBound(
+    'controller.shareLockLimitMin',
+    { ...LOCK_COUNT, fallback: 100 },
+    'share.partition.max.record.locks',
+  ),
+  'group.share.max.partition.max.record.locks': groupConfigBound(
+    'controller.shareLockLimitMax',
+    { ...LOCK_COUNT, fallback: 4_000 },
+    'share.partition.max.record.locks',
+  ),
+
+  // Transactions, delayed delivery and key indexes.
+  'transaction.state.log.num.partitions': readOnlySetting(
+    'transactions.topicPartitions',
+    { unit: 'count', fallback: 16, min: 1, max: 1_000 },
+    'The number of partitions of __transaction_state, which is created for the first transaction. The number never changes afterwards.',
+  ),
+  'transaction.state.log.replication.factor': readOnlySetting(
+    'transactions.topicReplicationFactor',
+    { unit: 'count', fallback: 0, min: 0, max: REPLICAS_MAX },
+    'The replication factor of __transaction_state. 0 means min(3, registered brokers). The topic grows to it by itself, but never shrinks.',
+  ),
+  'transaction.state.log.commit.timeout.ms': readOnlySetting(
+    'transactions.commitTimeoutMs',
+    { unit: 'ms', fallback: 5_000, min: 10, max: 300_000 },
+    'How long a request to a transaction coordinator waits for the in-sync replicas. It waits longer while commits are slow.',
+  ),
+  'transaction.max.timeout.ms': readOnlySetting(
+    'transactions.timeoutMaxMs',
+    { unit: 'ms', fallback: 3_600_000, min: 10, max: INT32_MAX },
+    'The longest transaction timeout that a producer may request. An open transaction can hold back read_committed consumers for this long.',
+  ),
+  'transactional.id.expiration.ms': readOnlySetting(
+    'transactions.idExpirationMs',
+    { unit: 'ms', fallback: 604_800_000, min: 10, max: INT32_MAX },
+    'How long the coordinator keeps a transactional id after its last transaction. Ids that the native client generates are kept for at most 15 minutes.',
+  ),
+  'transaction.remove.expired.transaction.cleanup.interval.ms': readOnlySetting(
+    'transactions.expirationCheckIntervalMs',
+    { unit: 'ms', fallback: 300_000, min: 10, max: INT32_MAX },
+    'How often expired transactional ids are deleted.',
+  ),
+  'timer.topic.num.partitions': readOnlySetting(
+    'timers.topicPartitions',
+    { unit: 'count', fallback: 6, min: 1, max: 100 },
+    'The number of partitions of __vltava_timers, which is created for the first delayed record. The number never changes afterwards.',
+  ),
+  'timer.topic.replication.factor': readOnlySetting(
+    'timers.topicReplicationFactor',
+    { unit: 'count', fallback: 0, min: 0, max: REPLICAS_MAX },
+    'The replication factor of __vltava_timers. 0 means min(3, registered brokers). The topic grows to it by itself, but never shrinks.',
+  ),
+  'key.index.max.bytes': readOnlySetting(
+    'broker.keyIndexMaxBytes',
+    { unit: 'bytes', fallback: 128 * MIB, min: 16 * 1024, max: INT32_MAX },
+    "The memory of all key indexes, for their newest entries and the Bloom filters of their files. The default is at most 1/16 of the node's memory.",
+  ),
+
+  // Forced recovery and backups.
+  'recovery.cleanup.hold.ms': dynamicSetting(
+    'broker.recoveryCleanupHoldMs',
+    { unit: 'ms', fallback: 3_600_000, min: 0, max: 30 * DAY_MS },
+    'How long retention and compaction wait after `vltava cluster recover`, because the recovered topic configs may be outdated.',
+  ),
+  'standby.point.interval.ms': dynamicSetting(
+    'broker.standbyPointIntervalMs',
+    { unit: 'ms', fallback: 5_000, min: 100, max: 30_000 },
+    'How often a standby takes a new consistent point. A disaster loses what was written since the last one.',
+  ),
+  'backup.interval.ms': dynamicSetting(
+    'backup.intervalMs',
+    { unit: 'ms', fallback: 0, min: 0, max: 366 * DAY_MS },
+    'The time from the start of one scheduled backup to the next. 0 means no schedule. It needs remote.storage.url, and skips a cluster without topics. Give all brokers the same backup settings: those of the active broker with the lowest id apply.',
+  ),
+  'backup.retention.count': dynamicSetting(
+    'backup.retentionCount',
+    { unit: 'count', fallback: 24, min: 1, max: BACKUPS_MAX - 100 },
+    'How many complete scheduled backups are kept while the schedule is on. Other backups stay until you delete them.',
+  ),
+  'backup.stall.timeout.ms': dynamicSetting(
+    'backup.stallTimeoutMs',
+    { unit: 'ms', fallback: 1_800_000, min: 1_000, max: DAY_MS },
+    'A backup fails if it makes no progress for this long, as when the store is down.',
+  ),
+
+  // The object store. No setting holds an access key, so none can appear in a listing of configs.
+  'remote.storage.url': textSetting(
+    { form: 'store-url' },
+    'The object store for tiered topics and backups: s3://bucket, s3://bucket/prefix or file:///directory. Every broker must see the same store.',
+  ),
+  'remote.storage.s3.endpoint': textSetting(
+    { form: 'endpoint' },
+    'The address of an S3-compatible server, such as https://minio.example.com:9000. Without it, brokers use Amazon S3.',
+  ),
+  'remote.storage.s3.region': textSetting(
+    { pattern: { regex: /^[\w-]{1,64}$/, meaning: 'a region such as eu-central-1' } },
+    'The region of the bucket. The default is AWS_REGION, else AWS_DEFAULT_REGION, else us-east-1.',
+  ),
+  'remote.storage.s3.path.style': booleanSetting(
+    null,
+    'Whether requests name the bucket in the path instead of the host name. The default is true with an endpoint, or if the name of the bucket has a dot.',
+  ),
+  'remote.storage.s3.credentials.file': textSetting(
+    {},
+    'A file with the lines aws_access_key_id=... and aws_secret_access_key=..., and optionally aws_session_token=... Changes apply without a restart. Without it, brokers read the environment variables of those names in upper case.',
+  ),
+  'remote.storage.s3.credentials.provider': textSetting(
+    { ...choiceOf('static', 'aws-chain'), fallback: 'static' },
+    "static takes the keys from the credentials file or the environment. aws-chain uses AWS's credential chain, which includes IAM roles, and needs the package @aws-sdk/credential-provider-node.",
+  ),
+  'remote.storage.s3.ca.location': textSetting(
+    {},
+    "A PEM file with the CAs that sign the endpoint's certificate. Without it, brokers trust the CAs of Node.js.",
+  ),
+  'remote.storage.s3.sse': textSetting(
+    { pattern: { regex: /^(AES256|aws:kms|aws:kms:dsse)$/, meaning: 'AES256, aws:kms or aws:kms:dsse' } },
+    "The server-side encryption of new objects: AES256 (SSE-S3), aws:kms (SSE-KMS) or aws:kms:dsse. The default is aws:kms if a key id is set, and else the bucket's default.",
+  ),
+  'remote.storage.s3.sse.kms.key.id': textSetting(
+    { pattern: { regex: /^[!-~]{1,2048}$/, meaning: 'the id, ARN or alias of a KMS key' } },
+    "The KMS key that encrypts new objects. Without it, aws:kms uses the store's own key.",
+  ),
+  'remote.storage.timeout.ms': readOnlySetting(
+    null,
+    { unit: 'ms', fallback: 15_000, min: 100, max: 600_000 },
+    'A request to the object store fails if it makes no progress for this long. An S3 request is attempted three times.',
+  ),
+  'remote.storage.cleanup.interval.ms': dynamicSetting(
+    'remote.cleanupIntervalMs',
+    { unit: 'ms', fallback: 3_600_000, min: 100, max: 7 * DAY_MS },
+    'The pause between two searches for objects that no partition and no backup needs. While no topic or backup changes, the pause is 24 times as long.',
+  ),
+  'remote.storage.delete.delay.ms': dynamicSetting(
+    'remote.deleteDelayMs',
+    { unit: 'ms', fallback: 300_000, min: 0, max: 7 * DAY_MS },
+    'How long an object stays after it was found to be unneeded, so that reads in progress can finish.',
+  ),
+  'remote.storage.claim.wait.ms': dynamicSetting(
+    'remote.claimWaitMs',
+    { unit: 'ms', fallback: 120_000, min: 0, max: 7 * DAY_MS },
+    'How long no object and no uploaded segment is deleted after a takeover, or after all brokers were rebooted or moved at once. Another cluster with the same id needs up to a minute to notice.',
+  ),
+  'remote.storage.check.interval.ms': dynamicSetting(
+    'remote.checkIntervalMs',
+    { unit: 'ms', fallback: DAY_MS, min: 0, max: 365 * DAY_MS },
+    'The pause between two checks of all objects of tiered topics and backups. With 0, they are checked only on request, and after damage was found.',
+  ),
+  'remote.storage.check.max.requests.per.second': dynamicSetting(
+    'remote.checkRequestsPerSecond',
+    { unit: 'count', fallback: 50, min: 1, max: 100_000 },
+    'The rate of requests of that check. It needs two for each data object, and more for those that it reads.',
+  ),
+  'remote.storage.check.max.bytes.per.second': dynamicSetting(
+    'remote.checkBytesPerSecond',
+    { unit: 'bytes', fallback: 8 * MIB, min: 1024, max: NO_LIMIT },
+    'The rate at which that check reads. If it cannot read all records in a quarter of the interval, each check reads another part of them.',
+  ),
+
+  // Uploads of tiered topics.
+  'remote.log.object.bytes': dynamicSetting(
+    'remote.objectBytes',
+    { unit: 'bytes', fallback: 64 * MIB, min: 1024, max: 1024 * MIB },
+    "The size of a full object. A tiered partition uploads once this many bytes are waiting, or the topic's segment.bytes if that is less.",
+  ),
+  'remote.log.upload.interval.ms': dynamicSetting(
+    'remote.uploadIntervalMs',
+    { unit: 'ms', fallback: 600_000, min: 0, max: 7 * DAY_MS },
+    "A tiered partition uploads a smaller object once a record has waited this long, or for the topic's segment.ms if that is less.",
+  ),
+  'remote.log.manager.task.interval.ms': dynamicSetting(
+    'remote.taskIntervalMs',
+    { unit: 'ms', fallback: 5_000, min: 10, max: 3_600_000 },
+    'How often a broker looks for records to upload, and for uploaded segments to delete from its disk.',
+  ),
+  'remote.log.manager.copier.thread.pool.size': dynamicSetting(
+    'remote.uploadConcurrency',
+    { unit: 'count', fallback: 8, min: 1, max: 64 },
+    "How many tiered partitions a broker uploads at once. The name is Kafka's; no threads are started.",
+  ),
+  'remote.log.manager.copy.max.bytes.per.second': dynamicSetting(
+    'remote.copyMaxBytesPerSecond',
+    { unit: 'bytes', fallback: NO_LIMIT, min: 1024, max: NO_LIMIT },
+    'The average rate at which a broker may upload, for tiered topics and backups together. Keep it above the rate at which the broker receives records for tiered topics, or its disk fills up.',
+  ),
+
+  // Memory, the journal and the disk.
   'log.tail.cache.bytes': readOnlySetting(
     'storage.tailCacheBytes',
     { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 64 * 1024 * MIB },
@@ -518,7 +972,7 @@ export const NODE_SETTINGS = {
   ),
   'log.cleaner.dedupe.buffer.size': dynamicSetting(
     'cleaner.dedupeBufferBytes',
-    { unit: 'bytes', fallback: 128 * MIB, min: MIB, max: 2 ** 31 - 1 },
+    { unit: 'bytes', fallback: 128 * MIB, min: MIB, max: INT32_MAX },
     'Memory for the keys of a log during compaction, about 40 bytes for a key of 20 bytes. Keys that do not fit wait for the next run. The default is capped at 1/32 of the memory limit.',
   ),
   'log.cleaner.erase.max.lag.ms': dynamicSetting(
@@ -531,7 +985,20 @@ export const NODE_SETTINGS = {
     MIB,
     'The bytes per second that the log cleaner reads and writes. There is no limit by default.',
   ),
-  ...CONNECTION_SETTINGS,
+
+  // Connections and shutdown.
+  'max.connections.per.ip': connectionLimit(
+    'connections.perAddressMax',
+    'The most client connections from one IP address, on all listeners together. There is no limit by default. Other nodes do not count.',
+  ),
+  'max.connections.per.user': connectionLimit(
+    'connections.perUserMax',
+    'The most connections of one authenticated user. There is no limit by default.',
+  ),
+  'max.connection.creation.rate': connectionLimit(
+    'connections.perSecondMax',
+    'The most new client connections per second. There is no limit by default.',
+  ),
   'controlled.shutdown.timeout.ms': dynamicSetting(
     'broker.controlledShutdownTimeoutMs',
     { unit: 'ms', fallback: 5_000, min: 0, max: 600_000 },
@@ -581,13 +1048,11 @@ export function isDynamicSetting(name: string): name is DynamicSettingName {
   return row?.type === 'integer' && row.isLive
 }
 
-type Bounds = Pick<IntegerSetting, 'min' | 'max'>
-
 export function describeAllowedNodeValues(setting: NodeSetting): string {
   return setting.type === 'integer' ? describeAllowedRange(setting) : (setting.pattern?.meaning ?? 'text')
 }
 
-export function parseBoundedInteger({ min, max }: Bounds, text: string): number | null {
+export function parseBoundedInteger({ min, max }: IntegerSetting, text: string): number | null {
   const value = /^-?\d{1,16}$/.test(text) ? Number(text) : Number.NaN
   return value >= min && value <= max ? value : null
 }

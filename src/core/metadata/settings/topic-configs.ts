@@ -1,20 +1,14 @@
-// Every topic config, with Kafka's names, and Kafka's defaults where those are safe. Validation and documentation are generated from this
-// table.
-//
-// A row can have these marks:
-// - `inert`: the config is stored and reported, but changes nothing.
-// - `isHidden`: Kafka keeps the config internal or has removed it, so it is listed only for the topics that set it.
-// - `acceptsLower`: a value below `min` is accepted, and stands for `min`.
-
+// Every topic config, with Kafka's names, and Kafka's defaults where those are safe. A new config is a row of TOPIC_SETTINGS, from which
+// its validation and its documentation follow, and a field in `topicConfigOf`. If the cluster can have a default for it, it also has a row
+// in DEFAULT_NAMES. config-values.ts explains the fields of a row.
 import { VltavaError } from '../../../model/errors.ts'
 import { INT32_MAX } from '../../../model/id-schemas.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, MAX_MESSAGE_BYTES_DEFAULT } from '../../../model/limits.ts'
-import { INERT_TOPIC_SETTINGS } from './inert-topic-configs.ts'
-import { allowedValues, canonicalValue, NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
+import { allowedValues, canonicalValue, NO_LIMIT, type TopicSetting } from './config-values.ts'
 
 const DAY_MS = 86_400_000
 /** Smaller segments would exhaust the file descriptors, because each needs three files. */
-export const SEGMENT_MIN_BYTES = 16 * 1024
+const SEGMENT_MIN_BYTES = 16 * 1024
 const COMPRESSION_TYPES = ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 const TIMESTAMP_TYPES = ['CreateTime', 'LogAppendTime'] as const
 const TIMESTAMP_BOUND = { type: 'integer', unit: 'ms', min: 0, max: NO_LIMIT, default: NO_LIMIT } as const
@@ -22,6 +16,22 @@ const OFF_BY_DEFAULT = { type: 'choice', values: ['true', 'false'], default: 'fa
 /** The value of `local.retention.*` that stands for the limit of the whole log. */
 const AS_WHOLE_LOG = -2
 const LOCAL_RETENTION = { type: 'integer', min: AS_WHOLE_LOG, max: NO_LIMIT, default: AS_WHOLE_LOG } as const
+
+/** kafka-reassign-partitions sets these configs, and later removes them. */
+const THROTTLED_REPLICAS = {
+  type: 'replicas',
+  default: '',
+  inert: 'hint',
+  doc: 'The throttle always applies to the replicas that a reassignment adds.',
+} as const
+
+const COPY_LAG = {
+  type: 'integer',
+  min: -1,
+  max: NO_LIMIT,
+  inert: 'hint',
+  doc: 'The broker settings `remote.log.object.bytes` and `remote.log.upload.interval.ms` decide when records are uploaded.',
+} as const
 
 export const TOPIC_SETTINGS = {
   'min.insync.replicas': {
@@ -115,9 +125,7 @@ export const TOPIC_SETTINGS = {
     doc: 'With 1, a replica counts a record as replicated only after it has fsynced it. With a larger value, it fsyncs after this many records and counts records once they are written, as Kafka does. Replication alone then protects them.',
   },
   'unclean.leader.election.enable': {
-    type: 'choice',
-    values: ['true', 'false'],
-    default: 'false',
+    ...OFF_BY_DEFAULT,
     doc:
       'Whether the live replica with the most recent log is elected when no member of the ISR or the ELR is alive. With ' +
       '`false` the partition waits, offline. With `true` records can be lost.',
@@ -211,9 +219,7 @@ export const TOPIC_SETTINGS = {
     doc: 'A config of Kafka before 4.0. It stands in for `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms` where those set no limit.',
   },
   'errors.deadletterqueue.group.enable': {
-    type: 'choice',
-    values: ['true', 'false'],
-    default: 'false',
+    ...OFF_BY_DEFAULT,
     doc: "Whether the group config `errors.deadletterqueue.topic.name` may name this topic. A native worker's dead-letter topic does not need it.",
   },
   'remote.storage.enable': {
@@ -238,77 +244,120 @@ export const TOPIC_SETTINGS = {
     ...OFF_BY_DEFAULT,
     doc: 'Must be `true` to turn tiering off, which deletes the records that are only in the object store.',
   },
-  ...INERT_TOPIC_SETTINGS,
+
+  // Kafka's configs that are stored and reported, but change nothing here.
+  'segment.index.bytes': {
+    type: 'integer',
+    unit: 'bytes',
+    min: 0,
+    max: INT32_MAX,
+    default: 10 * 1024 ** 2,
+    inert: 'hint',
+    doc: 'An index grows with its segment.',
+  },
+  'segment.jitter.ms': {
+    type: 'integer',
+    unit: 'ms',
+    min: 0,
+    max: NO_LIMIT,
+    default: 0,
+    inert: 'hint',
+    doc: 'Segments roll without a random delay.',
+  },
+  preallocate: { ...OFF_BY_DEFAULT, inert: 'hint', doc: 'A segment file grows with its records.' },
+  'leader.replication.throttled.replicas': THROTTLED_REPLICAS,
+  'follower.replication.throttled.replicas': THROTTLED_REPLICAS,
+  'internal.segment.bytes': {
+    type: 'integer',
+    unit: 'bytes',
+    min: 0,
+    acceptsLower: true,
+    max: INT32_MAX,
+    default: 0,
+    inert: 'hint',
+    isHidden: true,
+    doc: "Kafka's own tests use it for small segments, which `segment.bytes` allows here.",
+  },
+  'message.format.version': {
+    type: 'release',
+    default: '3.0-IV1',
+    inert: 'hint',
+    isHidden: true,
+    doc: 'A config of Kafka before 4.0. Batches always have format 2.',
+  },
+  'message.downconversion.enable': {
+    type: 'choice',
+    values: ['true', 'false'],
+    default: 'true',
+    inert: 'hint',
+    isHidden: true,
+    doc: 'A config of Kafka before 4.0. Batches are never converted to an older format.',
+  },
+  'max.decompressed.message.bytes': {
+    type: 'integer',
+    unit: 'bytes',
+    min: 1,
+    max: INT32_MAX - 8,
+    default: INT32_MAX - 8,
+    inert: 'missing-feature',
+    doc: 'The limit on decompressed records is the same for all topics.',
+  },
+  'remote.copy.lag.ms': { ...COPY_LAG, unit: 'ms', default: 0 },
+  'remote.copy.lag.bytes': { ...COPY_LAG, unit: 'bytes', default: -1 },
 } as const satisfies Readonly<Record<string, TopicSetting>>
 
 export type TopicSettingName = keyof typeof TOPIC_SETTINGS
 
-export interface TopicConfig {
-  /** min.insync.replicas as configured, not yet capped at the replication factor. */
-  readonly minInsyncReplicas: number
-  /** The limit in effect: max.message.bytes, capped at the largest batch that clients read. */
-  readonly maxMessageBytes: number
-  readonly cleanupDeletes: boolean
-  readonly cleanupCompacts: boolean
-  /** retention.ms; null means no limit. */
-  readonly retentionMs: number | null
-  /** retention.bytes; null means no limit. */
-  readonly retentionBytes: number | null
-  readonly retentionWaitsForQueues: boolean
-  readonly hasKeyIndex: boolean
-  readonly segmentBytes: number
-  readonly segmentMs: number
-  readonly indexIntervalBytes: number
-  readonly fileDeleteDelayMs: number
-  readonly flushMessages: number
-  /** flush.ms; null means no limit. */
-  readonly flushMs: number | null
-  readonly uncleanLeaderElection: boolean
-  readonly minCleanableDirtyRatio: number
-  readonly minCompactionLagMs: number
-  /** max.compaction.lag.ms; null means no limit. */
-  readonly maxCompactionLagMs: number | null
-  readonly deleteRetentionMs: number
-  readonly compressionType: (typeof COMPRESSION_TYPES)[number]
-  /** -1 means the default level of zlib. */
-  readonly gzipLevel: number
-  readonly zstdLevel: number
-  readonly timestampType: (typeof TIMESTAMP_TYPES)[number]
-  /** message.timestamp.before.max.ms; null means no limit. */
-  readonly timestampBeforeMaxMs: number | null
-  /** message.timestamp.after.max.ms; null means no limit. */
-  readonly timestampAfterMaxMs: number | null
-}
+/** What a default applies to: a topic config, or the replication factor of new topics. */
+export type DefaultTarget = TopicSettingName | 'replication.factor'
 
-export type ConfigMap = ReadonlyMap<string, string>
+/** The broker settings that are the defaults of topic configs, in order of precedence. Kafka calls them synonyms. */
+export const DEFAULT_NAMES = {
+  'replication.factor': ['default.replication.factor'],
+  'min.insync.replicas': ['min.insync.replicas'],
+  'unclean.leader.election.enable': ['unclean.leader.election.enable'],
+  'max.message.bytes': ['message.max.bytes'],
+  'cleanup.policy': ['log.cleanup.policy'],
+  'retention.ms': ['log.retention.ms', 'log.retention.minutes', 'log.retention.hours'],
+  'retention.bytes': ['log.retention.bytes'],
+  'segment.bytes': ['log.segment.bytes'],
+  'segment.ms': ['log.roll.ms', 'log.roll.hours'],
+  'index.interval.bytes': ['log.index.interval.bytes'],
+  'file.delete.delay.ms': ['log.segment.delete.delay.ms'],
+  'flush.messages': ['log.flush.interval.messages'],
+  'flush.ms': ['log.flush.interval.ms', 'log.flush.scheduler.interval.ms'],
+  'min.cleanable.dirty.ratio': ['log.cleaner.min.cleanable.ratio'],
+  'min.compaction.lag.ms': ['log.cleaner.min.compaction.lag.ms'],
+  'max.compaction.lag.ms': ['log.cleaner.max.compaction.lag.ms'],
+  'delete.retention.ms': ['log.cleaner.delete.retention.ms'],
+  'compression.type': ['compression.type'],
+  'compression.gzip.level': ['compression.gzip.level'],
+  'compression.lz4.level': ['compression.lz4.level'],
+  'compression.zstd.level': ['compression.zstd.level'],
+  'message.timestamp.type': ['log.message.timestamp.type'],
+  'message.timestamp.before.max.ms': ['log.message.timestamp.before.max.ms'],
+  'message.timestamp.after.max.ms': ['log.message.timestamp.after.max.ms'],
+  'segment.index.bytes': ['log.index.size.max.bytes'],
+  'segment.jitter.ms': ['log.roll.jitter.ms', 'log.roll.jitter.hours'],
+  preallocate: ['log.preallocate'],
+  'max.decompressed.message.bytes': ['max.decompressed.message.bytes'],
+  'local.retention.ms': ['log.local.retention.ms'],
+  'local.retention.bytes': ['log.local.retention.bytes'],
+  'remote.copy.lag.ms': ['log.remote.copy.lag.ms'],
+  'remote.copy.lag.bytes': ['log.remote.copy.lag.bytes'],
+} as const satisfies Partial<Record<DefaultTarget, readonly string[]>>
 
-export interface ConfigEntry {
-  readonly name: string
-  readonly value: string
-}
-
-export function toConfigList(configs: ConfigMap): readonly ConfigEntry[] {
-  return [...configs].map(([name, value]) => ({ name, value }))
-}
-
-export function toConfigMap(configs: readonly ConfigEntry[]): ConfigMap {
-  return new Map(configs.map(({ name, value }) => [name, value]))
-}
-
-/** The value of a config that a topic's stored configs lack. `default-retention.ts` explains why that of retention.ms is not its default. */
-export function valueIfMissing(name: TopicSettingName): string {
-  return String(name === 'retention.ms' ? 7 * DAY_MS : TOPIC_SETTINGS[name].default)
-}
-
-/** Parses a topic's already validated configs, filling in defaults. */
-export function topicConfigOf(configs: ConfigMap): TopicConfig {
+/** Parses a topic's already validated configs, filling in defaults. A limit that is null means no limit. */
+export function topicConfigOf(configs: ConfigMap) {
   const text = (name: TopicSettingName): string => configs.get(name) ?? valueIfMissing(name)
   const value = (name: TopicSettingName): number => Number(text(name))
   const limit = (name: TopicSettingName): number | null => limitOf(value(name))
   const timestampDifferenceMaxMs = limit('message.timestamp.difference.max.ms')
   const policies = text('cleanup.policy').split(',')
   return {
+    /** As configured, not yet capped at the replication factor. */
     minInsyncReplicas: value('min.insync.replicas'),
+    /** The limit in effect, which is capped at the largest batch that clients read. */
     maxMessageBytes: Math.min(value('max.message.bytes'), BATCH_ABSOLUTE_MAX_BYTES),
     cleanupDeletes: policies.includes('delete'),
     cleanupCompacts: policies.includes('compact'),
@@ -327,13 +376,40 @@ export function topicConfigOf(configs: ConfigMap): TopicConfig {
     minCompactionLagMs: value('min.compaction.lag.ms'),
     maxCompactionLagMs: limit('max.compaction.lag.ms'),
     deleteRetentionMs: value('delete.retention.ms'),
-    compressionType: text('compression.type') as TopicConfig['compressionType'],
+    compressionType: text('compression.type') as (typeof COMPRESSION_TYPES)[number],
+    /** -1 means the default level of zlib. */
     gzipLevel: value('compression.gzip.level'),
     zstdLevel: value('compression.zstd.level'),
-    timestampType: text('message.timestamp.type') as TopicConfig['timestampType'],
+    timestampType: text('message.timestamp.type') as (typeof TIMESTAMP_TYPES)[number],
     timestampBeforeMaxMs: limit('message.timestamp.before.max.ms') ?? timestampDifferenceMaxMs,
     timestampAfterMaxMs: limit('message.timestamp.after.max.ms') ?? timestampDifferenceMaxMs,
   }
+}
+
+export type TopicConfig = Readonly<ReturnType<typeof topicConfigOf>>
+
+export type ConfigMap = ReadonlyMap<string, string>
+
+export interface ConfigEntry {
+  readonly name: string
+  readonly value: string
+}
+
+export function toConfigList(configs: ConfigMap): readonly ConfigEntry[] {
+  return [...configs].map(([name, value]) => ({ name, value }))
+}
+
+export function toConfigMap(configs: readonly ConfigEntry[]): ConfigMap {
+  return new Map(configs.map(({ name, value }) => [name, value]))
+}
+
+export function isSameConfigs(a: ConfigMap, b: ConfigMap): boolean {
+  return a === b || (a.size === b.size && [...a].every(([name, value]) => b.get(name) === value))
+}
+
+/** The value of a config that a topic's stored configs lack. topic-defaults.ts explains why that of retention.ms is not its default. */
+export function valueIfMissing(name: TopicSettingName): string {
+  return String(name === 'retention.ms' ? 7 * DAY_MS : TOPIC_SETTINGS[name].default)
 }
 
 /** Whether retention deletes records by their age or by the size of the log. */
@@ -351,7 +427,7 @@ export function isUploadEnabled(configs: ConfigMap): boolean {
 }
 
 /** The limits for the part of a tiered log that is on disk. */
-export function localRetentionOf(configs: ConfigMap): Pick<TopicConfig, 'retentionMs' | 'retentionBytes'> {
+export function localRetentionOf(configs: ConfigMap) {
   const limit = (name: 'retention.ms' | 'retention.bytes'): number | null => {
     const local = Number(configs.get(`local.${name}`) ?? AS_WHOLE_LOG)
     return limitOf(local === AS_WHOLE_LOG ? Number(configs.get(name) ?? valueIfMissing(name)) : local)
@@ -393,7 +469,7 @@ export function topicSettingOf(name: string): TopicSetting | null {
   return isTopicSetting(name) ? TOPIC_SETTINGS[name] : null
 }
 
-export function knownTopicSetting(name: string): TopicSettingName {
+function knownTopicSetting(name: string): TopicSettingName {
   if (isTopicSetting(name)) return name
   const implemented = Object.keys(TOPIC_SETTINGS).filter((known) => {
     const { inert, isHidden } = topicSettingOf(known)!

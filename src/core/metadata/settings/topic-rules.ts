@@ -1,16 +1,16 @@
-// Every rule about combinations and changes of topic configs. The controller, restores and `vltava apply` all ask `topicRefusals`,
-// so a new rule is one entry of RULES.
+// Every rule about combinations and changes of topic configs, and the operations that a key index rules out. Each returns its refusal
+// instead of throwing it, so that `vltava apply` can report it before it changes anything. The controller, restores and `vltava apply` all
+// ask `topicRefusals`, so a new rule about configs is one entry of RULES.
 import { operand } from '../../../base/printable.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
+import { isKeyCheckRunning, type KeyCheck } from '../../../model/key-check.ts'
 import { hasKeyIndex, KEY_INDEX, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../../model/keys.ts'
 import type { RemoteLog } from '../../../model/object-storage/remote-log.ts'
 import { WAIT_FOR_QUEUES, waitsForQueues } from '../../../model/queues/queue-retention.ts'
 import { isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
-import { withoutPlaceholder } from './default-retention.ts'
-import { RETENTION_CONFIGS } from './indexed-defaults.ts'
-import { COMPACTION_LAG } from './key-index-rules.ts'
 import { type ConfigMap, isTiered, localRetentionOf, topicConfigOf } from './topic-configs.ts'
+import { COMPACTION_LAG, RETENTION_CONFIGS, withoutPlaceholder } from './topic-defaults.ts'
 
 export interface TopicConfigs {
   readonly overrides: ConfigMap
@@ -19,7 +19,7 @@ export interface TopicConfigs {
 }
 
 /** A caller leaves out the optional facts that it does not know. The rules about them then pass. */
-export interface ProposedTopic {
+interface ProposedTopic {
   readonly name: string
   /** The configs before the change; null for a new topic. For a restored topic they equal `after`, since it is not new. */
   readonly before: TopicConfigs | null
@@ -168,4 +168,38 @@ function isCompacted({ configs }: TopicConfigs): boolean {
 /** Whether a partition has records in the object store that match. A remote log has a `source` while it is being restored from a backup. */
 function hasObjects({ partitions = [] }: ProposedTopic, matches: (remoteLog: RemoteLog) => boolean): boolean {
   return partitions.some(({ remoteLog }) => remoteLog?.range.manifest && matches(remoteLog))
+}
+
+/**
+ * More partitions would put the keys of a topic with `key.index` into the wrong ones (ADR 88). The same holds during the *key check*, in
+ * which the leaders of an existing topic verify that every key is in the partition of its hash.
+ */
+export function addedPartitionsRefusal(
+  topic: string,
+  configs: ConfigMap,
+  keyCheck?: KeyCheck,
+): string | null {
+  if (isKeyCheckRunning(keyCheck))
+    return `Topic ${topic} is getting a key index, so it cannot get more partitions. To cancel that, set ${KEY_INDEX}=false.`
+  if (!hasKeyIndex(configs)) return null
+  return (
+    `Topic ${topic} has a key index and cannot get more partitions, because keys would move away from their records. ` +
+    'Create a topic with more partitions, and copy the records to it.'
+  )
+}
+
+/** A queue writes the dead letters of one partition to one partition, whatever their keys (KEY-12). */
+export function queueDeadLettersRefusal(topic: {
+  readonly name: string
+  readonly configs: ConfigMap
+  readonly partitions: readonly unknown[]
+  readonly keyCheck?: KeyCheck | undefined
+}): string | null {
+  // In the phase `enforcing` of the check for a new index, leaders already refuse a key that is in the wrong partition.
+  if (!(hasKeyIndex(topic.configs) || topic.keyCheck?.phase === 'enforcing') || topic.partitions.length === 1)
+    return null
+  return (
+    `Topic ${topic.name} has a key index and several partitions, and a queue does not partition its dead letters by key. ` +
+    `Choose a dead-letter topic without ${KEY_INDEX}, or with one partition.`
+  )
 }

@@ -8,8 +8,11 @@ import { concatBytes, viewOf } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { bytes as byteField, type Infer, list, nullable, struct, text, union } from '../../../base/schema.ts'
 import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
-import { imageOfRecords, recordsOfImage } from '../../../core/metadata/image-snapshot.ts'
-import { snapshotRecordSchema } from '../../../core/metadata/snapshot-records.ts'
+import {
+  imageOfRecords,
+  recordsOfImage,
+  snapshotRecordSchema,
+} from '../../../core/metadata/image-snapshot.ts'
 import { decodeWire, encodeWire } from '../../../formats/protocol/wire/codec.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'

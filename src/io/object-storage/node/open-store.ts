@@ -1,4 +1,4 @@
-import type { StoreAccess } from '../../../core/metadata/settings/remote-storage-settings.ts'
+import type { StoreAccess } from '../../../core/metadata/settings/current-settings.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ObjectStore } from '../store/object-store.ts'
 import { parseStoreUrl } from '../store/store-url.ts'

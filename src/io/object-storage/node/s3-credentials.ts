@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers'
 import type { Clock } from '../../../base/clock.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
 import { decodeText } from '../../../base/text-encoding.ts'
-import type { StoreAccess } from '../../../core/metadata/settings/remote-storage-settings.ts'
+import type { StoreAccess } from '../../../core/metadata/settings/current-settings.ts'
 import { VltavaError } from '../../../model/errors.ts'
 
 const FILE_SETTING = 'remote.storage.s3.credentials.file'

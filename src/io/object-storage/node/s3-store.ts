@@ -7,7 +7,7 @@ import { InterruptibleSleep } from '../../../base/async/interruptible-sleep.ts'
 import type { Bytes } from '../../../base/bytes.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
 import type { Random } from '../../../base/random.ts'
-import type { StoreAccess } from '../../../core/metadata/settings/remote-storage-settings.ts'
+import type { StoreAccess } from '../../../core/metadata/settings/current-settings.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OBJECT_BUFFER_MAX_BYTES } from '../../../model/object-storage/object-limits.ts'
 import type {

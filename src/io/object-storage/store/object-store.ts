@@ -3,7 +3,7 @@
 // So may an earlier attempt of a call that was retried and has resolved.
 
 import type { Bytes } from '../../../base/bytes.ts'
-import type { StoreAccess } from '../../../core/metadata/settings/remote-storage-settings.ts'
+import type { StoreAccess } from '../../../core/metadata/settings/current-settings.ts'
 
 export interface ObjectInfo {
   /** Relative to the store's URL. Keys consist of letters, digits and `-_./`. No part starts with a dot, and no key is also a directory. */

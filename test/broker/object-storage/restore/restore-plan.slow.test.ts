@@ -1,7 +1,8 @@
 // A restore that needs several metadata batches.
 import { describe, expect, it } from 'vitest'
-import { decideOffsetsTopic } from '../../../../src/core/metadata/decisions/decide-coordinator-topic.ts'
+import { decideCoordinatorTopic } from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import type { MetadataRecord } from '../../../../src/core/metadata/metadata-records.ts'
+import { OFFSETS_TOPIC } from '../../../../src/model/group-names.ts'
 import { apply, decided, TOPIC, withTopic } from '../../../core/metadata/cluster-fixture.ts'
 import { changesFor, commit, OFFSETS, placing, THREE } from './restore-plan-fixtures.ts'
 
@@ -22,7 +23,7 @@ describe('the steps of a restore', () => {
         acl: { ...acl, principal: `User:${i}${'語'.repeat(200)}` },
       }),
     )
-    let original = apply(decided(THREE, decideOffsetsTopic(placing(THREE), OFFSETS)), acls)
+    let original = apply(decided(THREE, decideCoordinatorTopic(placing(THREE), OFFSETS_TOPIC, OFFSETS)), acls)
     original = withTopic(original, Array(4_100).fill({ replicas: [1, 2, 3] }))
     let image = THREE
     for (const change of changesFor(original)) {

@@ -2,12 +2,15 @@
 
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideOffsetsTopic } from '../../../../src/core/metadata/decisions/decide-coordinator-topic.ts'
-import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
+import {
+  decideCoordinatorTopic,
+  decideCreateTopic,
+} from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import type { MetadataRecord } from '../../../../src/core/metadata/metadata-records.ts'
 import { decideRestoreChange } from '../../../../src/core/metadata/object-storage/decide-restore.ts'
 import { inPlaceTopics } from '../../../../src/core/metadata/object-storage/in-place-history.ts'
 import { topicConfigOf } from '../../../../src/core/metadata/settings/topic-configs.ts'
+import { OFFSETS_TOPIC } from '../../../../src/model/group-names.ts'
 import { RESTORES_MAX } from '../../../../src/model/object-storage/restore-state.ts'
 import {
   apply,
@@ -116,8 +119,12 @@ describe('the steps of a restore', () => {
 
   it('topics yet to be created -> nobody else can take their names, until the restore is cancelled', () => {
     const image = commit(THREE, BEGIN)
-    expect(() => decideOffsetsTopic(placing(image), OFFSETS)).toThrow('while a restore creates')
-    expect(decideOffsetsTopic(placing(commit(image, { type: 'cancel' })), OFFSETS).records).not.toEqual([])
+    expect(() => decideCoordinatorTopic(placing(image), OFFSETS_TOPIC, OFFSETS)).toThrow(
+      'while a restore creates',
+    )
+    expect(
+      decideCoordinatorTopic(placing(commit(image, { type: 'cancel' })), OFFSETS_TOPIC, OFFSETS).records,
+    ).not.toEqual([])
     const one = commit(THREE, {
       ...BEGIN,
       restore: { ...RESTORE, topic: { originalName: 'a', name: 'b', topicId: TOPIC } },

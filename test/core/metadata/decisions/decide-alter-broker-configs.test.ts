@@ -1,9 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAlterBrokerConfigs } from '../../../../src/core/metadata/decisions/decide-alter-broker-configs.ts'
-import type { ConfigChange } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
-import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
-import { snapshotRecordSchema } from '../../../../src/core/metadata/snapshot-records.ts'
+import {
+  type ConfigChange,
+  decideAlterBrokerConfigs,
+} from '../../../../src/core/metadata/decisions/decide-configs.ts'
+import {
+  imageOfRecords,
+  recordsOfImage,
+  snapshotRecordSchema,
+} from '../../../../src/core/metadata/image-snapshot.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
 import { clusterOf, contextOf, decided } from '../cluster-fixture.ts'
 

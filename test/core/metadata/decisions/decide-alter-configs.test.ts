@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
+import { decideAlterPartition } from '../../../../src/core/metadata/decisions/decide-alter-partition.ts'
+import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import {
   type ConfigChange,
   decideAlterTopicConfigs,
-} from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
-import { decideAlterPartition } from '../../../../src/core/metadata/decisions/decide-alter-partition.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
+} from '../../../../src/core/metadata/decisions/decide-configs.ts'
 import { recoverablePartitions } from '../../../../src/core/metadata/decisions/decide-unclean-recovery.ts'
 import { imageDeltaForBroker } from '../../../../src/core/metadata/image-delta.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'

@@ -1,9 +1,12 @@
 import { expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAlterGroupConfigs } from '../../../../src/core/metadata/decisions/decide-alter-group-configs.ts'
-import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
+import { decideAlterGroupConfigs } from '../../../../src/core/metadata/decisions/decide-configs.ts'
+import {
+  imageOfRecords,
+  recordsOfImage,
+  snapshotRecordSchema,
+} from '../../../../src/core/metadata/image-snapshot.ts'
 import { checkGroupConfigValue, GROUP_CONFIGS } from '../../../../src/core/metadata/settings/group-configs.ts'
-import { snapshotRecordSchema } from '../../../../src/core/metadata/snapshot-records.ts'
 import { GROUPS_WITH_CONFIGS_MAX } from '../../../../src/model/limits.ts'
 import { clusterOf, contextOf, decided } from '../cluster-fixture.ts'
 

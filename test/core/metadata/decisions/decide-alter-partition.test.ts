@@ -5,8 +5,10 @@ import {
   decideAlterPartition,
   type IsrProposal,
 } from '../../../../src/core/metadata/decisions/decide-alter-partition.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
-import { decideRegisterBroker } from '../../../../src/core/metadata/decisions/decide-register-broker.ts'
+import {
+  decideFenceBroker,
+  decideRegisterBroker,
+} from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import { SpeculativeImage } from '../../../../src/core/metadata/speculative-image.ts'
 import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import {

@@ -1,12 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
+import { type ClusterImage, withVoteChange } from '../../../../src/core/metadata/cluster-image.ts'
 import {
   decideAutoJoin,
   nonVotersOf,
   type QuorumObservation,
-} from '../../../../src/core/metadata/decisions/decide-auto-join.ts'
+} from '../../../../src/core/metadata/decisions/decide-voters.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
-import { withVoteChange } from '../../../../src/core/metadata/vote-changes.ts'
 import { NODES_MAX } from '../../../../src/model/limits.ts'
 import { contextOf, decided } from '../cluster-fixture.ts'
 import { formed, observed, onNewDisk, running, voterIds } from './quorum-fixture.ts'

@@ -1,17 +1,18 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
-import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
+import { type ClusterImage, partitionsOf } from '../../../../src/core/metadata/cluster-image.ts'
 import {
   decideCordonBroker,
+  decideRegisterBroker,
   decideUnregisterBroker,
   type IncarnationLiveness,
-} from '../../../../src/core/metadata/decisions/decide-broker-removal.ts'
-import { decideCreatePartitions } from '../../../../src/core/metadata/decisions/decide-create-partitions.ts'
-import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
+} from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import { decideHeartbeat } from '../../../../src/core/metadata/decisions/decide-heartbeat.ts'
 import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
-import { decideRegisterBroker } from '../../../../src/core/metadata/decisions/decide-register-broker.ts'
-import { partitionsOf } from '../../../../src/core/metadata/partition-change.ts'
+import {
+  decideCreatePartitions,
+  decideCreateTopic,
+} from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import type { NodeId } from '../../../../src/model/ids.ts'
 import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAutoJoin } from '../../../../src/core/metadata/decisions/decide-auto-join.ts'
 import {
   decideAddVoter,
+  decideAutoJoin,
   decideRemoveVoter,
-} from '../../../../src/core/metadata/decisions/decide-change-voters.ts'
+} from '../../../../src/core/metadata/decisions/decide-voters.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
 import { VOTERS_MAX } from '../../../../src/model/limits.ts'
 import { contextOf, decided, directory, id128 } from '../cluster-fixture.ts'

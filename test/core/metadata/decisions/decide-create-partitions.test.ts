@@ -2,11 +2,15 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideCordonBroker } from '../../../../src/core/metadata/decisions/decide-broker-removal.ts'
-import { decideCreatePartitions } from '../../../../src/core/metadata/decisions/decide-create-partitions.ts'
-import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
+import {
+  decideCordonBroker,
+  decideFenceBroker,
+} from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
+import {
+  decideCreatePartitions,
+  decideCreateTopic,
+} from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import { clusterOf, contextOf, decided, epochOf, violations, withFencing } from '../cluster-fixture.ts'
 
 const NAME = 'orders'

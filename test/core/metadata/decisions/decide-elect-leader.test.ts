@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { BrokerHealth } from '../../../../src/core/metadata/broker-health.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
+import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import {
   decideElectLeaders,
   decidePreferredLeaders,
   type ElectLeaders,
-} from '../../../../src/core/metadata/decisions/decide-elect-leader.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
+} from '../../../../src/core/metadata/decisions/decide-elections.ts'
 import { decideHandOvers } from '../../../../src/core/metadata/decisions/decide-hand-over.ts'
 import { decideHeartbeat } from '../../../../src/core/metadata/decisions/decide-heartbeat.ts'
 import {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
+import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import {
   CONTROLLER,
   clusterOf,

@@ -4,7 +4,7 @@ import { EMPTY_IMAGE } from '../../../../src/core/metadata/cluster-image.ts'
 import {
   autoFinalizeRecords,
   decideFinalize,
-} from '../../../../src/core/metadata/decisions/decide-finalize.ts'
+} from '../../../../src/core/metadata/decisions/decide-cluster.ts'
 import type { MetadataRecord } from '../../../../src/core/metadata/metadata-records.ts'
 import {
   buildFormatVersionIndex,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../../src/core/metadata/decisions/decide-alter-partition.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
+import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import { decideHeartbeat, type Heartbeat } from '../../../../src/core/metadata/decisions/decide-heartbeat.ts'
 import { recoverablePartitions } from '../../../../src/core/metadata/decisions/decide-unclean-recovery.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
-import { decideCreatePartitions } from '../../../../src/core/metadata/decisions/decide-create-partitions.ts'
+import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-configs.ts'
 import {
   decideKeyCheckReport,
   type KeyCheckReport,
 } from '../../../../src/core/metadata/decisions/decide-key-check.ts'
+import { decideCreatePartitions } from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
 import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { apply, clusterOf, contextOf, decided, id128, TOPIC, withTopic } from '../cluster-fixture.ts'

@@ -2,14 +2,17 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { topicConfigEntries } from '../../../../src/broker/requests/describe-configs.ts'
 import { type ClusterImage, topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAlterBrokerConfigs } from '../../../../src/core/metadata/decisions/decide-alter-broker-configs.ts'
-import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
-import { decideCreatePartitions } from '../../../../src/core/metadata/decisions/decide-create-partitions.ts'
-import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
+import {
+  decideAlterBrokerConfigs,
+  decideAlterTopicConfigs,
+} from '../../../../src/core/metadata/decisions/decide-configs.ts'
+import {
+  decideCreatePartitions,
+  decideCreateTopic,
+} from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import { causeOf } from '../../../../src/core/metadata/decisions/decision.ts'
 import { topicConfigOf } from '../../../../src/core/metadata/settings/topic-configs.ts'
-import { DEFAULT_TARGETS } from '../../../../src/core/metadata/settings/topic-default-settings.ts'
-import { topicDefaultsOf } from '../../../../src/core/metadata/settings/topic-defaults.ts'
+import { DEFAULT_TARGETS, topicDefaultsOf } from '../../../../src/core/metadata/settings/topic-defaults.ts'
 import { topicSynonyms } from '../../../../src/kafka/admin/config-synonyms.ts'
 import { apply, clusterOf, contextOf, decided, id128 } from '../cluster-fixture.ts'
 

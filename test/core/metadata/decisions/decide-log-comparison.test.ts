@@ -1,9 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { discardableBelowEpoch } from '../../../../src/core/metadata/accepted-loss.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { suspendLeaders } from '../../../../src/core/metadata/decisions/decide-log-comparison.ts'
-import { planUncleanElection } from '../../../../src/core/metadata/decisions/decide-unclean-election.ts'
-import { recoverPartition } from '../../../../src/core/metadata/decisions/decide-unclean-recovery.ts'
+import { planUncleanElection } from '../../../../src/core/metadata/decisions/decide-elections.ts'
+import {
+  recoverPartition,
+  suspendLeaders,
+} from '../../../../src/core/metadata/decisions/decide-unclean-recovery.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
 import type { Cause } from '../../../../src/core/metadata/metadata-records.ts'
 import {

@@ -1,15 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideMoveStep } from '../../../../src/core/metadata/decisions/decide-move.ts'
+import { type ClusterImage, partitionsOf } from '../../../../src/core/metadata/cluster-image.ts'
+import { decideMoveStep, type MoveFacts } from '../../../../src/core/metadata/decisions/decide-move.ts'
 import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
 import { decideStandbyChange } from '../../../../src/core/metadata/decisions/decide-standby.ts'
 import type { DecisionContext } from '../../../../src/core/metadata/decisions/decision.ts'
-import type { MoveFacts } from '../../../../src/core/metadata/decisions/move-checks.ts'
 import {
   brokerEligibility,
   changeRecordIfDifferent,
   maybeCompleteReassignment,
-  partitionsOf,
 } from '../../../../src/core/metadata/partition-change.ts'
 import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import type { StandbyStatus } from '../../../../src/model/standby/standby-status.ts'

@@ -1,9 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAlterBrokerConfigs } from '../../../../src/core/metadata/decisions/decide-alter-broker-configs.ts'
-import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
-import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
+import {
+  decideAlterBrokerConfigs,
+  decideAlterTopicConfigs,
+} from '../../../../src/core/metadata/decisions/decide-configs.ts'
+import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import type { ConfigEntry } from '../../../../src/core/metadata/settings/topic-configs.ts'
 import { clusterOf, contextOf, decided } from '../cluster-fixture.ts'
 

@@ -1,9 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../../src/core/metadata/decisions/decide-alter-partition.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
-import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
-import { decideReplicaRemoval } from '../../../../src/core/metadata/decisions/decide-replica-removal.ts'
+import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
+import {
+  decideReassign,
+  decideReplicaRemoval,
+} from '../../../../src/core/metadata/decisions/decide-reassign.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
 import { addingReplicas, removingReplicas } from '../../../../src/core/metadata/reassignment.ts'
 import type { NodeId } from '../../../../src/model/ids.ts'

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
 import {
+  decideFenceBroker,
   decideRegisterBroker,
   type RegisterBroker,
-} from '../../../../src/core/metadata/decisions/decide-register-broker.ts'
+} from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,

@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest'
 import { BrokerHealth } from '../../../../src/core/metadata/broker-health.ts'
 import type { ClusterImage, PartitionImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../../src/core/metadata/decisions/decide-alter-partition.ts'
+import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import {
   decideElectLeaders,
   decidePreferredLeaders,
-} from '../../../../src/core/metadata/decisions/decide-elect-leader.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
+} from '../../../../src/core/metadata/decisions/decide-elections.ts'
 import { decideHeartbeat } from '../../../../src/core/metadata/decisions/decide-heartbeat.ts'
 import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
 import {

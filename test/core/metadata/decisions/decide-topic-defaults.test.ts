@@ -1,11 +1,15 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { type ClusterImage, topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
-import { decideOffsetsTopic } from '../../../../src/core/metadata/decisions/decide-coordinator-topic.ts'
-import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
-import { decideStaticTopicDefaults } from '../../../../src/core/metadata/decisions/decide-topic-defaults.ts'
+import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
+import {
+  decideAlterTopicConfigs,
+  decideStaticTopicDefaults,
+} from '../../../../src/core/metadata/decisions/decide-configs.ts'
+import {
+  decideCoordinatorTopic,
+  decideCreateTopic,
+} from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import { recoverablePartitions } from '../../../../src/core/metadata/decisions/decide-unclean-recovery.ts'
 import { imageDeltaForBroker } from '../../../../src/core/metadata/image-delta.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
@@ -119,7 +123,7 @@ describe('dynamic topic defaults', () => {
     let image = altered(cluster, settings)
     const topic = { partitions: 1, replicationFactor: null }
     image = decided(image, decideCreateTopic(placing(image), { ...topic, name: 'new', configs: [] }))
-    image = decided(image, decideOffsetsTopic(placing(image), topic))
+    image = decided(image, decideCoordinatorTopic(placing(image), OFFSETS_TOPIC, topic))
     const states = [`name-of-${TOPIC}`, 'new', OFFSETS_TOPIC].map((name) => {
       const { partitions, configs } = topicNamed(image, name)
       return [partitions[0]!.replicas.length, partitions[0]!.synced, configs.get('max.message.bytes')]

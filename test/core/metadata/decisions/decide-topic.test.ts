@@ -5,16 +5,14 @@ import {
   EMPTY_IMAGE,
   type PartitionImage,
 } from '../../../../src/core/metadata/cluster-image.ts'
-import {
-  type CreateTopic,
-  decideCreateTopic,
-} from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
-import { decideDeleteTopic } from '../../../../src/core/metadata/decisions/decide-delete-topic.ts'
-import { decideFormCluster } from '../../../../src/core/metadata/decisions/decide-form-cluster.ts'
+import { decideFormCluster } from '../../../../src/core/metadata/decisions/decide-cluster.ts'
 import {
   BROKER_REGISTRATION_WAIT_MS,
   brokersExpectedToRegister,
-} from '../../../../src/core/metadata/placement/awaited-brokers.ts'
+  type CreateTopic,
+  decideCreateTopic,
+  decideDeleteTopic,
+} from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import type { VltavaError } from '../../../../src/model/errors.ts'
 import {
   clusterOf,

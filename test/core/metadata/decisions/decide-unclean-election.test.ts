@@ -1,19 +1,22 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { ClusterImage, PartitionImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
+import type {
+  ClusterImage,
+  PartitionImage,
+  TopicAndPartitionImage,
+} from '../../../../src/core/metadata/cluster-image.ts'
 import {
   decidePlannedElections,
   electWithoutPlan,
   planUncleanElection,
   selectPartitions,
-} from '../../../../src/core/metadata/decisions/decide-unclean-election.ts'
+} from '../../../../src/core/metadata/decisions/decide-elections.ts'
+import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
 import {
   RUNNING_REPLICA_WAIT_MS,
   recoverablePartitions,
   recoverPartition,
 } from '../../../../src/core/metadata/decisions/decide-unclean-recovery.ts'
-import type { TopicAndPartitionImage } from '../../../../src/core/metadata/partition-change.ts'
 import { recordsLost } from '../../../../src/core/metadata/replica-logs.ts'
 import type { NodeId } from '../../../../src/model/ids.ts'
 import type { RemoteLog } from '../../../../src/model/object-storage/remote-log.ts'

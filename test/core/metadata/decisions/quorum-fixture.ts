@@ -1,9 +1,9 @@
 import { type ClusterImage, EMPTY_IMAGE } from '../../../../src/core/metadata/cluster-image.ts'
+import { decideFormCluster } from '../../../../src/core/metadata/decisions/decide-cluster.ts'
 import type {
   ObservedController,
   QuorumObservation,
-} from '../../../../src/core/metadata/decisions/decide-auto-join.ts'
-import { decideFormCluster } from '../../../../src/core/metadata/decisions/decide-form-cluster.ts'
+} from '../../../../src/core/metadata/decisions/decide-voters.ts'
 import { contextOf, decided, directory, id128 } from '../cluster-fixture.ts'
 
 export function formed(...voters: readonly number[]): ClusterImage {

@@ -1,16 +1,18 @@
 import { describe, expect, it } from 'vitest'
 import { type ClusterImage, topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
+import { decideCordonBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
+import {
+  decideReassign,
+  decideReplicaRemoval,
+} from '../../../../src/core/metadata/decisions/decide-reassign.ts'
 import {
   type AdjustmentFacts,
   CONCURRENT_COPIES_MAX,
   decideAdjustReplicas,
+  decideReplicationFactor,
   obstacleTo,
   RECORDS_PER_STEP_MAX,
-} from '../../../../src/core/metadata/decisions/decide-adjust-replicas.ts'
-import { decideCordonBroker } from '../../../../src/core/metadata/decisions/decide-broker-removal.ts'
-import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
-import { decideReplicaRemoval } from '../../../../src/core/metadata/decisions/decide-replica-removal.ts'
-import { decideReplicationFactor } from '../../../../src/core/metadata/decisions/decide-replication-factor.ts'
+} from '../../../../src/core/metadata/decisions/decide-replication-factor.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
 import type { MetadataRecord } from '../../../../src/core/metadata/metadata-records.ts'
 import { highestInternalFactors } from '../../../../src/core/metadata/replication-factor.ts'

@@ -1,5 +1,5 @@
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAlterBrokerConfigs } from '../../../../src/core/metadata/decisions/decide-alter-broker-configs.ts'
+import { decideAlterBrokerConfigs } from '../../../../src/core/metadata/decisions/decide-configs.ts'
 import { clusterOf, contextOf, id128 } from '../cluster-fixture.ts'
 
 export type Settings = Readonly<Record<string, string | null>>

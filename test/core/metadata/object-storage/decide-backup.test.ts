@@ -4,8 +4,8 @@ import {
   EMPTY_IMAGE,
   type TopicImage,
 } from '../../../../src/core/metadata/cluster-image.ts'
+import { applyRemoteStorageRecord } from '../../../../src/core/metadata/image-draft.ts'
 import { decideBackupChange } from '../../../../src/core/metadata/object-storage/decide-backup.ts'
-import { applyRemoteStorageRecord } from '../../../../src/core/metadata/remote-storage-image.ts'
 import {
   BACKUPS_MAX,
   type BackupChange,

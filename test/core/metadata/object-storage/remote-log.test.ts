@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
-import { recordsForNewDefaults } from '../../../../src/core/metadata/decisions/decide-topic-defaults.ts'
+import {
+  decideAlterTopicConfigs,
+  recordsForNewDefaults,
+} from '../../../../src/core/metadata/decisions/decide-configs.ts'
 import { decideRemoteLogCommits } from '../../../../src/core/metadata/object-storage/decide-remote-log.ts'
 import { localRetentionOf } from '../../../../src/core/metadata/settings/topic-configs.ts'
 import { checkTopicRules } from '../../../../src/core/metadata/settings/topic-rules.ts'

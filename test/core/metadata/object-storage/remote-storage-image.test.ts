@@ -1,9 +1,12 @@
 import { expect, it } from 'vitest'
+import { hasKnownBackup } from '../../../../src/core/metadata/cluster-image.ts'
 import { applyBatch } from '../../../../src/core/metadata/image-apply.ts'
-import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
+import {
+  imageOfRecords,
+  recordsOfImage,
+  snapshotRecordSchema,
+} from '../../../../src/core/metadata/image-snapshot.ts'
 import type { MetadataRecord } from '../../../../src/core/metadata/metadata-records.ts'
-import { hasKnownBackup } from '../../../../src/core/metadata/remote-storage-image.ts'
-import { snapshotRecordSchema } from '../../../../src/core/metadata/snapshot-records.ts'
 import { clusterOf, TOPIC, withTopic } from '../cluster-fixture.ts'
 
 it('a snapshot with a remote log and 1,001 removed backups -> the same image, which knows the last 1,000', () => {

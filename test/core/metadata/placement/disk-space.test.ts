@@ -3,17 +3,19 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { drainPlan } from '../../../../src/client/admin/drain-plan.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
+import { checkRoom } from '../../../../src/core/metadata/decisions/decide-move.ts'
+import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
 import {
   decideAdjustReplicas,
+  decideReplicationFactor,
   obstacleTo,
-} from '../../../../src/core/metadata/decisions/decide-adjust-replicas.ts'
-import { decideCreatePartitions } from '../../../../src/core/metadata/decisions/decide-create-partitions.ts'
-import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
-import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
-import { decideReplicationFactor } from '../../../../src/core/metadata/decisions/decide-replication-factor.ts'
-import { checkRoom } from '../../../../src/core/metadata/decisions/move-checks.ts'
-import { reportedRoom } from '../../../../src/core/metadata/placement/disk-facts.ts'
-import { placeOnTargets } from '../../../../src/core/metadata/placement/move-placement.ts'
+} from '../../../../src/core/metadata/decisions/decide-replication-factor.ts'
+import {
+  decideCreatePartitions,
+  decideCreateTopic,
+} from '../../../../src/core/metadata/decisions/decide-topics.ts'
+import { reportedRoom } from '../../../../src/core/metadata/placement/broker-capacity.ts'
+import { placeOnTargets } from '../../../../src/core/metadata/placement/place-existing-partitions.ts'
 import { clusterOf, contextOf, decided, TOPIC, withTopic } from '../cluster-fixture.ts'
 import { located, partitionsIn } from './spread-fixtures.ts'
 

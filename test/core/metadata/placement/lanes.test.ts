@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideCreatePartitions } from '../../../../src/core/metadata/decisions/decide-create-partitions.ts'
+import { decideCreatePartitions } from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import { contextOf, decided, withTopic } from '../cluster-fixture.ts'
 import { create, located, partitionsIn, planFor } from './spread-fixtures.ts'
 

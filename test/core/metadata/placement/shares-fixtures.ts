@@ -6,8 +6,10 @@ import { toBalanceBroker } from '../../../../src/client/admin/balance/read-balan
 import { drainPlan } from '../../../../src/client/admin/drain-plan.ts'
 import type { WantedReplicas } from '../../../../src/client/admin/reassign-calls.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideCreatePartitions } from '../../../../src/core/metadata/decisions/decide-create-partitions.ts'
-import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
+import {
+  decideCreatePartitions,
+  decideCreateTopic,
+} from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import { contextOf, decided } from '../cluster-fixture.ts'
 import { located } from './spread-fixtures.ts'
 

@@ -9,11 +9,11 @@ import {
   nonObserverReplicas,
   type PartitionImage,
 } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideCreatePartitions } from '../../../../src/core/metadata/decisions/decide-create-partitions.ts'
 import {
   type CreateTopic,
+  decideCreatePartitions,
   decideCreateTopic,
-} from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
+} from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import { shuffled } from '../../../../src/testing/process/random-choices.ts'
 import { clusterOf, contextOf, decided, withTopic } from '../cluster-fixture.ts'
 

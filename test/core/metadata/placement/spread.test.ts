@@ -6,7 +6,7 @@ import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.t
 import {
   withFewerReplicas,
   withMoreReplicas,
-} from '../../../../src/core/metadata/placement/resize-replicas.ts'
+} from '../../../../src/core/metadata/placement/place-existing-partitions.ts'
 import { topologyOf } from '../../../../src/model/replica-spread.ts'
 import { shuffled } from '../../../../src/testing/process/random-choices.ts'
 import { withTopic } from '../cluster-fixture.ts'

@@ -1,15 +1,20 @@
 import { describe, expect, it } from 'vitest'
+import { Paginator } from '../../../../src/controller/access-flows.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../../src/core/metadata/cluster-image.ts'
-import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
-import { decideCreateAcls, decideDeleteAcls } from '../../../../src/core/metadata/security/decide-acls.ts'
-import { decideAlterQuotas } from '../../../../src/core/metadata/security/decide-quotas.ts'
-import { decideAlterUser, type UserChange } from '../../../../src/core/metadata/security/decide-user.ts'
-import { Paginator } from '../../../../src/core/metadata/security/paginator.ts'
 import {
+  decideAlterQuotas,
+  decideAlterUser,
+  decideCreateAcls,
+  decideDeleteAcls,
   RecentCredentials,
   SECOND_MECHANISM_WAIT_MS,
-} from '../../../../src/core/metadata/security/recent-credentials.ts'
-import { snapshotRecordSchema } from '../../../../src/core/metadata/snapshot-records.ts'
+  type UserChange,
+} from '../../../../src/core/metadata/decisions/decide-access.ts'
+import {
+  imageOfRecords,
+  recordsOfImage,
+  snapshotRecordSchema,
+} from '../../../../src/core/metadata/image-snapshot.ts'
 import { decodeWire, encodeWire } from '../../../../src/formats/protocol/wire/codec.ts'
 import type { AclQuery } from '../../../../src/model/acl-filter.ts'
 import type { Acl } from '../../../../src/model/acls.ts'

@@ -2,8 +2,8 @@ import { EMPTY_IMAGE } from '../../../../src/core/metadata/cluster-image.ts'
 import type {
   AccessContext,
   AuthorizerConfig,
-} from '../../../../src/core/metadata/security/access-decision.ts'
-import type { UserChange } from '../../../../src/core/metadata/security/decide-user.ts'
+  UserChange,
+} from '../../../../src/core/metadata/decisions/decide-access.ts'
 import { SCRAM_KEY_BYTES, type ScramCredential, type ScramMechanism } from '../../../../src/model/users.ts'
 import { contextOf } from '../cluster-fixture.ts'
 

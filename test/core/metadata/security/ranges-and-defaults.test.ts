@@ -1,7 +1,7 @@
 // ACL changes with CIDR ranges, and with allow.everyone.if.no.acl.found.
 import { describe, expect, it } from 'vitest'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideCreateAcls, decideDeleteAcls } from '../../../../src/core/metadata/security/decide-acls.ts'
+import { decideCreateAcls, decideDeleteAcls } from '../../../../src/core/metadata/decisions/decide-access.ts'
 import { type Acl, CLUSTER_RESOURCE_NAME } from '../../../../src/model/acls.ts'
 import { apply } from '../cluster-fixture.ts'
 import { accessContext } from './fixtures.ts'

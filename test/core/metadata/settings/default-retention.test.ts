@@ -3,9 +3,11 @@ import { seededRandom } from '../../../../src/base/random.ts'
 import { describeCluster } from '../../../../src/broker/requests/describe-cluster.ts'
 import { topicConfigEntries } from '../../../../src/broker/requests/describe-configs.ts'
 import { type ClusterImage, topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
-import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
-import { decideStaticTopicDefaults } from '../../../../src/core/metadata/decisions/decide-topic-defaults.ts'
+import {
+  decideAlterTopicConfigs,
+  decideStaticTopicDefaults,
+} from '../../../../src/core/metadata/decisions/decide-configs.ts'
+import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-topics.ts'
 import {
   checkTopicConfigValue,
   toConfigList,

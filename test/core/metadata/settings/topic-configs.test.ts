@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { TopicSetting } from '../../../../src/core/metadata/settings/topic-config-values.ts'
+import type { TopicSetting } from '../../../../src/core/metadata/settings/config-values.ts'
 import {
   checkTopicConfigs,
   checkTopicConfigValue,

@@ -51,7 +51,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     name: 'an unclean election takes the first replica',
     item: 'REMEDY',
     edit: {
-      file: 'src/core/metadata/decisions/decide-unclean-election.ts',
+      file: 'src/core/metadata/decisions/decide-elections.ts',
       text: 'mostRecentLog(logs.filter(isReported), target.partition) ?? candidates[0]!',
       replacement: 'candidates[0]!',
     },

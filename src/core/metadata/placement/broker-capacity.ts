@@ -1,20 +1,41 @@
-// The most replicas that a broker may host. Every decision that gives a broker a replica checks it here.
-
+// How many more replicas a broker can take: below its limit of replicas, and within the room on its disk. Every decision that gives a
+// broker a replica checks that here.
 import { tally } from '../../../base/layered-map.ts'
+import { type DiskReport, DiskRoom } from '../../../model/disk-space.ts'
 import type { ErrorName } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Shares, Tally } from '../../../model/even-shares.ts'
-import type { NodeId } from '../../../model/ids.ts'
+import type { NodeId, TopicPartition } from '../../../model/ids.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
 import { replicaLimit } from '../../../model/replica-spread.ts'
-import type { ClusterImage, TopicImage } from '../cluster-image.ts'
+import { isCoordinatorTopic } from '../../../model/topic-name.ts'
+import {
+  type ClusterImage,
+  findTopic,
+  ordinaryBrokers,
+  partitionsOf,
+  type TopicAndPartitionImage,
+  type TopicImage,
+} from '../cluster-image.ts'
+import { addingReplicas } from '../reassignment.ts'
 
 /** Each broker's memory-based limit, if it has reported one. Undefined if only the fixed limit applies. */
-export type MemoryLimits = ReadonlyMap<NodeId, number> | undefined
+type MemoryLimits = ReadonlyMap<NodeId, number> | undefined
 
-export interface LimitedCluster {
+/** The metadata, and what the active controller knows about the capacity of the brokers. */
+export interface ClusterCapacity {
   readonly image: ClusterImage
+  /** Each broker's memory-based replica limit, if it has reported one in a heartbeat. */
   readonly replicasMax?: MemoryLimits
+  /** The free space of the brokers, and the sizes of the partitions that were measured for this command. */
+  readonly disks?: DiskFacts | undefined
+}
+/** What the active controller knows about the disks of the brokers. */
+export interface DiskFacts {
+  /** The latest report of a broker; undefined if its free space is unknown. */
+  reportOf(brokerId: NodeId): DiskReport | undefined
+  /** The size of a partition's log on each broker that has just measured it. */
+  sizesOf(partition: TopicPartition): ReadonlyMap<NodeId, number> | undefined
 }
 
 export interface LimitRefusal {
@@ -31,16 +52,12 @@ const NEW_PARTITIONS_REFUSAL: LimitRefusal = {
   memoryRemedy: 'Ask for fewer partitions, delete topics, add brokers or give them more memory.',
 }
 
-export { replicaLimit }
-
 /**
  * Counts the replicas and the preferred leaders of each broker. A partition that is being reassigned counts on its old and its new brokers.
  * @param topicNames the topics that need counts of their own
  */
 export function sharesOf(image: ClusterImage, topicNames: Iterable<string> = []): Shares {
-  const topics = [...new Set(topicNames)].flatMap(
-    (name) => image.topics.get(image.topicIds.get(name) ?? '') ?? [],
-  )
+  const topics = [...new Set(topicNames)].flatMap((name) => findTopic(image, name) ?? [])
   const count = (brokersOf: (topic: TopicImage) => readonly NodeId[]): Tally => {
     const counts = new Tally()
     for (const [brokerId, total] of tally(image.topics, brokersOf)) counts.add(null, brokerId, total)
@@ -71,7 +88,7 @@ function preferredLeadersOf({ partitions }: TopicImage): readonly NodeId[] {
  * @param added for each partition, the brokers that gain a replica of it
  */
 export function checkReplicasPerBrokerLimit(
-  { image, replicasMax }: LimitedCluster,
+  { image, replicasMax }: ClusterCapacity,
   added: readonly (readonly NodeId[])[],
   refusal?: LimitRefusal,
 ): void {
@@ -97,4 +114,42 @@ export function checkReplicaCounts(
         : `Broker ${brokerId} would host ${replicas} replicas, at most ${limit} are allowed. ${remedy}`,
     )
   }
+}
+
+/** The room of the running brokers as they report it. */
+export function reportedRoom({ image, disks }: ClusterCapacity): DiskRoom {
+  const reports = new Map<NodeId, DiskReport>()
+  for (const { brokerId, fenced } of ordinaryBrokers(image)) {
+    const report = fenced ? undefined : disks?.reportOf(brokerId)
+    if (report !== undefined) reports.set(brokerId, report)
+  }
+  return new DiskRoom(reports)
+}
+
+/** The room once the reassignments in progress have copied the rest. A replica that leaves frees its space only afterwards. */
+export function roomAfterMoves(cluster: ClusterCapacity): DiskRoom {
+  const room = reportedRoom(cluster)
+  for (const target of partitionsOf(cluster.image))
+    for (const brokerId of addingReplicas(target.partition)) {
+      if (target.partition.isr.includes(brokerId)) continue
+      const copiedBytes = sizesOf(cluster, target)?.get(brokerId) ?? 0
+      room.take(brokerId, Math.max(0, neededBytes(cluster, target) - copiedBytes))
+    }
+  return room
+}
+
+/**
+ * The room that a new replica needs, which is the size of the largest one; 0 if that is unknown. The coordinators' topics need none: they
+ * are small, and must keep their replicas also on well-filled disks.
+ */
+export function neededBytes(cluster: ClusterCapacity, target: TopicAndPartitionImage): number {
+  if (isCoordinatorTopic(target.topic.name)) return 0
+  return Math.max(0, ...(sizesOf(cluster, target)?.values() ?? []))
+}
+
+function sizesOf(
+  { disks }: ClusterCapacity,
+  { topic, partition }: TopicAndPartitionImage,
+): ReadonlyMap<NodeId, number> | undefined {
+  return disks?.sizesOf({ topicId: topic.topicId, partition: partition.partition })
 }

@@ -1,24 +1,70 @@
-// Chooses the replicas and the leader that each partition has after a move of the cluster (ADR 116). The first step of a move
-// writes this choice into the partitions, and planning again then gives the same result. So nothing else has to remember it.
+// Chooses the replicas of existing partitions: for another replication factor, or for a move of the cluster.
 //
-// A move takes the whole cluster from its former nodes to the targets, which are usually in another region. A synchronous replica is one
-// that is no observer, and a cordoned broker is one that gets no new replicas.
+// A move takes the whole cluster from its former nodes to the targets, which are usually in another region (ADR 116). A synchronous replica
+// is one that is no observer, and a cordoned broker is one that gets no new replicas.
 
 import { operand } from '../../../base/printable.ts'
 import { rotated } from '../../../model/broker-ring.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { choose, evenOut, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import { type Topology, topologyOf } from '../../../model/replica-spread.ts'
+import { leastCrowded, replicaLimit, type Topology, topologyOf } from '../../../model/replica-spread.ts'
 import { isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
-import { nonObserverReplicas, ordinaryBrokers, type PartitionImage } from '../cluster-image.ts'
-import { partitionsOf, type TopicAndPartitionImage } from '../partition-change.ts'
-import { expectedReplicationFactor, explicitMinIsr } from '../replication-factor.ts'
-import { type LimitedCluster, replicaLimit, sharesOf } from './replica-limit.ts'
-import { withMoreReplicas } from './resize-replicas.ts'
+import {
+  type ClusterImage,
+  nonObserverReplicas,
+  ordinaryBrokers,
+  type PartitionImage,
+  partitionsOf,
+  type TopicAndPartitionImage,
+} from '../cluster-image.ts'
+import { expectedReplicationFactor, explicitMinIsr, settledSynchronous } from '../replication-factor.ts'
+import { type ClusterCapacity, sharesOf } from './broker-capacity.ts'
 
-export interface MoveInput extends LimitedCluster {
+/** A partition that gets another replication factor. Its observers stay as they are. */
+interface Resize {
+  readonly image: ClusterImage
+  readonly topology: Topology
+  readonly partition: PartitionImage
+  readonly replicationFactor: number
+  /** The brokers from which to choose. There must be enough. */
+  readonly candidates: readonly NodeId[]
+  /** Negative if broker `a` should have the replica rather than `b`, where both spread the partition equally well. */
+  readonly compare: (a: NodeId, b: NodeId) => number
+}
+
+/** Appends the new replicas, so that the preferred leader stays. */
+export function withMoreReplicas(resize: Resize): readonly NodeId[] {
+  const { partition } = resize
+  const synchronous = nonObserverReplicas(partition)
+  return [...partition.replicas, ...extend(synchronous, resize).slice(synchronous.length)]
+}
+
+/** Keeps the leader, so that no election is needed, unless its broker is cordoned or is no candidate. */
+export function withFewerReplicas(resize: Resize): readonly NodeId[] {
+  const { image, partition, candidates } = resize
+  const leader = candidates.filter((id) => id === partition.leader && !image.brokers.get(id)!.cordoned)
+  const kept = extend(leader, resize)
+  return partition.replicas.filter((id) => kept.includes(id) || partition.observers.includes(id))
+}
+
+/** Prefers brokers that are not cordoned, then the best spread, then goes by `compare`. */
+function extend(
+  first: readonly NodeId[],
+  { image, topology, replicationFactor, candidates, compare }: Resize,
+): readonly NodeId[] {
+  const chosen = [...first]
+  while (chosen.length < replicationFactor) {
+    const rest = candidates.filter((id) => !chosen.includes(id))
+    const open = rest.filter((id) => !image.brokers.get(id)!.cordoned)
+    const choice = { candidates: open.length > 0 ? open : rest, others: chosen }
+    chosen.push(leastCrowded(topology, choice, (a, b) => compare(a, b) || a - b)!)
+  }
+  return chosen
+}
+
+interface MoveInput extends ClusterCapacity {
   /** The nodes to which the cluster moves. */
   readonly targets: readonly NodeId[]
   readonly internalFactors: InternalTopicFactors
@@ -28,10 +74,6 @@ export interface MovedPartition extends TopicAndPartitionImage {
   /** The synchronous replicas after the move, the preferred leader first. */
   readonly synchronous: readonly NodeId[]
   readonly observers: readonly NodeId[]
-}
-
-interface SizedPartition extends TopicAndPartitionImage {
-  readonly factor: number
 }
 
 interface Placement extends MoveInput {
@@ -44,7 +86,11 @@ interface Placement extends MoveInput {
   readonly topology: Topology
 }
 
-/** @throws VltavaError INVALID_REQUEST if the targets cannot host the replicas */
+/**
+ * Chooses the replicas and the leader that each partition has after a move. The first step of a move writes this choice into the
+ * partitions, and planning again then gives the same result. So nothing else has to remember it.
+ * @throws VltavaError INVALID_REQUEST if the targets cannot host the replicas
+ */
 export function placeOnTargets(input: MoveInput): readonly MovedPartition[] {
   const { image } = input
   const isFirstStep = !ordinaryBrokers(image).some(({ cordoned }) => cordoned)
@@ -65,11 +111,6 @@ export function placeOnTargets(input: MoveInput): readonly MovedPartition[] {
     .map((target) => ({ ...target, factor: factorAfterMove(placement, target) }))
     .sort((a, b) => a.factor - b.factor)
   return withEvenLeaders(sized.map((target) => place(placement, target)))
-}
-
-/** The synchronous replicas that the partition has once its reassignment, if any, has ended. */
-export function settledSynchronous({ reassignment, replicas, observers }: PartitionImage): readonly NodeId[] {
-  return nonObserverReplicas({ replicas: reassignment?.target ?? replicas, observers })
 }
 
 /**
@@ -100,7 +141,10 @@ function factorAfterMove(
  * Chooses one partition's replicas among the targets. It keeps the synchronous replicas that are there already, and adds further ones from
  * the targets with room (`free`) and from those that are observers of the partition.
  */
-function place(placement: Placement, { topic, partition, factor }: SizedPartition): MovedPartition {
+function place(
+  placement: Placement,
+  { topic, partition, factor }: TopicAndPartitionImage & { readonly factor: number },
+): MovedPartition {
   const { image, targets, loads, isFirstStep, topology } = placement
   const limits = isCoordinatorTopic(topic.name) ? undefined : placement.replicasMax
   const observing = partition.observers.filter((id) => targets.includes(id))

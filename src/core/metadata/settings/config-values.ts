@@ -1,10 +1,9 @@
-// The types of topic configs, and how their values are parsed. Whatever Kafka accepts is accepted, because a tool that copies a
-// topic gives up on the whole topic if one value is refused.
+// The types of the values of topic configs and group configs, and how they are parsed. Whatever Kafka accepts is accepted, because a tool
+// that copies a topic gives up on the whole topic if one value is refused.
 import { unreachable } from '../../../base/assert.ts'
 import { splitList } from '../../../base/text-list.ts'
-import { describeAllowedRange } from './allowed-range.ts'
 
-interface SettingBase {
+export interface SettingBase {
   readonly doc: string
   /**
    * Absent for an implemented config. The others are stored and reported, but change nothing: a `hint` tunes a part of Kafka
@@ -112,4 +111,14 @@ export function allowedValues(setting: TopicSetting): string {
     default:
       return unreachable(setting)
   }
+}
+
+/** Clients parse this wording to show the range with units (client/common/config-text.ts). */
+export function describeAllowedRange(range: {
+  readonly unit: string
+  readonly min: number
+  readonly max: number
+}): string {
+  const { unit, min, max } = range
+  return `a whole number ${unit === 'count' ? '' : `of ${unit} `}from ${min} to ${max}`
 }

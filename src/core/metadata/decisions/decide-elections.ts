@@ -1,16 +1,36 @@
-// Unclean elections that an operator orders (ADR 67). They usually take two requests, and each begins with a survey, in which the replicas
-// describe their logs. The first request returns a plan: the replica to elect, and what each other replica would lose. The second carries
-// out the plan that the operator has accepted, unless the loss has grown meanwhile.
+// The elections that an operator orders, and the return of leadership to the preferred replicas.
+//
+// An unclean election must be requested explicitly, and is recorded as possible data loss (ADR 67). It usually takes two requests, and each
+// begins with a *survey*, in which the replicas describe their logs. The first request returns a plan: the replica to elect, and what each
+// other replica would lose. The second carries out the plan that the operator has accepted, unless the loss has grown meanwhile.
+
 import { plural } from '../../../base/number-text.ts'
 import { withOptions } from '../../../base/printable.ts'
 import type { ErrorName } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { type NodeId, type PartitionIndex, partitionKey } from '../../../model/ids.ts'
+import {
+  type LeaderEpoch,
+  type MetadataOffset,
+  type NodeId,
+  type PartitionIndex,
+  partitionKey,
+} from '../../../model/ids.ts'
 import { electionCommand, promotionAdvice } from '../../../model/offline-cause.ts'
 import { checkExistingTopicName } from '../../../model/topic-name.ts'
 import type { ElectionPlan, LogReport, ReplicaOutcome } from '../../../model/unclean-election.ts'
-import { type ClusterImage, noSuchPartitionMessage, topicNamed } from '../cluster-image.ts'
-import { electUnclean, type PartitionChanged, type TopicAndPartitionImage } from '../partition-change.ts'
+import type { BrokerHealth } from '../broker-health.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  nonObserverReplicas,
+  noSuchPartitionMessage,
+  type PartitionImage,
+  type TopicAndPartitionImage,
+  topicNamed,
+} from '../cluster-image.ts'
+import { elrMembersAwaitedAsLeader } from '../eligible-replicas.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+import { changeRecordIfDifferent, electUnclean, type PartitionChanged } from '../partition-change.ts'
 import { isBeingAdded } from '../reassignment.ts'
 import {
   canLead,
@@ -28,18 +48,147 @@ import {
   replicaLogs,
   standbyLogs,
 } from '../replica-logs.ts'
-import { awaitsComparison } from './decide-log-comparison.ts'
-import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
+import { awaitsComparison } from './decide-unclean-recovery.ts'
 import {
-  describePartition,
-  type ElectionOutcome,
-  type ElectLeadersResult,
-  electionResult,
-  electionsDecision,
-  unknownPartitionResult,
-} from './election-results.ts'
+  causeOf,
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  invalidRequest,
+  type PartitionError,
+} from './decision.ts'
 
-export interface ElectionSelection {
+export interface ElectLeaders {
+  readonly topic: string
+  /** Null means all partitions of the topic. */
+  readonly partitions: readonly PartitionIndex[] | null
+  /** `preferred`: the first replica. `replica`: a specific replica. `unclean`: a replica that may lack committed records. */
+  readonly election: 'preferred' | 'replica' | 'unclean'
+  /** The broker to elect; null with `preferred`. With `unclean`, null chooses the best live replica. */
+  readonly replica: NodeId | null
+}
+
+const NO_SURVEY: LogSurvey = { reports: new Map(), isRunning: () => false }
+
+/**
+ * Decides an operator's election for each of the partitions.
+ * @param survey the logs as the replicas have reported them, without which an unclean election finds no leader
+ */
+export function decideElectLeaders(
+  context: DecisionContext,
+  request: ElectLeaders,
+  survey: LogSurvey = NO_SURVEY,
+): Decision<ElectLeadersResult> {
+  const { image } = context
+  const topic = topicNamed(image, checkExistingTopicName(request.topic))
+  if ((request.election === 'replica') !== (request.replica !== null) && request.election !== 'unclean') {
+    throw invalidRequest(
+      'A replica must be named to elect it, and must not be named to elect the preferred one.',
+    )
+  }
+  // Deduplicate the partitions, or two records would claim the same partition epoch.
+  const wanted = new Set(request.partitions ?? topic.partitions.map(({ partition }) => partition))
+  const results = [...wanted].map((index) => {
+    const partition = topic.partitions[index]
+    if (partition === undefined) return unknownPartitionResult(index, noSuchPartitionMessage(topic, index))
+    const target = { topic, partition }
+    return electionResult(
+      partition,
+      request.election === 'unclean'
+        ? electWithoutPlan(context, { target, wanted: request.replica, survey })
+        : elect(context, target, request),
+    )
+  })
+  return electionsDecision(context, results)
+}
+
+function elect(
+  context: DecisionContext,
+  target: TopicAndPartitionImage,
+  request: ElectLeaders,
+): ElectionOutcome {
+  const { partition } = target
+  const isPreferred = request.election === 'preferred'
+  const wanted = isPreferred ? nonObserverReplicas(partition)[0]! : request.replica!
+  if (partition.leader === wanted) return { record: null }
+  const problem = reasonReplicaIsUnelectable(context.image, partition, wanted)
+  if (problem !== null) {
+    const code = isPreferred ? 'PREFERRED_LEADER_NOT_AVAILABLE' : 'ELIGIBLE_LEADERS_NOT_AVAILABLE'
+    return { error: { code, detail: `${describePartition(target)}: broker ${wanted} ${problem}` } }
+  }
+  const cause = causeOf(
+    context,
+    isPreferred ? 'preferred-leader' : 'operator',
+    `an operator had ${isPreferred ? 'the preferred replica' : `broker ${wanted}`} elected`,
+  )
+  return { record: changeRecordIfDifferent({ ...target, cause }, { ...partition, leader: wanted }) }
+}
+
+function reasonReplicaIsUnelectable(
+  image: ClusterImage,
+  partition: PartitionImage,
+  brokerId: NodeId,
+): string | null {
+  if (!partition.replicas.includes(brokerId)) {
+    return `is none of its replicas [${partition.replicas.join(', ')}].`
+  }
+  if (partition.observers.includes(brokerId)) {
+    return 'is an observer; promote it first (vltava partition promote), and wait until it has joined the ISR.'
+  }
+  const broker = image.brokers.get(brokerId)
+  if (broker === undefined || broker.fenced) return 'is not alive; start it first.'
+  if (broker.shuttingDown) return 'is stopping.'
+  if (partition.isr.includes(brokerId)) return null
+  const eligible = [
+    ...partition.isr,
+    ...elrMembersAwaitedAsLeader({ elr: partition.elr, tails: partition.droppedTails }),
+  ]
+  if (partition.leader === null && eligible.length === 0)
+    return 'may lack acknowledged records, as may every replica. See what an unclean election would lose (vltava partition elect --all --unclean).'
+  return partition.leader === null
+    ? `lacks acknowledged records, or may lack some. Start one of the brokers [${eligible.join(', ')}], which have them all; ` +
+        'only when none of them can come back, order an unclean election.'
+    : 'is not in the ISR; wait until it has caught up.'
+}
+
+/** Elects each preferred replica that is active, in the ISR, and as healthy as the leader. */
+export function decidePreferredLeaders(context: DecisionContext, health: BrokerHealth): Decision<null> {
+  const records: MetadataRecord[] = []
+  const cause = causeOf(context, 'preferred-leader', 'the preferred replica is in sync again')
+  for (const topic of context.image.topics.values()) {
+    for (const partition of topic.partitions) {
+      const preferred = nonObserverReplicas(partition)[0]!
+      if (partition.leader === null) continue
+      if (reasonReplicaIsUnelectable(context.image, partition, preferred) !== null) continue
+      if (wouldLoseLeadership(preferred, partition, health)) continue
+      const record = changeRecordIfDifferent({ topic, partition, cause }, { ...partition, leader: preferred })
+      if (record !== null) records.push(record)
+    }
+  }
+  return { records, response: null }
+}
+
+/** Leadership would move again if the preferred replica has a bad disk, or if a replica that reaches the leader does not reach it. */
+function wouldLoseLeadership(preferred: NodeId, partition: PartitionImage, health: BrokerHealth): boolean {
+  const wouldBeLost = (replica: NodeId): boolean =>
+    health.isCutOffFrom(replica, preferred) && !health.isCutOffFrom(replica, partition.leader!)
+  const hasBadDisk = health.isDiskFull(preferred) || health.sidelined(preferred) !== null
+  return hasBadDisk || nonObserverReplicas(partition).some(wouldBeLost)
+}
+
+/** Whether some partition is led by another broker although its preferred replica is active (but possibly not in sync). */
+export function hasLeaderImbalance(image: ClusterImage): boolean {
+  for (const { partitions } of image.topics.values()) {
+    for (const partition of partitions) {
+      const preferred = nonObserverReplicas(partition)[0]!
+      const { leader } = partition
+      if (leader !== null && leader !== preferred && isBrokerActive(image.brokers.get(preferred))) return true
+    }
+  }
+  return false
+}
+
+interface ElectionSelection {
   /** null: all topics. */
   readonly topic: string | null
   /** null: all partitions of the topic, as in every election. Without a topic, all that have no leader. */
@@ -48,7 +197,7 @@ export interface ElectionSelection {
   readonly after: { readonly topic: string; readonly partition: PartitionIndex } | null
 }
 
-export interface UncleanElection {
+interface UncleanElection {
   readonly target: TopicAndPartitionImage
   /** null chooses the most recent log. */
   readonly wanted: NodeId | null
@@ -61,7 +210,7 @@ export function* selectPartitions(
   { topic: name, partitions, after }: ElectionSelection,
 ): Generator<TopicAndPartitionImage> {
   if (name === null && partitions !== null)
-    throw new VltavaError('INVALID_REQUEST', 'Partitions can be named only together with their topic.')
+    throw invalidRequest('Partitions can be named only together with their topic.')
   const topics =
     name === null ? [...image.topics.values()] : [topicNamed(image, checkExistingTopicName(name))]
   const named = partitions && new Set(partitions)
@@ -128,9 +277,9 @@ export function decidePlannedElections(
 ): Decision<ElectLeadersResult> {
   const { image } = context
   if (new Set(plans.map(({ topicId, partition }) => partitionKey(topicId, partition))).size < plans.length)
-    throw new VltavaError('INVALID_REQUEST', 'The plans name a partition twice.')
+    throw invalidRequest('The plans name a partition twice.')
   if (plans.some(({ leader }) => leader === null))
-    throw new VltavaError('INVALID_REQUEST', 'A plan without a leader cannot be carried out.')
+    throw invalidRequest('A plan without a leader cannot be carried out.')
   const results = plans.map((shown) => {
     const topic = image.topics.get(shown.topicId)
     const partition = topic?.partitions[shown.partition]
@@ -141,7 +290,10 @@ export function decidePlannedElections(
     const change = plan.error === null ? changeForTheWorse(shown, plan) : null
     const problem = change && `${change} since the plan was made, so nothing was elected. Make a new plan.`
     const error = problem === null ? plan.error : refusal(target, problem)
-    return electionResult(partition, error === null ? { record: elect(context, target, plan) } : { error })
+    return electionResult(
+      partition,
+      error === null ? { record: electAsPlanned(context, target, plan) } : { error },
+    )
   })
   return electionsDecision(context, results)
 }
@@ -163,7 +315,7 @@ export function electWithoutPlan(context: DecisionContext, election: UncleanElec
   const risk = longer
     ? `broker ${plan.leader} lacks the last ${recordsLost(longer.log, log, target.partition)} records of broker ${longer.brokerId}`
     : awaited !== undefined && running.length > 1 && `the log of broker ${awaited.brokerId} is not known yet`
-  if (risk === false) return { record: elect(context, target, plan) }
+  if (risk === false) return { record: electAsPlanned(context, target, plan) }
   const command = withOptions(electionCommand(plan.topic, plan.partition), ` --to ${plan.leader}`)
   const remedy = `To accept the loss, use admin.planUncleanElections, or "vltava ${command}".`
   return { error: refusal(target, `${risk}. ${remedy}`) }
@@ -307,7 +459,7 @@ function changeForTheWorse(shown: ElectionPlan, now: ElectionPlan): string | nul
   return null
 }
 
-function elect(
+function electAsPlanned(
   context: DecisionContext,
   target: TopicAndPartitionImage,
   { leader, replicas }: ElectionPlan,
@@ -322,4 +474,59 @@ function refusal(
   code: ErrorName = 'ELIGIBLE_LEADERS_NOT_AVAILABLE',
 ): PartitionError {
   return { code, detail: `${describePartition(target)}: ${problem}` }
+}
+
+/** Each partition gets either an error, or a record that changes its leader. A null record means that nothing has to change. */
+type ElectionOutcome = { readonly error: PartitionError } | { readonly record: PartitionChanged | null }
+
+interface PartitionElectionResult {
+  readonly partition: PartitionIndex
+  /** Null if the requested replica is now the leader. */
+  readonly error: PartitionError | null
+  readonly leader: NodeId | null
+  readonly leaderEpoch: LeaderEpoch
+  readonly unclean: boolean
+}
+
+export interface ElectLeadersResult {
+  readonly metadataOffset: MetadataOffset
+  readonly partitions: readonly PartitionElectionResult[]
+}
+
+interface ResultWithRecord {
+  readonly result: PartitionElectionResult
+  readonly record: PartitionChanged | null
+}
+
+function electionResult(partition: PartitionImage, outcome: ElectionOutcome): ResultWithRecord {
+  const record = 'error' in outcome ? null : outcome.record
+  const result = {
+    partition: partition.partition,
+    error: 'error' in outcome ? outcome.error : null,
+    leader: (record ?? partition).leader,
+    leaderEpoch: (record ?? partition).leaderEpoch,
+    unclean: record?.cause.kind === 'unclean-election',
+  }
+  return { result, record }
+}
+
+function unknownPartitionResult(partition: PartitionIndex, detail: string): ResultWithRecord {
+  const error = { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail } as const
+  return { result: { partition, error, leader: null, leaderEpoch: 0, unclean: false }, record: null }
+}
+
+function electionsDecision(
+  context: DecisionContext,
+  results: readonly ResultWithRecord[],
+): Decision<ElectLeadersResult> {
+  const { records, response } = decisionOf(
+    context,
+    results.flatMap(({ record }) => record ?? []),
+  )
+  return { records, response: { ...response, partitions: results.map(({ result }) => result) } }
+}
+
+function describePartition({ topic, partition }: TopicAndPartitionImage): string {
+  const { isr, elr } = partition
+  return `${topic.name}/${partition.partition} (ISR [${isr.join(', ')}], ELR [${elr.join(', ')}])`
 }
