@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { freePorts } from '../dist/cli/local/free-ports.js'
 import { LocalCluster } from '../dist/cli/local/local-cluster.js'
+import { freePorts } from '../dist/cli/local/ports.js'
 
 /** Startup timeout, long enough for three brokers on a busy machine. */
 export const READY_MS = 60_000

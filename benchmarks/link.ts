@@ -1,7 +1,7 @@
 // Distance on loopback: TCP proxies that delay every byte. The kernel accepts a connection, so the TCP handshake has no delay.
 import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { freePorts } from '../dist/cli/local/free-ports.js'
+import { freePorts } from '../dist/cli/local/ports.js'
 
 /** `stalled`: connections stay open, and nothing arrives. `cut`: connections are reset, also new ones. */
 export type LinkState = 'up' | 'stalled' | 'cut'

@@ -1,6 +1,6 @@
 // Measures follower reads on three broker processes and one partition: the leader's share of the work as readers spread over
 // replicas, read latency with and without a consistency token, and the cost of a receipt's getters.
-import type { LocalNode } from '../dist/cli/local/cluster-file.js'
+import type { LocalNode } from '../dist/cli/local/cluster-directory.js'
 import { type Client, createClient } from '../dist/client/node.js'
 import type { BenchmarkOptions } from './benchmark.js'
 import { median, withReadyCluster } from './cluster.js'

@@ -3,8 +3,8 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '../../dist/cli/local/free-ports.js'
 import type { LocalCluster } from '../../dist/cli/local/local-cluster.js'
+import { freePorts } from '../../dist/cli/local/ports.js'
 import { type Client, createClient } from '../../dist/client/node.js'
 import { READY_MS, withCluster } from '../cluster.js'
 

@@ -1,8 +1,8 @@
 // What the scenarios share: the cluster, gateways, streams and their messages.
 
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '../../dist/cli/local/free-ports.js'
 import type { LocalCluster } from '../../dist/cli/local/local-cluster.js'
+import { freePorts } from '../../dist/cli/local/ports.js'
 import type { Client } from '../../dist/client/node.js'
 import type { BenchmarkOptions } from '../benchmark.js'
 import { READY_MS } from '../cluster.js'

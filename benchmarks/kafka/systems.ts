@@ -1,10 +1,12 @@
 // The two clusters that Kafka's clients are pointed at, and their topics.
+
 import { randomUUID } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import kafkajs, { type Kafka, type Producer } from 'kafkajs'
-import { freePorts } from '../../dist/cli/local/free-ports.js'
-import { chooseKafkaPorts, kafkaAddressOf } from '../../dist/cli/local/kafka-ports.js'
+import { kafkaAddressOf } from '../../dist/cli/local/cluster-directory.js'
 import { LocalCluster } from '../../dist/cli/local/local-cluster.js'
+import { freePorts } from '../../dist/cli/local/ports.js'
+import { chooseKafkaPorts } from '../../dist/cli/local/up-options.js'
 import { addresses } from '../peers/clients/driver.js'
 import { type Processes, READY_MS } from '../peers/processes.js'
 import { startKafka } from '../peers/servers/kafka.js'

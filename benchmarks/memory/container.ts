@@ -1,8 +1,9 @@
 // Brokers that behave as in a container with a memory limit, on any system and without privileges. Nothing enforces the limit:
 // each broker is told it, and the benchmark watches the peak of its resident memory.
 import { readFileSync } from 'node:fs'
-import { freePorts } from '../../dist/cli/local/free-ports.js'
-import type { LocalCluster, LocalNode } from '../../dist/cli/local/local-cluster.js'
+import type { LocalNode } from '../../dist/cli/local/cluster-directory.js'
+import type { LocalCluster } from '../../dist/cli/local/local-cluster.js'
+import { freePorts } from '../../dist/cli/local/ports.js'
 import { READY_MS, withCluster } from '../cluster.js'
 
 export const MIB = 2 ** 20

@@ -4,7 +4,7 @@ import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { lastLines } from '../../dist/cli/local/last-lines.js'
+import { lastLines } from '../../dist/cli/local/broker-processes.js'
 
 export const READY_MS = 180_000
 const TOOL_MS = 300_000

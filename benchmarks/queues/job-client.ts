@@ -1,7 +1,7 @@
 // The client process of Vltava and of BullMQ: job-client.js DRIVER ADDRESS. It responds to each line of JSON with another.
 import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
-import { Latencies } from '../../dist/cli/bench/latencies.js'
+import { Latencies } from '../../dist/cli/bench/bench-stats.js'
 import type { JobDriver, JobQueue } from './job-driver.js'
 import { type JobIds, jobsFrom, Tally } from './jobs.js'
 

@@ -1,6 +1,6 @@
 // Ten million pending timers, of which one is due in every millisecond: the memory of the brokers, and how late the records are.
 import { setTimeout as delay } from 'node:timers/promises'
-import { Latencies } from '../../dist/cli/bench/latencies.js'
+import { Latencies } from '../../dist/cli/bench/bench-stats.js'
 import { parseInteger } from '../../dist/cli/terminal/text-options.js'
 import { createClient } from '../../dist/client/node.js'
 import { startVltava, type Vltava } from '../kafka/systems.js'

@@ -3,7 +3,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Latencies } from '../../dist/cli/bench/latencies.js'
+import { Latencies } from '../../dist/cli/bench/bench-stats.js'
 import type { Client } from '../../dist/client/client.js'
 import { createClient } from '../../dist/client/node.js'
 import type { BenchmarkOptions } from '../benchmark.js'

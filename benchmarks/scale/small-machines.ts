@@ -1,7 +1,7 @@
 // A cluster in which each broker stands for one small machine.
 import { setTimeout as delay } from 'node:timers/promises'
-import { freePorts } from '../../dist/cli/local/free-ports.js'
 import { LocalCluster } from '../../dist/cli/local/local-cluster.js'
+import { freePorts } from '../../dist/cli/local/ports.js'
 import { type Client, createClient } from '../../dist/client/node.js'
 import { loopCpuSeconds, processCpuSeconds } from '../cpu-time.js'
 import { type Processes, READY_MS } from '../peers/processes.js'

@@ -1,5 +1,5 @@
 // The latency of sends and of transactions without a standby, and with its link up, stalled and cut.
-import { Latencies } from '../../dist/cli/bench/latencies.js'
+import { Latencies } from '../../dist/cli/bench/bench-stats.js'
 import type { Client } from '../../dist/client/client.js'
 import type { Benchmark } from '../benchmark.js'
 import { paced } from './paced.js'

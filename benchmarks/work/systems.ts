@@ -1,9 +1,10 @@
 // Three servers with the probe, and a client in this process.
+
 import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { freePorts } from '../../dist/cli/local/free-ports.js'
+import { freePorts } from '../../dist/cli/local/ports.js'
 import type * as Library from '../../dist/client/node.js'
 import { connect as connectToPipeline } from '../peers/clients/pipeline.js'
 import type { CommandLine, Processes } from '../peers/processes.js'

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { expect, it, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
 import { silentLog } from '../../src/base/log.ts'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { SUBPROTOCOL } from '../../src/io/net/transport.ts'
 import {
   makeTemporaryDirectory,

@@ -1,7 +1,7 @@
 // The console behind a real nginx that terminates TLS, with the configuration of the manual.
 import { readFileSync } from 'node:fs'
 import { expect, it, onTestFinished } from 'vitest'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 import { joining, useNodes } from '../server/listeners/listener-cluster.ts'
 import { writeCertificates } from '../support/certificates.ts'

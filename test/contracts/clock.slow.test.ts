@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest'
-import { ClockExcludingEventLoopStalls } from '../../src/cli/stories/clock-excluding-event-loop-stalls.ts'
+import { ClockExcludingEventLoopStalls } from '../../src/cli/stories/stage.ts'
 import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
 import { createWebClock } from '../../src/io/platform/web/web-clock.ts'
 import { clockContract, untilSettled } from './clock-contract.ts'

@@ -3,8 +3,8 @@ import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
 import type { LocalCluster } from '../../src/cli/local/local-cluster.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { Nodes } from '../kafka/nodes.ts'
 import {
   destroyCluster,

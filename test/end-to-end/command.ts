@@ -4,8 +4,8 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 
 export const LAUNCHER = fileURLToPath(new URL('../../bin/vltava.cjs', import.meta.url))
 

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { type Client, createClient } from '../../src/client/node.ts'
 import { LAUNCHER, makeDirectory, removeDirectory } from './command.ts'
 

@@ -1,8 +1,8 @@
 // The conformance suite of Durable Streams, without forks and subscriptions, against real gateways.
 import { runConformanceTests } from '@durable-streams/server-conformance-tests'
 import { afterAll, beforeAll, describe, expect, it, type RunnerTask, TestRunner } from 'vitest'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
 import type { LocalCluster } from '../../src/cli/local/local-cluster.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { createClient } from '../../src/client/node.ts'
 import { destroyCluster, startCluster } from './command.ts'
 import { type GatewayProcess, type RoundRobin, startGatewayProcess, startRoundRobin } from './gateways.ts'

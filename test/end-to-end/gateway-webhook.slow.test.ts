@@ -1,7 +1,7 @@
 // The flags --store-header and --id-header of `vltava gateway`.
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { text } from '../../src/client/node.ts'
 import { startBroker } from '../../src/server/start-broker.ts'
 import { makeDirectory, removeDirectory, runCommand } from './command.ts'

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { until } from '../../benchmarks/until.ts'
 import { ChaosNetwork } from '../../src/cli/chaos/chaos-network.ts'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { makeDirectory, removeDirectory } from './command.ts'
 import { STEP_WAIT } from './numbered-stream.ts'
 

@@ -3,11 +3,10 @@ import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { silentLog } from '../../src/base/log.ts'
 import { seededRandom } from '../../src/base/random.ts'
+import { whenIsrsComplete, whenReplicasIdentical } from '../../src/cli/chaos/chaos-checks.ts'
 import { ChaosCluster } from '../../src/cli/chaos/chaos-cluster.ts'
 import type { TrafficDirection } from '../../src/cli/chaos/chaos-network.ts'
-import { whenIsrsComplete, whenReplicasIdentical } from '../../src/cli/chaos/chaos-replicas.ts'
-import { paddedCodec } from '../../src/cli/chaos/chaos-values.ts'
-import { ChaosWorkload } from '../../src/cli/chaos/chaos-workload.ts'
+import { ChaosWorkload, paddedCodec } from '../../src/cli/chaos/chaos-workload.ts'
 import { createClient } from '../../src/client/node.ts'
 import { checkHistory } from '../../src/core/history-checker/check-history.ts'
 import { HistoryRecorder } from '../../src/core/history-checker/history-recorder.ts'
@@ -55,11 +54,7 @@ describe('three real brokers and their network', () => {
   afterAll(() => removeDirectory(scratch))
 
   it('JEP-17: each pair cut, and each direction by itself, under load -> nothing acknowledged is lost, one leader per epoch', async () => {
-    const cluster = await ChaosCluster.create({
-      dataDir: join(scratch, 'data'),
-      brokerCount: 3,
-      settings: SETTINGS,
-    })
+    const cluster = await ChaosCluster.create(join(scratch, 'data'), 3, SETTINGS)
     const never = new AbortController().signal
     const startMs = performance.now()
     const recorder = new HistoryRecorder()

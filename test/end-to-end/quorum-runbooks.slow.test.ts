@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { pageBlock } from '../deploy/support/page.ts'
 import {
   describeTopic,

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { pageBlock } from '../deploy/support/page.ts'
 import { makeDirectory, type RunningCommand, removeDirectory, runCommand, startCommand } from './command.ts'
 

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { closeSync, existsSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { LAUNCHER, makeDirectory, removeDirectory, runCommand, startCommand } from './command.ts'
 
 const scratch = makeDirectory('serve')

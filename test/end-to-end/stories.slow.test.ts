@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { clusterStatus } from '../../src/cli/cluster/status.ts'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
-import { shellCommands } from '../../src/cli/stories/by-hand.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { DEMO_SCENARIOS } from '../../src/cli/stories/catalog.ts'
+import { shellCommands } from '../../src/cli/stories/play-story.ts'
 import { LAUNCHER, makeDirectory, removeDirectory, startCommand } from './command.ts'
 
 /** A part of the standard output of each story's commands. */

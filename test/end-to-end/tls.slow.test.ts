@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { DAY_MS, testAuthority, writeCertificates } from '../support/certificates.ts'
 import { makeDirectory, removeDirectory, runCommand } from './command.ts'
 

@@ -1,7 +1,7 @@
 // The handler behind a real nginx.
 import { serve } from 'srvx'
 import { expect, it, onTestFinished } from 'vitest'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 import { createHandler } from '../../src/http/index.ts'
 import { startCluster } from '../../src/testing/index.ts'
 import { SKIP_NGINX, startNginx } from '../support/nginx.ts'

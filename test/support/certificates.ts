@@ -5,7 +5,7 @@ import {
   type CertificateRequest,
   type IssuedCertificate,
   issueCertificate,
-} from '../../src/cli/local/certificates.ts'
+} from '../../src/cli/local/local-tls.ts'
 
 export const DAY_MS = 86_400_000
 

@@ -1,5 +1,5 @@
 import { type Minio, startMinioOn } from '../../benchmarks/tiering/minio-server.ts'
-import { freePorts } from '../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../src/cli/local/ports.ts'
 
 export { MINIO_KEYS, type Minio, SKIP_MINIO } from '../../benchmarks/tiering/minio-server.ts'
 

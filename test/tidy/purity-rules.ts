@@ -99,7 +99,7 @@ const EXEMPTIONS: readonly Exemption[] = [
     reason: 'they draw the secret of a local cluster, and passwords',
   },
   {
-    paths: ['src/cli/local/certificates.ts', 'src/cli/local/local-tls.ts'],
+    paths: ['src/cli/local/local-tls.ts', 'src/cli/local/local-tls.ts'],
     names: ['crypto'],
     reason: 'they make the certificates of a local cluster',
   },

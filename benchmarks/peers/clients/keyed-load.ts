@@ -1,7 +1,6 @@
 // Keyed records at a fixed rate. Keep it equal to `keyed` in kafka-client.java.
 import { once } from 'node:events'
-import { BenchValues } from '../../../dist/cli/bench/bench-values.js'
-import { scheduleSends } from '../../../dist/cli/bench/load.js'
+import { BenchValues, scheduleSends } from '../../../dist/cli/bench/load.js'
 import type { KeyedWriter } from './driver.js'
 import type { ClientRequest, ClientResponse } from './protocol.js'
 

@@ -1,6 +1,6 @@
 // Keyed JSON at a fixed rate, which three groups read. Keep it equal to `production` in kafka-client.java.
 import { setTimeout as delay } from 'node:timers/promises'
-import { Latencies } from '../../../dist/cli/bench/latencies.js'
+import { Latencies } from '../../../dist/cli/bench/bench-stats.js'
 import { type LoadSpec, scheduleSends } from '../../../dist/cli/bench/load.js'
 import { type JsonTopic, PARTITIONS } from './driver.js'
 import type { ClientResponse } from './protocol.js'

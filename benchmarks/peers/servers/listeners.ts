@@ -1,5 +1,5 @@
 // Kafka and Vltava get one listener for brokers and one for clients, so that each can advertise its own link.
-import { freePorts } from '../../../dist/cli/local/free-ports.js'
+import { freePorts } from '../../../dist/cli/local/ports.js'
 import type { Links } from './servers.js'
 
 /** Each list has an entry for each broker. */

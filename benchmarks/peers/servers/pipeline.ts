@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '../../../dist/cli/local/free-ports.js'
+import { freePorts } from '../../../dist/cli/local/ports.js'
 import type { ServerOptions, Servers } from './servers.js'
 
 export async function startPipeline(

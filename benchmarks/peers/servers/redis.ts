@@ -1,6 +1,6 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '../../../dist/cli/local/free-ports.js'
+import { freePorts } from '../../../dist/cli/local/ports.js'
 import { versionOf } from '../processes.js'
 import type { ServerOptions, Servers } from './servers.js'
 

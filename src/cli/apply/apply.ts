@@ -26,17 +26,24 @@ import {
   write,
 } from '../terminal/terminal.ts'
 import { parseChoice } from '../terminal/text-options.ts'
-import { type Change, type Plan, type PlanOptions, PRUNE_KINDS } from './changes.ts'
-import { type DesiredState, type Problem, plainConfigs, SECTIONS, type Section } from './desired-state.ts'
-import { diffText, problemLines } from './diff-text.ts'
-import { fetchHasObjectStore, fetchState } from './fetch-state.ts'
-import { ONLY_OPTION, parseOnly } from './only-option.ts'
+import { fetchHasObjectStore, fetchState } from './actual-state.ts'
+import {
+  type DesiredState,
+  ONLY_OPTION,
+  type Problem,
+  parseOnly,
+  plainConfigs,
+  SECTIONS,
+  type Section,
+} from './apply-file.ts'
+import { type Change, diffText, type Plan, type PlanOptions, PRUNE_KINDS } from './changes.ts'
 import { planChanges, SECTION_BY_PRUNE_KIND } from './plan.ts'
 import { readApplyFile } from './read-file.ts'
 import { runChanges } from './run-changes.ts'
 
 /** Distinct from the codes of a failure and of an invalid file, so that CI can tell drift from a check that did not run. */
 const EXIT_DRIFT = 3
+const PROBLEMS_SHOWN = 30
 
 interface ApplyOptions extends CommonOptions {
   readonly file: string
@@ -126,9 +133,7 @@ async function apply(options: ApplyOptions, terminal: Terminal): Promise<number>
       }
     }
     const plan = await makePlan()
-    return plan.problems.length > 0
-      ? refuse(plan.problems, run)
-      : await carryOut(plan, { admin, makePlan }, run)
+    return plan.problems.length > 0 ? refuse(plan.problems, run) : await carryOut(plan, admin, makePlan, run)
   })
 }
 
@@ -178,15 +183,15 @@ function refuse(found: readonly Problem[], { options, terminal, fileName }: Run)
   const distinct = new Map(found.map((problem) => [`${problem.line} ${problem.message}`, problem]))
   const problems = [...distinct.values()].sort((a, b) => (a.line ?? 0) - (b.line ?? 0))
   if (options.json === true) terminal.stdout.write(jsonLine({ status: 'refused', file: fileName, problems }))
-  for (const line of problemLines(fileName, problems)) printToStderr(terminal, line)
+  // Editors and CI systems turn `file:line: message` into links.
+  for (const { line, message } of problems.slice(0, PROBLEMS_SHOWN))
+    printToStderr(terminal, `${fileName}${line === null ? '' : `:${line}`}: ${message}`)
+  const shown = problems.length > PROBLEMS_SHOWN ? `, of which the first ${PROBLEMS_SHOWN} are shown` : ''
+  printToStderr(terminal, `vltava: ${plural(problems.length, 'problem')}${shown}. Nothing was changed.`)
   return EXIT.usage
 }
 
-async function carryOut(
-  plan: Plan,
-  cluster: { readonly admin: Admin; readonly makePlan: () => Promise<Plan> },
-  run: Run,
-): Promise<number> {
+async function carryOut(plan: Plan, admin: Admin, makePlan: () => Promise<Plan>, run: Run): Promise<number> {
   const { options, terminal } = run
   const { changes, extras, warnings } = plan
   const finish = (status: 'unchanged' | 'planned' | 'applied' | 'failed', summary: string): void => {
@@ -211,14 +216,14 @@ async function carryOut(
   const progress = new ProgressLine(terminal, doneText)
   try {
     const createdByOthers = await runChanges(
-      cluster.admin,
+      admin,
       changes,
       (count) => {
         doneCount += count
       },
       { allowReordering: options.allowReordering },
     ).finally(() => progress.end())
-    if (createdByOthers.size > 0) requireSameTopics(await cluster.makePlan(), createdByOthers)
+    if (createdByOthers.size > 0) requireSameTopics(await makePlan(), createdByOthers)
   } catch (thrown) {
     if (!terminal.interrupted.aborted) printToStderr(terminal, `vltava: ${toVltavaError(thrown).message}`)
     finish('failed', `${doneText()} Run the command again to make the rest.`)

@@ -1,9 +1,14 @@
-// `vltava apply` makes a cluster's topics, configs, ACLs and quotas match a file. This file has the options and the result of planning
-// that. To prune is to delete what the cluster has and the file lacks. `vltava apply --json` prints the types `Change` and `Extra` as they
-// are defined here.
-import type { Acl } from '../../model/acls.ts'
-import type { QuotaEntity } from '../../model/quotas.ts'
-import type { Problem } from './desired-state.ts'
+// The plan of `vltava apply`, which is the changes that make a cluster match a file, and the diff that shows it. To prune is to delete what
+// the cluster has and the file lacks. `vltava apply --json` prints the types `Change` and `Extra` as they are defined here.
+
+import { unreachable } from '../../base/assert.ts'
+import { printableLine } from '../../base/printable.ts'
+import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
+import { ACL_WILDCARD, type Acl } from '../../model/acls.ts'
+import { QUOTA_ENTITY_FIELDS, type QuotaEntity } from '../../model/quotas.ts'
+import { formatCount, plural } from '../terminal/output.ts'
+import { describeReplicaCounts } from './actual-state.ts'
+import { configText, type Problem, quotaText } from './apply-file.ts'
 
 /** What `--prune` can delete. `configs` are the overrides of the topics that the file lists. */
 export const PRUNE_KINDS = [
@@ -90,7 +95,7 @@ export type Change = { readonly warnings: readonly string[] } & (
 )
 
 /** Something that the cluster has and the file lacks, and that stays. */
-export type Extra =
+type Extra =
   | { readonly kind: 'topics'; readonly topic: string; readonly isProtected: boolean }
   | { readonly kind: 'configs'; readonly topic: string; readonly name: string; readonly value: string }
   | { readonly kind: 'group-configs'; readonly group: string; readonly name: string; readonly value: string }
@@ -126,4 +131,106 @@ export function diffValues<Value>(
       prunes || to !== null ? [] : [{ name, value: from! }],
     ),
   }
+}
+
+/** A file may cover a small part of a large cluster, and the changes must not scroll away. `--json` has everything. */
+const EXTRAS_SHOWN_PER_KIND = 10
+
+/** The text that shows a plan. A line begins with `+` for an addition, `~` for a change and `-` for a deletion. */
+export function diffText({ changes, extras }: Plan): string {
+  const lines = changes.flatMap((change) => [
+    ...changeLines(change),
+    ...change.warnings.map((warning) => `    ! ${warning}`),
+  ])
+  for (const kind of PRUNE_KINDS) {
+    const ofKind = extras.filter((extra) => extra.kind === kind)
+    if (ofKind.length === 0) continue
+    if (lines.length > 0) lines.push('')
+    lines.push(`Not in the file, and kept (see --prune ${kind}):`)
+    for (const extra of ofKind.slice(0, EXTRAS_SHOWN_PER_KIND)) lines.push(`  ${extraText(extra)}`)
+    if (ofKind.length > EXTRAS_SHOWN_PER_KIND)
+      lines.push(`  and ${formatCount(ofKind.length - EXTRAS_SHOWN_PER_KIND)} more, which --json lists`)
+  }
+  return lines.map((line) => `${printableLine(line)}\n`).join('')
+}
+
+export function changeLines(change: Change): readonly string[] {
+  switch (change.action) {
+    case 'alter-broker-settings':
+      return ['~ broker settings', ...change.configs.map((config) => valueLine(config, configText))]
+    case 'create-topic':
+      return [
+        `+ topic ${change.topic}: ${plural(change.partitions, 'partition')}, ${describeReplicaCounts(change)}`,
+        ...change.configs.map(({ name, to }) => `    ${name}: ${topicConfigText(name, to!)}`),
+      ]
+    case 'alter-replication-factor':
+      return [`~ topic ${change.topic}: replication factor ${change.from} -> ${change.to}`]
+    case 'add-partitions':
+      return [`~ topic ${change.topic}: ${change.from} -> ${plural(change.to, 'partition')}`]
+    case 'alter-configs':
+      return [
+        `~ topic ${change.topic}`,
+        ...change.configs.map((config) =>
+          valueLine(config, topicConfigText, defaultText(config.name, change.defaults?.[config.name])),
+        ),
+      ]
+    case 'alter-group-configs':
+      return [`~ group ${change.group}`, ...change.configs.map((config) => valueLine(config, configText))]
+    case 'delete-topic':
+      return [`- topic ${change.topic}`]
+    case 'alter-quotas':
+      return [`~ ${entityText(change.entity)}`, ...change.quotas.map((quota) => valueLine(quota, quotaText))]
+    case 'add-acl':
+      return [`+ ${aclText(change.acl)}`]
+    case 'remove-acl':
+      return [`- ${aclText(change.acl)}`]
+    default:
+      return unreachable(change)
+  }
+}
+
+function defaultText(name: string, clusterWide: string | undefined): string | undefined {
+  const value = clusterWide ?? topicSettingOf(name)?.default
+  return value === undefined ? undefined : `${configText(name, String(value))} (default)`
+}
+
+function topicConfigText(name: string, value: string): string {
+  return `${configText(name, value) || '""'}${topicSettingOf(name)?.inert === undefined ? '' : ' (no effect)'}`
+}
+
+function valueLine<Value>(
+  { name, from, to }: ValueChange<Value>,
+  textOf: (name: string, value: Value) => string,
+  unset = '(not set)',
+): string {
+  return `    ${name}: ${from === null ? unset : textOf(name, from)} -> ${to === null ? unset : textOf(name, to)}`
+}
+
+function extraText(extra: Extra): string {
+  switch (extra.kind) {
+    case 'topics':
+      return `topic ${extra.topic}${extra.isProtected ? " (a worker's topic, which only --prune-topic deletes)" : ''}`
+    case 'configs':
+      return `topic ${extra.topic}, ${extra.name}: ${configText(extra.name, extra.value)}`
+    case 'group-configs':
+      return `group ${extra.group}, ${extra.name}: ${configText(extra.name, extra.value)}`
+    case 'acls':
+      return aclText(extra.acl)
+    case 'quotas':
+      return `${entityText(extra.entity)}, ${extra.name}: ${quotaText(extra.name, extra.value)}`
+    case 'broker-settings':
+      return `${extra.name}: ${configText(extra.name, extra.value)}`
+    default:
+      return unreachable(extra)
+  }
+}
+
+function aclText({ permission, principal, host, operation, resource, name, pattern }: Acl): string {
+  const target =
+    resource === 'cluster' ? 'the cluster' : `${resource} ${pattern === 'prefixed' ? 'prefix ' : ''}${name}`
+  return `ACL ${permission} ${principal}${host === ACL_WILDCARD ? '' : ` from ${host}`}: ${operation} on ${target}`
+}
+
+function entityText(entity: QuotaEntity): string {
+  return `quotas of ${QUOTA_ENTITY_FIELDS.flatMap((key) => (entity[key] === null ? [] : [`${key} ${entity[key]}`])).join(' and ')}`
 }

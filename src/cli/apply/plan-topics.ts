@@ -1,6 +1,7 @@
 // `vltava apply` makes a cluster match a file. This file compares the topics in that file (`desired`) with the cluster's (`actual`), and
-// adds the changes to the plan: creations, added partitions, configs, replication factors and deletions. Permissions and limits are checked
-// here, so that a file that cannot be applied is refused before anything changes.
+// adds the changes to the plan: creations, added partitions, configs, replication factors and deletions. It also finds what new topic
+// defaults would do to the existing topics. Permissions and limits are checked here, so that a file that cannot be applied is refused
+// before anything changes.
 //
 // To prune is to delete what the file does not list, which happens only on request. Otherwise the plan lists it as an extra.
 import { operand } from '../../base/printable.ts'
@@ -29,13 +30,13 @@ import {
   type ActualTopic,
   type Configs,
   describeReplicaCounts,
+  isUnreadable,
   MIN_ISR,
   mayOnTopic,
   type ReplicaCounts,
 } from './actual-state.ts'
-import { type Change, diffValues, type Plan, type PlanOptions } from './changes.ts'
-import { type DesiredTopic, plainConfigs } from './desired-state.ts'
-import { defaultsAfter } from './plan-defaults.ts'
+import { type DesiredTopic, plainConfigs } from './apply-file.ts'
+import { type Change, diffValues, type Plan, type PlanOptions, type ValueChange } from './changes.ts'
 
 const KEY_CHECK_WARNING =
   'The key index is permanent. The brokers first read the whole topic, and refuse it if a key is in the wrong partition.'
@@ -76,14 +77,6 @@ export function planTopics(
 /** Kafka's tools and metrics take `a.b` and `a_b` for one topic, and so do people. */
 function lookAlikeKey(name: string): string {
   return name.toLowerCase().replaceAll('_', '.')
-}
-
-/**
- * Whether this is a dead-letter or retry topic, which `--prune topics` keeps. Workers create these topics themselves, so files rarely list
- * them, and they hold records that nobody has processed.
- */
-export function isWorkerTopic(name: string): boolean {
-  return hasWorkerTopicPrefix(name)
 }
 
 class TopicPlanner {
@@ -146,7 +139,7 @@ class TopicPlanner {
     this.#checkRules(topic, null, plainConfigs(topic.configs))
     const { changed: configs } = diffValues(plainConfigs(topic.configs), new Map<string, string>(), false)
     const isDefault = topic.replicationFactor === null && { isDefaultFactor: true as const }
-    this.#add({
+    this.#plan.changes.push({
       action: 'create-topic',
       topic: name,
       partitions,
@@ -169,7 +162,8 @@ class TopicPlanner {
       )
     else if (partitions !== null && partitions.value > found.partitions) {
       this.requirePermission('alter', { name, line: partitions.line })
-      this.#check(partitions.line, addedPartitionsRefusal(name, found.configs))
+      const refusal = addedPartitionsRefusal(name, found.configs)
+      if (refusal !== null) this.refuse(partitions.line, refusal)
       this.#placeReplicas(
         { name, line: partitions.line },
         partitions.value - found.partitions,
@@ -178,7 +172,7 @@ class TopicPlanner {
       const warnings = [
         'Keys move to other partitions, so new records of a key can be read before its old ones.',
       ]
-      this.#add({
+      this.#plan.changes.push({
         action: 'add-partitions',
         topic: name,
         from: found.partitions,
@@ -195,11 +189,16 @@ class TopicPlanner {
 
   deleteOrKeep(name: string): void {
     const { prune, pruneTopics } = this.#options
-    const isProtected = isWorkerTopic(name)
+    // Workers create their dead-letter and retry topics themselves, so files rarely list them, and they hold unprocessed records.
+    const isProtected = hasWorkerTopicPrefix(name)
     if (pruneTopics.includes(name) || (prune.includes('topics') && !isProtected)) {
       if (!this.#actual.permissions.deletableThroughCluster?.includes(name))
         this.requirePermission('delete', { name, line: null })
-      this.#add({ action: 'delete-topic', topic: name, warnings: ['All its records are deleted.'] })
+      this.#plan.changes.push({
+        action: 'delete-topic',
+        topic: name,
+        warnings: ['All its records are deleted.'],
+      })
     } else this.#plan.extras.push({ kind: 'topics', topic: name, isProtected })
   }
 
@@ -239,7 +238,7 @@ class TopicPlanner {
     const defaults = [...withOldDefault(found, inheritedConfigs(effective(new Map()), after))].filter(
       ([config]) => changed.some((one) => one.name === config),
     )
-    this.#add({
+    this.#plan.changes.push({
       action: 'alter-configs',
       topic: name,
       configs: changed,
@@ -279,7 +278,13 @@ class TopicPlanner {
       to > from
         ? 'Every partition is copied to its new replicas.'
         : 'Replicas are deleted, so the topic survives fewer failures.'
-    this.#add({ action: 'alter-replication-factor', topic: name, from, to, warnings: [warning] })
+    this.#plan.changes.push({
+      action: 'alter-replication-factor',
+      topic: name,
+      from,
+      to,
+      warnings: [warning],
+    })
   }
 
   /** Refuses the file and returns false if it asks for another number of observers, which apply does not change. */
@@ -352,16 +357,81 @@ class TopicPlanner {
     })
     for (const refusal of refusals) this.refuse(line, refusal)
   }
-
-  #check(line: number, refusal: string | null): void {
-    if (refusal !== null) this.refuse(line, refusal)
-  }
-
-  #add(change: Change): void {
-    this.#plan.changes.push(change)
-  }
 }
 
 function replicasPerPartition({ replicationFactor, observers }: ReplicaCounts): number {
   return replicationFactor + observers
+}
+
+/** The cluster's defaults once the changes of broker settings among `changes` are made. */
+export function defaultsAfter(actual: ActualState, changes: readonly Change[]): TopicDefaults {
+  const now = isUnreadable(actual.brokerSettings) ? new Map<string, string>() : actual.brokerSettings
+  const settings = changes.flatMap((change) =>
+    change.action === 'alter-broker-settings' ? change.configs : [],
+  )
+  return { 'all-brokers': withChanges(now, settings), node: actual.fallbackTopicDefaults }
+}
+
+/**
+ * Checks each existing topic against the new cluster-wide defaults of topic configs, which are broker settings and affect every topic that
+ * does not override them. Invalid configs become problems of the plan, and losses of records become warnings on its change of broker
+ * settings. The changes of topics must be planned already.
+ */
+export function checkNewDefaults(plan: Plan, actual: ActualState): void {
+  const change = plan.changes[0]
+  if (change?.action !== 'alter-broker-settings') return
+  const resolveOld = configResolver(defaultsAfter(actual, []))
+  const resolveNew = configResolver(defaultsAfter(actual, [change]))
+  const topicChanges = new Map(
+    plan.changes.flatMap((one) =>
+      one.action === 'alter-configs' ? [[one.topic, one.configs] as const] : [],
+    ),
+  )
+  const topicsByWarning = new Map<string, string[]>()
+  const losing: string[] = []
+  const endangered: string[] = []
+  for (const topic of actual.topics) {
+    const { name, configs: overrides } = topic
+    // Broker settings change first, so each topic briefly has the new defaults with its old overrides.
+    const between = resolveNew({ name, overrides })
+    const before = { overrides, configs: withOldDefault(topic, resolveOld({ name, overrides })) }
+    for (const refusal of topicRefusals({ name, before, after: { overrides, configs: between } }))
+      plan.problems.push({
+        line: null,
+        message: `The new defaults apply before any topic changes. ${refusal}`,
+      })
+    const warnings = recordLossWarnings(before.configs, between)
+    if (warnings.length === 0) continue
+    const final = resolveNew({ name, overrides: withChanges(overrides, topicChanges.get(name) ?? []) })
+    if (recordLossWarnings(final, between).some((warning) => warnings.includes(warning)))
+      endangered.push(name)
+    losing.push(name)
+    for (const warning of warnings) {
+      const topics = topicsByWarning.get(warning) ?? []
+      topics.push(name)
+      topicsByWarning.set(warning, topics)
+    }
+  }
+  if (endangered.length > 0)
+    plan.problems.push({
+      line: null,
+      message: `The new defaults could delete records of ${topicsText(endangered)} before the configs in the file protect them. Run the command with --only topics first.`,
+    })
+  const warnings = [...topicsByWarning].map(([warning, topics]) => `In ${topicsText(topics)}: ${warning}`)
+  plan.changes[0] = { ...change, warnings, ...(losing.length > 0 && { deletesRecordsOf: losing }) }
+}
+
+function topicsText(topics: readonly string[]): string {
+  return topics.length === 1
+    ? `topic ${topics[0]}`
+    : `${plural(topics.length, 'topic')}, such as ${topics[0]}`
+}
+
+function withChanges(configs: Configs, changes: readonly ValueChange[]): Configs {
+  const changed = new Map(configs)
+  for (const { name, to } of changes) {
+    if (to === null) changed.delete(name)
+    else changed.set(name, to)
+  }
+  return changed
 }

@@ -23,9 +23,8 @@ import {
 import { ACLS_MAX } from '../../model/limits.ts'
 import { formatCount } from '../terminal/output.ts'
 import { parseChoice } from '../terminal/text-options.ts'
-import type { Located } from './desired-state.ts'
-import { type Fields, quote, type ValueReader } from './value-reader.ts'
-import type { YamlValue } from './yaml-tree.ts'
+import type { Located } from './apply-file.ts'
+import { type Fields, quote, type ValueReader, type YamlValue } from './value-reader.ts'
 
 export const KEY_BY_RESOURCE = {
   topic: 'topic',

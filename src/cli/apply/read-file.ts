@@ -1,6 +1,5 @@
 // Reads the YAML file of `vltava apply`, which declares the desired topics, groups, ACLs, quotas and broker settings. It finds every
 // problem that can be found without a cluster. `reader.report` collects a problem and returns null, so reading goes on after one.
-
 import { withPlainNumbers } from '../../client/common/config-text.ts'
 import { checkGroupConfigValue, GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
 import {
@@ -17,8 +16,20 @@ import {
 import { TOPIC_DEFAULT_NAMES } from '../../core/metadata/settings/topic-defaults.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
+import { userNameOf } from '../../model/login.ts'
+import {
+  QUOTA_ENTITY_FIELDS,
+  QUOTA_NAMES,
+  type Quota,
+  type QuotaValue,
+  quotaChangeValidationError,
+  quotaKey,
+  toQuotaValues,
+  withCanonicalIp,
+} from '../../model/quotas.ts'
 import { topicNameValidationError } from '../../model/topic-name.ts'
 import { decodeYaml, REPLACEMENT_CHARACTER } from '../../server/yaml/yaml-syntax.ts'
+import { readQuotaValue } from '../security/quota-value.ts'
 import { parseInteger } from '../terminal/text-options.ts'
 import {
   type DesiredConfigs,
@@ -31,11 +42,9 @@ import {
   PARTIAL_EXPORT_KEY,
   type Problem,
   SECTIONS,
-} from './desired-state.ts'
+} from './apply-file.ts'
 import { readAcls } from './read-acls.ts'
-import { readQuotas } from './read-quotas.ts'
-import { quote, ValueReader } from './value-reader.ts'
-import { parseYamlTree, type YamlValue } from './yaml-tree.ts'
+import { parseYamlTree, quote, ValueReader, type YamlValue } from './value-reader.ts'
 
 const TOPIC_KEYS = ['name', 'partitions', 'replicationFactor', 'observers', 'configs'] as const
 const EMPTY_FILE_MESSAGE = `The file is empty. Give it at least one of the sections ${SECTIONS.join(', ')}; vltava export writes an example.`
@@ -214,4 +223,49 @@ function readConfigs(given: YamlValue | undefined, rules: ConfigRules, reader: V
     if (canonical !== null) configs.set(name, { value: canonical, line })
   }
   return configs
+}
+
+function readQuotas(section: YamlValue, reader: ValueReader): readonly Located<Quota>[] {
+  const quotas = new Map<string, Located<Quota>>()
+  for (const item of reader.items(section, 'quotas', 'user: alice')) {
+    const quota = readQuota(item, reader)
+    if (quota === null) continue
+    const first = quotas.get(quotaKey(quota.entity))
+    if (first === undefined) quotas.set(quotaKey(quota.entity), { value: quota, line: item.line })
+    else
+      reader.report(
+        item.line,
+        `Line ${first.line} has quotas for the same entity already. Merge the two entries.`,
+      )
+  }
+  return [...quotas.values()]
+}
+
+/** The export uses this notation for the very large and very small quotas that Kafka's tools can set. */
+const EXPONENT_NOTATION = /^\d(\.\d+)?e[+-]\d+$/
+
+function readQuota(item: YamlValue, reader: ValueReader): Quota | null {
+  const problemsBefore = reader.problems.length
+  const entries = reader.entries(item, 'A quota', 'user: alice')
+  if (entries === null) return null
+  const fields = reader.fields(entries, [...QUOTA_ENTITY_FIELDS, ...QUOTA_NAMES])
+  const textOf = (key: keyof typeof fields): Located<string> | null =>
+    fields[key] === undefined ? null : reader.text(fields[key], key)
+  const [user = null, clientId = null, ip = null] = QUOTA_ENTITY_FIELDS.map((key) => textOf(key)?.value)
+  const entity = withCanonicalIp({ user: user === null ? null : userNameOf(user), clientId, ip })
+  const values = QUOTA_NAMES.flatMap((name): QuotaValue[] => {
+    const text = fields[name] === undefined ? null : reader.numberText(fields[name], name)
+    if (text === null) return []
+    const read = EXPONENT_NOTATION.test(text.value)
+      ? { value: Number(text.value) }
+      : readQuotaValue(name, text.value)
+    if ('value' in read) return [{ name, value: read.value }]
+    reader.report(text.line, `${name} ${read.problem}.`)
+    return []
+  })
+  if (reader.problems.length > problemsBefore) return null
+  const problem =
+    quotaChangeValidationError({ entity, values, removed: [] }) ??
+    (values.length === 0 ? `This entry sets no quota. Add one of ${QUOTA_NAMES.join(', ')}.` : null)
+  return problem === null ? { entity, values: toQuotaValues(values) } : reader.report(item.line, problem)
 }

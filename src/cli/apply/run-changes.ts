@@ -6,9 +6,8 @@ import type { Admin } from '../../client/admin/admin.ts'
 import type { CreatePartitionsOptions } from '../../client/admin/admin-options.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { KAFKA_ACLS_AT_ONCE_MAX } from '../../model/limits.ts'
-import type { Change, ValueChange } from './changes.ts'
-import { changeLines } from './diff-text.ts'
-import { configText } from './value-text.ts'
+import { configText } from './apply-file.ts'
+import { type Change, changeLines, type ValueChange } from './changes.ts'
 
 /** Each call waits until its change has reached all brokers. Concurrent requests hide that wait. */
 const REQUESTS_AT_ONCE = 32

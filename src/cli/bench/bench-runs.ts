@@ -10,21 +10,18 @@ import type { Producer } from '../../client/producer/producer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { readTopics } from '../records/topic-reader.ts'
 import { plural } from '../terminal/output.ts'
-import type { BenchKeys } from './bench-keys.ts'
-import type { BenchLimits } from './bench-options.ts'
 import type { BenchStats } from './bench-stats.ts'
-import type { BenchValues } from './bench-values.ts'
-import { type LoadSpec, scheduleSends } from './load.ts'
+import { type BenchKeys, type BenchLimits, type BenchValues, type LoadSpec, scheduleSends } from './load.ts'
 
 /** The latency benchmark gives up after this long without a record: records sent with acks 0 or 1 may be lost. */
 const IDLE_TIMEOUT_MS = 30_000
 
-export interface WriteBenchmarkRun {
+interface WriteBenchmarkRun {
   readonly topic: string
   readonly load: LoadSpec
   readonly keys: BenchKeys
   readonly values: BenchValues
-  readonly producers: readonly Pick<Producer, 'enqueue' | 'writable' | 'flush'>[]
+  readonly producers: readonly Producer[]
 }
 
 /** Rejects with the error of the first failed record. */
@@ -37,17 +34,15 @@ export function runProduce(run: WriteBenchmarkRun, stats: BenchStats): Promise<v
   })
 }
 
-interface LatencyOptions {
-  /** The consumer that receives the records. It must start at the end of the topic, and is closed after the benchmark. */
-  readonly consumer: Consumer
-  readonly stats: BenchStats
-  readonly idleTimeoutMs?: number
-}
-
-/** Measures the time from each record's scheduled send, which its value carries, until a consumer receives it. */
+/**
+ * Measures the time from each record's scheduled send, which its value carries, until the consumer receives it. The consumer must start at
+ * the end of the topic, and is closed after the benchmark.
+ */
 export async function runLatency(
   run: WriteBenchmarkRun,
-  { consumer, stats, idleTimeoutMs = IDLE_TIMEOUT_MS }: LatencyOptions,
+  consumer: Consumer,
+  stats: BenchStats,
+  idleTimeoutMs = IDLE_TIMEOUT_MS,
 ): Promise<void> {
   const { keys, values, load } = run
   let acknowledged = 0

@@ -1,9 +1,11 @@
+// Measures the throughput and the latencies of a benchmark, and formats them for the progress line and the report.
+
+import { createHistogram } from 'node:perf_hooks'
 import { formatByteSize, formatCount, formatSeconds, plural } from '../terminal/output.ts'
-import { Latencies, type LatencySummary } from './latencies.ts'
 
 const HISTOGRAM_BAR_COLUMNS = 40
 
-export interface BenchResult {
+interface BenchResult {
   readonly records: number
   /** Uncompressed bytes of keys and values. */
   readonly bytes: number
@@ -15,7 +17,7 @@ export interface BenchResult {
   readonly latency: LatencySummary | null
 }
 
-/** Timing starts at construction. */
+/** Counts what a benchmark has completed. Timing starts at construction. */
 export class BenchStats {
   records = 0
   bytes = 0
@@ -45,6 +47,39 @@ export class BenchStats {
       failed,
       latency: this.latencies.summary(),
     }
+  }
+}
+
+interface LatencySummary {
+  readonly p50Ms: number
+  readonly p90Ms: number
+  readonly p99Ms: number
+  readonly p999Ms: number
+  readonly maxMs: number
+  /** Record counts per latency bucket, without leading and trailing empty buckets. Bucket bounds double. */
+  readonly histogram: readonly { readonly belowMs: number; readonly records: number }[]
+}
+
+const FIRST_BUCKET_MS = 0.125
+
+export class Latencies {
+  /** An HdrHistogram of microseconds with three significant digits. It accepts only positive integers. */
+  readonly #microsecondHistogram = createHistogram()
+  /** Power-of-two bucket counts, kept here because Node's histogram does not expose its buckets. */
+  readonly #bucketCounts = new Float64Array(33)
+
+  add(ms: number): void {
+    this.#microsecondHistogram.record(Math.max(1, Math.round(ms * 1_000)))
+    this.#bucketCounts[32 - Math.clz32(Math.max(0, ms) / FIRST_BUCKET_MS)]!++
+  }
+
+  summary(): LatencySummary | null {
+    if (this.#microsecondHistogram.count === 0) return null
+    const at = (percent: number): number => this.#microsecondHistogram.percentile(percent) / 1_000
+    const histogram = [...this.#bucketCounts]
+      .map((records, i) => ({ belowMs: FIRST_BUCKET_MS * 2 ** i, records }))
+      .slice(this.#bucketCounts.findIndex(Boolean), this.#bucketCounts.findLastIndex(Boolean) + 1)
+    return { p50Ms: at(50), p90Ms: at(90), p99Ms: at(99), p999Ms: at(99.9), maxMs: at(100), histogram }
   }
 }
 

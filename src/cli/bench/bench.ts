@@ -1,13 +1,18 @@
-// vltava bench produce | consume | latency: benchmarks any cluster through the public client.
+// `vltava bench produce`, `consume` and `latency` benchmark any cluster through the public client. This file has their options, prepares
+// the topic and the clients, and prints the results.
 
 import { setMaxListeners } from 'node:events'
 import type { Command } from 'commander'
 import { operand } from '../../base/printable.ts'
+import { plainRate } from '../../base/units.ts'
+import type { Admin } from '../../client/admin/admin.ts'
 import type { Client } from '../../client/client.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { Producer } from '../../client/producer/producer.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { BlockedProducerReporter } from '../terminal/blocked-producer-reporter.ts'
-import { withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
 import { formatByteSize, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
@@ -20,21 +25,44 @@ import {
   UsageError,
   write,
 } from '../terminal/terminal.ts'
-import { COMPRESSION_OPTION } from '../terminal/text-options.ts'
-import { BenchKeys } from './bench-keys.ts'
 import {
-  type BenchOptions,
-  DEFAULT_DURATION,
-  PRODUCERS_MAX,
-  parseLimits,
-  parseWriteBenchmarkConfig,
-  type WriteBenchmarkKind,
-  type WriteOptions,
-} from './bench-options.ts'
+  COMPRESSION_OPTION,
+  parseAcks,
+  parseCompression,
+  parseConfigs,
+  parseDuration,
+  parseInteger,
+  parseOptionalInteger,
+  parseQuantity,
+} from '../terminal/text-options.ts'
 import { runConsume, runLatency, runProduce } from './bench-runs.ts'
 import { BenchStats, progressText, reportText } from './bench-stats.ts'
-import { DEFAULT_PARTITIONS, prepareTopic } from './bench-topic.ts'
-import { BenchValues } from './bench-values.ts'
+import { BenchKeys, type BenchLimits, BenchValues, LATENCY_HEADER_BYTES } from './load.ts'
+
+export const DEFAULT_PARTITIONS = 6
+
+export const DEFAULT_DURATION = '10s'
+/** Limits the benchmark's memory use, since each producer can buffer 32 MiB. */
+export const PRODUCERS_MAX = 32
+
+export interface BenchOptions extends CommonOptions {
+  readonly records?: string
+  readonly duration?: string
+}
+
+export interface WriteOptions extends BenchOptions {
+  readonly size: string
+  readonly keys?: string
+  readonly rate?: string
+  readonly producers: string
+  readonly acks: string
+  readonly compression: string
+  readonly linger: string
+  readonly partitions?: string
+  readonly replicationFactor?: string
+  readonly config: readonly string[]
+  readonly append?: boolean
+}
 
 interface BenchCommand<Options> {
   readonly topic: string
@@ -108,44 +136,133 @@ function withWriteOptions(command: Command): Command {
     )
 }
 
-function benchWrite(kind: WriteBenchmarkKind, call: BenchCommand<WriteOptions>): Promise<number> {
+function benchWrite(kind: 'produce' | 'latency', call: BenchCommand<WriteOptions>): Promise<number> {
   const { topic, options, terminal } = call
-  const plan = parseWriteBenchmarkConfig(kind, topic, options)
-  const { sizeBytes, rate } = plan.load
-  const keysText = plan.keyCount === null ? '' : `${plural(plan.keyCount, 'key')}, `
+  const { load, keyCount, producerCount, producerOptions, topicSpec } = parseWriteOptions(kind, call)
+  const { sizeBytes, rate } = load
+  const keysText = keyCount === null ? '' : `${plural(keyCount, 'key')}, `
   const codec = options.compression === 'none' ? '' : ` in ${options.compression}`
   // Raise the listener limit: each client listens for Ctrl-C, and Node warns above ten listeners.
   setMaxListeners(2 * PRODUCERS_MAX, terminal.interrupted)
-  return withClients(call, plan.producerCount + 1, async ([reader, ...writers]) => {
-    const producers = writers.map((client) => client.producer(plan.producerOptions))
-    const shape = await prepareTopic(reader!.admin, plan.topic)
+  return withClients(call, producerCount + 1, async ([reader, ...writers]) => {
+    const producers = writers.map((client) => client.producer(producerOptions))
+    const shape = await prepareTopic(reader!.admin, topicSpec)
     // Connect to the leaders before timing starts.
     await Promise.all(writers.map(({ admin }) => admin.describeTopic(topic)))
     const consumer = kind === 'latency' ? await openConsumer(reader!, 'end', call) : null
-    const keys = new BenchKeys(plan.keyCount)
-    const writeRun = { topic, producers, load: plan.load, keys, values: new BenchValues(sizeBytes) }
+    const writeRun = {
+      topic,
+      producers,
+      load,
+      keys: new BenchKeys(keyCount),
+      values: new BenchValues(sizeBytes),
+    }
     printToStderr(
       terminal,
-      `${topic}: ${plural(shape.partitions, 'partition')}, ${plural(shape.replicationFactor, 'replica')}, ${plural(plan.producerCount, 'producer')}, ` +
-        `acks ${plan.producerOptions.acks}, ${keysText}values of ${formatByteSize(sizeBytes)}${codec}, ${rate === null ? 'full speed' : `${formatCount(rate)}/s`}`,
+      `${topic}: ${plural(shape.partitions, 'partition')}, ${plural(shape.replicationFactor, 'replica')}, ${plural(producerCount, 'producer')}, ` +
+        `acks ${producerOptions.acks}, ${keysText}values of ${formatByteSize(sizeBytes)}${codec}, ${rate === null ? 'full speed' : `${formatCount(rate)}/s`}`,
     )
+    const settings = { sizeBytes, keys: keyCount, rate, producers: producerCount, ...producerOptions }
     return runBenchmark(call, {
-      settings: {
-        benchmark: kind,
-        topic,
-        ...shape,
-        sizeBytes,
-        keys: plan.keyCount,
-        rate,
-        producers: plan.producerCount,
-        ...plan.producerOptions,
-      },
-      completionLabel: consumer !== null ? 'read' : plan.producerOptions.acks === 0 ? 'sent' : 'acknowledged',
+      settings: { benchmark: kind, topic, ...shape, ...settings },
+      completionLabel: consumer !== null ? 'read' : producerOptions.acks === 0 ? 'sent' : 'acknowledged',
       producers,
       run: (stats) =>
-        consumer === null ? runProduce(writeRun, stats) : runLatency(writeRun, { consumer, stats }),
+        consumer === null ? runProduce(writeRun, stats) : runLatency(writeRun, consumer, stats),
     })
   })
+}
+
+function parseWriteOptions(kind: 'produce' | 'latency', { topic, options }: BenchCommand<WriteOptions>) {
+  const min = kind === 'latency' ? LATENCY_HEADER_BYTES : 1
+  const configs = parseConfigs(options.config, '--config')
+  return {
+    load: {
+      ...parseLimits(options.records === undefined ? { duration: DEFAULT_DURATION, ...options } : options),
+      sizeBytes: parseQuantity(options.size, {
+        option: '--size',
+        unit: 'bytes',
+        min,
+        max: BATCH_ABSOLUTE_MAX_BYTES,
+      }),
+      rate: parseCount(options.rate && plainRate(options.rate, 'count'), '--rate', 100_000_000),
+    },
+    keyCount: parseCount(options.keys, '--keys', 1_000_000_000),
+    producerCount: parseInteger(options.producers, { option: '--producers', min: 1, max: PRODUCERS_MAX }),
+    producerOptions: {
+      acks: parseAcks(options.acks),
+      compression: parseCompression(options.compression),
+      lingerMs: parseQuantity(options.linger, { option: '--linger', unit: 'ms', min: 0, max: 60_000 }),
+    },
+    topicSpec: {
+      name: topic,
+      partitions: parseCount(options.partitions, '--partitions', 2 ** 31 - 1),
+      replicationFactor: parseCount(options.replicationFactor, '--replication-factor', 2 ** 31 - 1),
+      configs,
+      allowNonEmpty: options.append === true,
+    },
+  }
+}
+
+export function parseLimits({ records, duration }: BenchOptions): BenchLimits {
+  return {
+    records: parseCount(records, '--records', Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY,
+    durationMs:
+      duration === undefined
+        ? Number.POSITIVE_INFINITY
+        : parseDuration(duration, { option: '--duration', minMs: 100, maxMs: 86_400_000 }),
+  }
+}
+
+function parseCount(text: string | undefined, option: string, max: number): number | null {
+  return parseOptionalInteger(text, { option, min: 1, max })
+}
+
+export interface TopicSpec {
+  readonly name: string
+  /** The partition count. null accepts that of an existing topic, and means DEFAULT_PARTITIONS for a new one. */
+  readonly partitions: number | null
+  readonly replicationFactor: number | null
+  readonly configs: Readonly<Record<string, string>>
+  readonly allowNonEmpty: boolean
+}
+
+/** Creates or validates the benchmark's topic, so that a mistyped name cannot flood a topic that is in use. */
+export async function prepareTopic(
+  admin: Admin,
+  spec: TopicSpec,
+): Promise<{ partitions: number; replicationFactor: number }> {
+  const { name } = spec
+  const { partitions, replicationFactor } = await admin.createTopic({
+    name,
+    configs: spec.configs,
+    ifNotExists: true,
+    partitions: spec.partitions ?? DEFAULT_PARTITIONS,
+    ...(spec.replicationFactor !== null && { replicationFactor: spec.replicationFactor }),
+  })
+  const topic = await admin.describeTopic(name)
+  for (const { partition, logStartOffset, logEndOffset } of spec.allowNonEmpty ? [] : topic.partitions) {
+    if (logStartOffset === null || logEndOffset === null) {
+      const detail = `${name}/${partition} may hold records: its leader does not respond. See "vltava topic describe ${operand(name)}".`
+      throw new VltavaError('LEADER_NOT_AVAILABLE', detail)
+    }
+    if (logEndOffset > logStartOffset) {
+      throw new UsageError(
+        `topic ${name} holds records, and its consumers would get those of the benchmark; name a new topic, or give --append`,
+      )
+    }
+  }
+  const check = (option: string, given: number | string | null, found: number | string): void => {
+    if (given === null || given === found) return
+    throw new UsageError(
+      `${option}: topic ${name} exists with ${found}, got ${given}; name a new topic, or leave the option out`,
+    )
+  }
+  check('--partitions', spec.partitions, partitions)
+  check('--replication-factor', spec.replicationFactor, replicationFactor)
+  for (const [key, value] of Object.entries(spec.configs))
+    check(`--config ${key}`, value, topic.configs[key] ?? 'the default')
+  return { partitions, replicationFactor }
 }
 
 function benchConsume(call: BenchCommand<BenchOptions>): Promise<number> {

@@ -1,8 +1,9 @@
 // The cluster of a chaos test: real processes whose peer and client connections pass through fault-injecting proxies.
 import { setTimeout as delay } from 'node:timers/promises'
-import { freePorts } from '../local/free-ports.ts'
-import { lastLines } from '../local/last-lines.ts'
-import { LocalCluster, type LocalNode } from '../local/local-cluster.ts'
+import { lastLines } from '../local/broker-processes.ts'
+import type { LocalNode } from '../local/cluster-directory.ts'
+import { LocalCluster } from '../local/local-cluster.ts'
+import { freePorts } from '../local/ports.ts'
 import { ChaosNetwork } from './chaos-network.ts'
 
 const CRASH_CHECK_INTERVAL_MS = 100
@@ -11,21 +12,10 @@ const STOP_TIMEOUT_MS = 30_000
 const UNEXPECTED_EXITS_MAX = 5
 const CRASH_LOG_LINES = 5
 
-export interface ChaosClusterOptions {
-  readonly dataDir: string
-  readonly brokerCount: number
-  readonly settings: Readonly<Record<string, string>>
-}
-
-/** A node exit that no injected fault caused. */
-export interface UnexpectedExit {
-  readonly node: number
-  readonly lastLines: readonly string[]
-}
-
 export class ChaosCluster {
   readonly network: ChaosNetwork
-  readonly unexpectedExits: UnexpectedExit[] = []
+  /** The exits of nodes that no injected fault caused. */
+  readonly unexpectedExits: { readonly node: number; readonly lastLines: readonly string[] }[] = []
   readonly nodesKilledAfterStopTimeout: number[] = []
   readonly #cluster: LocalCluster
   readonly #settings: Readonly<Record<string, string>>
@@ -38,7 +28,7 @@ export class ChaosCluster {
   private constructor(
     cluster: LocalCluster,
     network: ChaosNetwork,
-    settings: ChaosClusterOptions['settings'],
+    settings: Readonly<Record<string, string>>,
   ) {
     this.#cluster = cluster
     this.network = network
@@ -49,12 +39,12 @@ export class ChaosCluster {
   }
 
   /** Creates the data directories and fault-injecting proxies, without starting the nodes. */
-  static async create({ dataDir, brokerCount, settings }: ChaosClusterOptions): Promise<ChaosCluster> {
-    const cluster = LocalCluster.create({
-      dataDir,
-      brokers: brokerCount,
-      ports: await freePorts(brokerCount),
-    })
+  static async create(
+    dataDir: string,
+    brokers: number,
+    settings: Readonly<Record<string, string>>,
+  ): Promise<ChaosCluster> {
+    const cluster = LocalCluster.create({ dataDir, brokers, ports: await freePorts(brokers) })
     return new ChaosCluster(cluster, await ChaosNetwork.open(cluster.nodes), settings)
   }
 

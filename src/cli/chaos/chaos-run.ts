@@ -10,14 +10,10 @@ import { HistoryRecorder } from '../../core/history-checker/history-recorder.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { formatSeconds } from '../terminal/output.ts'
+import { scanLogs, whenIsrsComplete, whenReplicasIdentical } from './chaos-checks.ts'
 import { ChaosCluster, sleep } from './chaos-cluster.ts'
-import { injectFaults } from './chaos-faults.ts'
-import { scanLogs } from './chaos-logs.ts'
-import type { ChaosOptions } from './chaos-options.ts'
-import { whenIsrsComplete, whenReplicasIdentical } from './chaos-replicas.ts'
-import { type ChaosFaultName, generateSchedule } from './chaos-schedule.ts'
-import type { ChaosStatistics } from './chaos-statistics.ts'
-import type { ChaosReport } from './chaos-verdict.ts'
+import { type ChaosFaultName, generateSchedule, injectFaults } from './chaos-faults.ts'
+import type { ChaosReport, ChaosStatistics } from './chaos-report.ts'
 import { ChaosWorkload } from './chaos-workload.ts'
 
 const TOPIC = 'chaos'
@@ -27,6 +23,19 @@ const READY_TIMEOUT_MS = 60_000
 const RECOVERY_TIMEOUT_MS = 60_000
 const READ_ALL_TIMEOUT_MS = 120_000
 const ACK_POLL_INTERVAL_MS = 50
+
+export interface ChaosOptions {
+  readonly durationMs: number
+  readonly intervalMs: number
+  readonly faults: readonly ChaosFaultName[]
+  /** The seed of the fault schedule; null picks a random one. */
+  readonly seed: number | null
+  readonly brokers: number
+  readonly partitions: number
+  readonly producers: number
+  readonly consumers: number
+  readonly settings: Readonly<Record<string, string>>
+}
 
 export interface ChaosRunOptions {
   readonly options: ChaosOptions
@@ -41,11 +50,10 @@ export interface ChaosRunOptions {
 
 export async function runChaos(run: ChaosRunOptions): Promise<ChaosReport> {
   const { options, dataDir, historyFile } = run
-  const { brokers: brokerCount, settings } = options
   const historyFd = openSync(historyFile, 'w')
   try {
     writeSync(historyFd, HISTORY_HEADER)
-    const cluster = await ChaosCluster.create({ dataDir, brokerCount, settings })
+    const cluster = await ChaosCluster.create(dataDir, options.brokers, options.settings)
     try {
       return await new ChaosRun(run, cluster, historyFd).execute()
     } finally {
@@ -128,12 +136,8 @@ class ChaosRun {
     const over = new AbortController()
     const timer = setTimeout(() => over.abort(), options.durationMs)
     const untilOver = AbortSignal.any([signal, over.signal])
-    this.#injectedFaultCounts = await injectFaults({
-      cluster: this.#cluster,
-      schedule: generateSchedule({ ...options, seed, nodes }),
-      signal: untilOver,
-      onFault: announce,
-    })
+    const schedule = generateSchedule({ ...options, seed, nodes })
+    this.#injectedFaultCounts = await injectFaults(this.#cluster, schedule, untilOver, announce)
     await sleep(options.durationMs, untilOver)
     clearTimeout(timer)
   }
@@ -145,7 +149,9 @@ class ChaosRun {
     this.#cluster.network.heal()
     this.#cluster.startAll()
     announce('the faults are over: everything is healed and started')
-    await this.#runAndRecordError(() => this.#cluster.whenReady(RECOVERY_TIMEOUT_MS, signal))
+    await this.#cluster.whenReady(RECOVERY_TIMEOUT_MS, signal).catch((thrown: unknown) => {
+      if (!signal.aborted) this.#failureMessages.push(toVltavaError(thrown).message)
+    })
     const missing = await whenIsrsComplete({ client, topic: TOPIC, timeoutMs: RECOVERY_TIMEOUT_MS, signal })
     const silent = await this.#whenAllPartitionsAcknowledge(workload.partitionKeys)
     if (signal.aborted) return
@@ -177,14 +183,8 @@ class ChaosRun {
   /** Waits until all replicas are byte-identical, then rereads the whole topic. The producers must have stopped. */
   async #verifyReplicas(client: Client, workload: ChaosWorkload): Promise<void> {
     const { signal, announce } = this.#options
-    const { nodes } = this.#cluster
-    const unequal = await whenReplicasIdentical({
-      client,
-      topic: TOPIC,
-      timeoutMs: RECOVERY_TIMEOUT_MS,
-      signal,
-      nodes,
-    })
+    const check = { client, topic: TOPIC, timeoutMs: RECOVERY_TIMEOUT_MS, signal }
+    const unequal = await whenReplicasIdentical({ ...check, nodes: this.#cluster.nodes })
     if (signal.aborted) return
     this.#failureMessages.push(...unequal)
     if (unequal.length === 0) announce('the replicas have the same bytes')
@@ -225,13 +225,5 @@ class ChaosRun {
 
   #nowMs(): number {
     return performance.now() - this.#startMs
-  }
-
-  async #runAndRecordError(step: () => Promise<void>): Promise<void> {
-    try {
-      await step()
-    } catch (thrown) {
-      if (!this.#options.signal.aborted) this.#failureMessages.push(toVltavaError(thrown).message)
-    }
   }
 }

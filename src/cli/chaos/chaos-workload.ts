@@ -1,5 +1,4 @@
 // The workload of a chaos run (JEP-1): producers send unique values, consumers read them, and clients crash at random.
-
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Clock } from '../../base/clock.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
@@ -12,9 +11,8 @@ import { type DrainResult, runFinalReads } from '../../testing/recording/final-p
 import { RecordedConsumer } from '../../testing/recording/recorded-consumer.ts'
 import type { OperationOutcome } from '../../testing/recording/recorded-process.ts'
 import { RecordedProducer } from '../../testing/recording/recorded-producer.ts'
+import type { ValueCodec } from '../../testing/recording/value-codec.ts'
 import { consumeLoop, produceLoop } from '../../testing/recording/workload.ts'
-import type { ChaosOptions } from './chaos-options.ts'
-import { paddedCodec } from './chaos-values.ts'
 
 /** The mean time until a client is closed abruptly to simulate a crash. */
 const CRASH_INTERVAL_MS = 30_000
@@ -27,9 +25,12 @@ const CONNECT_TIMEOUT_MS = 2_000
 const PAUSE_AFTER_FAILURE_MS = 20
 const POLL_TIMEOUT_MS = 500
 
-export interface WorkloadOptions extends Pick<ChaosOptions, 'partitions' | 'producers' | 'consumers'> {
+interface WorkloadOptions {
   readonly bootstrap: string
   readonly topic: string
+  readonly partitions: number
+  readonly producers: number
+  readonly consumers: number
   readonly seed: number
   readonly recorder: HistoryRecorder
   readonly clock: Clock
@@ -44,16 +45,14 @@ export class ChaosWorkload {
   /** Unexpected client errors, such as failed assertions. Errors from the cluster are recorded as operation results instead. */
   readonly failures: string[] = []
   readonly #options: WorkloadOptions
-  readonly #recorderOptions: Pick<WorkloadOptions, 'recorder' | 'nowMs'>
   readonly #producersAbort = new AbortController()
   readonly #consumersAbort = new AbortController()
   readonly #producerLoops: readonly Promise<void>[]
   readonly #consumerLoops: readonly Promise<void>[]
 
   constructor(options: WorkloadOptions) {
-    const { recorder, nowMs, topic, partitions, seed } = options
+    const { topic, partitions, seed } = options
     this.#options = options
-    this.#recorderOptions = { recorder, nowMs }
     this.partitionKeys = Array.from({ length: partitions }, (_, partition) =>
       topicPartitionKey(topic, partition),
     )
@@ -77,7 +76,7 @@ export class ChaosWorkload {
 
   /** Rereads the whole topic with new clients, as the final check for lost records (JEP-2). */
   async readAll(timeoutMs: number): Promise<readonly DrainResult[]> {
-    const { clock, consumers, seed, signal } = this.#options
+    const { recorder, nowMs, clock, consumers, seed, signal } = this.#options
     // Make all deadlines expire once the run is interrupted.
     const abortableClock: Clock = {
       ...clock,
@@ -87,7 +86,8 @@ export class ChaosWorkload {
     const readers = clients.map((client) => this.#createConsumer(client, seededRandom(seed)))
     try {
       return await runFinalReads({
-        ...this.#recorderOptions,
+        recorder,
+        nowMs,
         clock: abortableClock,
         keys: this.partitionKeys,
         timeoutMs,
@@ -108,21 +108,25 @@ export class ChaosWorkload {
   }
 
   #createConsumer(client: Client, random: Random): RecordedConsumer {
+    const { recorder, nowMs, clock } = this.#options
     return new RecordedConsumer({
-      ...this.#recorderOptions,
+      recorder,
+      nowMs,
       client,
-      clock: this.#options.clock,
+      clock,
       codec: paddedCodec(random, VALUE_PADDING_MAX_BYTES),
       consumer: { requestTimeoutMs: REQUEST_TIMEOUT_MS },
     })
   }
 
   #produce(name: string, random: Random): Promise<void> {
+    const { recorder, nowMs } = this.#options
     let sent = 0
     const nextValue = (): string => `${name}-${++sent}`
     return this.#withCrashingClients(this.#producersAbort.signal, random, async (client, isRunning) => {
       const producer = new RecordedProducer({
-        ...this.#recorderOptions,
+        recorder,
+        nowMs,
         client,
         codec: paddedCodec(random, VALUE_PADDING_MAX_BYTES),
         producer: {
@@ -179,4 +183,27 @@ export class ChaosWorkload {
 
 async function backOffOnFailure(operation: Promise<OperationOutcome>): Promise<void> {
   if ((await operation).type !== 'ok') await delay(PAUSE_AFTER_FAILURE_MS)
+}
+
+const encoder = new TextEncoder()
+const decoder = new TextDecoder()
+
+/** Pads each value to a random size by repeating it, so that a corrupt record decodes to a value that was never sent. */
+export function paddedCodec(random: Random, paddingMax: number): ValueCodec {
+  return {
+    encode: (value) => encoder.encode(padValue(value, random.below(paddingMax + 1))),
+    decode(bytes) {
+      const text = decoder.decode(bytes)
+      const end = text.indexOf(' ')
+      const value = text.slice(0, end)
+      const length = Number(text.slice(end + 1, text.indexOf(' ', end + 1)))
+      const isIntact =
+        end > 0 && Number.isSafeInteger(length) && length >= 0 && text === padValue(value, length)
+      return isIntact ? value : `damaged record of ${bytes.length} bytes: ${text.slice(0, 80)}`
+    },
+  }
+}
+
+function padValue(value: string, length: number): string {
+  return `${value} ${length} ${value.repeat(Math.ceil(length / value.length)).slice(0, length)}`
 }

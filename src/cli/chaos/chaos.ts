@@ -1,27 +1,53 @@
-// vltava chaos run: puts a cluster of real processes under load and faults, and checks what its clients observed.
+// `vltava chaos run` puts a cluster of real processes under load and faults, and checks what its clients observed. This file has the
+// command and its options.
 import { existsSync, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { silentLog } from '../../base/log.ts'
+import { splitList } from '../../base/text-list.ts'
+import { isNodeSetting } from '../../core/metadata/settings/node-settings.ts'
 import { expandTilde } from '../../server/config.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
+import { unknownSettingMessage } from '../../server/setting-names.ts'
+import { FAULT_ALIASES } from '../../testing/cluster/faults.ts'
+import { removeTree } from '../local/cluster-directory.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
-import { removeTree } from '../local/own-files.ts'
 import { painter } from '../terminal/colors.ts'
 import { examples } from '../terminal/help-text.ts'
 import { formatColumns, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { parseChaosOptions, type RawChaosOptions } from './chaos-options.ts'
-import { type ChaosRunOptions, runChaos } from './chaos-run.ts'
-import { FAULTS } from './chaos-schedule.ts'
-import { ChaosStatistics } from './chaos-statistics.ts'
-import { chaosExitCode, hasChaosRunPassed, reportAsJson, reportAsText } from './chaos-verdict.ts'
+import { parseDuration, parseInteger, parseOptionalInteger, parsePair } from '../terminal/text-options.ts'
+import { CHAOS_FAULT_NAMES, type ChaosFaultName, FAULTS } from './chaos-faults.ts'
+import {
+  ChaosStatistics,
+  chaosExitCode,
+  hasChaosRunPassed,
+  reportAsJson,
+  reportAsText,
+} from './chaos-report.ts'
+import { type ChaosOptions, type ChaosRunOptions, runChaos } from './chaos-run.ts'
 
 /** Messages are padded to this width to overwrite the progress line. */
 const PROGRESS_LINE_COLUMNS = 100
+
+export interface RawChaosOptions {
+  readonly duration: string
+  readonly interval: string
+  readonly faults: string
+  readonly seed?: string
+  readonly brokers: string
+  readonly partitions: string
+  readonly producers: string
+  readonly consumers: string
+  readonly set: readonly string[]
+  readonly history?: string
+  readonly dataDir?: string
+  readonly keep?: boolean
+  readonly json?: boolean
+}
 
 export function addChaosCommands(group: Command, terminal: Terminal, run: RunAction): void {
   group
@@ -117,4 +143,72 @@ async function runWithProgress(
   } finally {
     progress.end()
   }
+}
+
+const HOUR_MS = 3_600_000
+
+/** Settings that the chaos run assigns to each node, and that --set may not override. */
+const RESERVED_SETTINGS: readonly string[] = [
+  'node.id',
+  'log.dir',
+  'listener.host',
+  'listener.port',
+  'advertised.url',
+  'listeners',
+  'controller.quorum.voters',
+  'process.roles',
+]
+
+export function parseChaosOptions(given: RawChaosOptions): ChaosOptions {
+  const integer = (
+    name: 'brokers' | 'partitions' | 'producers' | 'consumers',
+    range: { readonly min: number; readonly max: number },
+  ): number => parseInteger(given[name], { option: `--${name}`, ...range })
+  return {
+    durationMs: parseDuration(given.duration, { option: '--duration', minMs: 1_000, maxMs: 24 * HOUR_MS }),
+    intervalMs: parseDuration(given.interval, { option: '--interval', minMs: 100, maxMs: HOUR_MS }),
+    faults: parseFaults(given.faults),
+    seed: parseOptionalInteger(given.seed, { option: '--seed', min: 0, max: 2 ** 32 - 1 }),
+    brokers: integer('brokers', { min: 1, max: 9 }),
+    partitions: integer('partitions', { min: 1, max: 64 }),
+    producers: integer('producers', { min: 1, max: 64 }),
+    consumers: integer('consumers', { min: 0, max: 64 }),
+    settings: parseSettings(given.set),
+  }
+}
+
+/** These faults need SIGSTOP, which Windows does not have. */
+const PAUSING_FAULTS: readonly string[] = ['pause', 'pause-kill']
+
+export function parseFaults(
+  text: string,
+  platform: NodeJS.Platform = process.platform,
+): readonly ChaosFaultName[] {
+  const aliases = new Map<string, string>(Object.entries(FAULT_ALIASES))
+  const names = new Set(splitList(text).map((name) => aliases.get(name) ?? name))
+  const unsupported = platform === 'win32' ? PAUSING_FAULTS : []
+  const refused = unsupported.find((name) => names.has(name))
+  if (refused !== undefined)
+    throw new UsageError(`--faults: ${refused} needs SIGSTOP, which Windows lacks; leave it out, or use WSL`)
+  if (names.has('all')) return CHAOS_FAULT_NAMES.filter((name) => !unsupported.includes(name))
+  for (const name of names.size === 0 ? [''] : names) {
+    if ((CHAOS_FAULT_NAMES as readonly string[]).includes(name)) continue
+    throw new UsageError(
+      `--faults: there is no fault ${JSON.stringify(name)}; there are ${CHAOS_FAULT_NAMES.join(', ')}, and all`,
+    )
+  }
+  return CHAOS_FAULT_NAMES.filter((name) => names.has(name))
+}
+
+function parseSettings(pairs: readonly string[]): Readonly<Record<string, string>> {
+  const settings = pairs.map((pair) => parsePair(pair, '--set'))
+  for (const { name } of settings) {
+    if (RESERVED_SETTINGS.includes(name)) {
+      throw new UsageError(`--set: ${name} is given to each node by the run itself`)
+    }
+    if (!isNodeSetting(name)) {
+      throw new UsageError(`--set: ${unknownSettingMessage(name)}; "vltava serve --help" lists them`)
+    }
+  }
+  return Object.fromEntries(settings.map(({ name, value }) => [name, value]))
 }

@@ -1,9 +1,9 @@
 // vltava cluster down: stops the local cluster, and deletes it on request.
 import { relative, resolve } from 'node:path'
 import type { Command } from 'commander'
+import { deleteClusterFiles } from '../local/cluster-directory.ts'
 import { fetchVersionRefusals } from '../local/local-client.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
-import { deleteClusterFiles } from '../local/own-files.ts'
 import { examples } from '../terminal/help-text.ts'
 import { plural } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'

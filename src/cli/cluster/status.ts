@@ -3,11 +3,10 @@
 import type { Command } from 'commander'
 import type { ClusterDescription } from '../../client/admin/admin.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type LocalNode, nameOf } from '../local/cluster-file.ts'
-import { kafkaAddressOf } from '../local/kafka-ports.ts'
+import { kafkaAddressOf, type LocalNode, nameOf } from '../local/cluster-directory.ts'
 import { askLocalBrokers, fetchVersionRefusals } from '../local/local-client.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
-import { fetchReadyz } from '../local/port-probe.ts'
+import { fetchReadyz } from '../local/ports.ts'
 import {
   type CommonOptions,
   namesCluster,

@@ -5,21 +5,29 @@ import type { Command } from 'commander'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeConfig } from '../../server/config.ts'
 import { explainDataDirectoryError, toStorageError } from '../../server/data-directory-error.ts'
-import { nameOf } from '../local/cluster-file.ts'
 import {
-  chooseKafkaPorts,
-  expectFreeKafkaPorts,
-  expectSameKafkaPorts,
+  enableAuth,
   kafkaAddressOf,
-} from '../local/kafka-ports.ts'
+  loginInstructions,
+  nameOf,
+  rejectUnrelatedTlsDirectory,
+  requiresAuth,
+} from '../local/cluster-directory.ts'
 import { fetchVersionRefusals } from '../local/local-client.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
-import { type GatewayChoice, portForGateway, STREAMS_TOPIC, startGateway } from '../local/local-gateway.ts'
-import { enableAuth, loginInstructions, requiresAuth } from '../local/local-lock.ts'
 import { howToTrustCaMessage } from '../local/local-tls.ts'
-import { rejectUnrelatedTlsDirectory } from '../local/own-files.ts'
-import { expectFreePorts } from '../local/port-probe.ts'
-import { expectDistinctAddresses, parseUpSettings } from '../local/up-settings.ts'
+import { expectFreePorts } from '../local/ports.ts'
+import {
+  chooseKafkaPorts,
+  expectDistinctAddresses,
+  expectFreeKafkaPorts,
+  expectSameKafkaPorts,
+  type GatewayChoice,
+  parseUpSettings,
+  portForGateway,
+  STREAMS_TOPIC,
+  startGateway,
+} from '../local/up-options.ts'
 import { examples, gatewayGreeting } from '../terminal/help-text.ts'
 import { plural } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'

@@ -1,6 +1,6 @@
 // Spawns and signals the brokers of a local cluster. Invariant: only a process that is proven to be the broker gets a signal.
 import { type ChildProcess, spawn } from 'node:child_process'
-import { closeSync, openSync, readFileSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseLockOwner } from '../../io/storage/directory/lock-owner.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -9,23 +9,22 @@ import { packageFile } from '../../server/package-files.ts'
 import { holdLaunchPipe } from '../launch/launch-pipe.ts'
 import { type BrokerProcess, hasStartTime, type ProcessState, processState } from '../launch/process-state.ts'
 import { requestStop } from '../launch/stop-file.ts'
-import { type LocalNode, nameOf } from './cluster-file.ts'
-import { fetchReadyz, isInUse } from './port-probe.ts'
+import { type LocalNode, nameOf } from './cluster-directory.ts'
+import { fetchReadyz, isInUse } from './ports.ts'
 
 const CLI_SCRIPT_PATH = packageFile('bin/vltava.cjs')
 const IS_WINDOWS = process.platform === 'win32'
 
-interface LaunchOptions {
-  readonly execPath: string
-  readonly args: readonly string[]
-  readonly launchId: string
-  readonly env?: NodeJS.ProcessEnv
-}
-
 export class BrokerProcesses {
   readonly #children = new WeakMap<BrokerProcess, ChildProcess>()
 
-  spawn(node: LocalNode, { execPath, args, launchId, env }: LaunchOptions): BrokerProcess {
+  spawn(
+    node: LocalNode,
+    execPath: string,
+    args: readonly string[],
+    launchId: string,
+    env?: NodeJS.ProcessEnv,
+  ): BrokerProcess {
     const output = openSync(node.logFile, 'a')
     // Detached, so that Ctrl-C reaches only this process, which then shuts the nodes down gracefully. On Windows it also keeps
     // the broker out of libuv's job object, which would kill it when this process exits.
@@ -98,5 +97,20 @@ export function readLockOwner({ dataDir }: LocalNode): ReturnType<typeof parseLo
     return parseLockOwner(readFileSync(join(dataDir, 'lock'), 'utf8'))
   } catch {
     return null
+  }
+}
+
+const TAIL_BYTES = 64 * 1024
+
+/** The end of a process's log file, for the message that it has exited. */
+export function lastLines(file: string, count: number): readonly string[] {
+  if (!existsSync(file)) return []
+  const fd = openSync(file, 'r')
+  try {
+    const bytes = Buffer.alloc(TAIL_BYTES)
+    const read = readSync(fd, bytes, 0, TAIL_BYTES, Math.max(0, fstatSync(fd).size - TAIL_BYTES))
+    return bytes.toString('utf8', 0, read).trimEnd().split('\n').slice(-count)
+  } finally {
+    closeSync(fd)
   }
 }

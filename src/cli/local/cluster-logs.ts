@@ -8,7 +8,7 @@ import type { LocalCluster } from './local-cluster.ts'
 const TAIL_MAX_BYTES = 4 * 1024 * 1024
 const FOLLOW_INTERVAL_MS = 250
 
-export interface LogsOptions {
+interface LogsOptions {
   /** The broker whose log to print; null for all, and the gateway. */
   readonly broker: number | 'gateway' | null
   /** How many past lines to print, across all brokers. */

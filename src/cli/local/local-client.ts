@@ -4,8 +4,8 @@ import { createClient } from '../../client/node.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { clusterSecretAuth } from '../terminal/login-options.ts'
+import { requiresAuth, secretFilePath } from './cluster-directory.ts'
 import type { LocalCluster } from './local-cluster.ts'
-import { requiresAuth, secretFilePath } from './local-lock.ts'
 import { localClientTls } from './local-tls.ts'
 
 /** Short, because the brokers are on this machine, and a frozen one must not hold up a command. */

@@ -12,8 +12,9 @@ import { cannotBeRead } from '../../server/security/unreadable-file.ts'
 import { clusterFilePath } from '../launch/cluster-json.ts'
 import { whenExitCompletes } from '../launch/process-state.ts'
 import { wallMs } from '../terminal/terminal.ts'
-import { BrokerProcesses, readLockOwner } from './broker-processes.ts'
+import { BrokerProcesses, lastLines, readLockOwner } from './broker-processes.ts'
 import {
+  authSettings,
   GATEWAY_ID,
   type LocalNode,
   localGateway,
@@ -21,25 +22,16 @@ import {
   nameOf,
   type ParsedClusterFile,
   readClusterFile,
+  secretFilePath,
   writeClusterFile,
-} from './cluster-file.ts'
-import { lastLines } from './last-lines.ts'
-import { authSettings, secretFilePath } from './local-lock.ts'
+} from './cluster-directory.ts'
 import { ensureLocalTls, hasLocalTls, localTlsSettings } from './local-tls.ts'
-import { fetchReadyz } from './port-probe.ts'
-
-export type { LocalNode } from './cluster-file.ts'
+import { fetchReadyz } from './ports.ts'
 
 const READY_POLL_MS = 25
 const STOP_POLL_MS = 25
 const KILL_TIMEOUT_MS = 15_000
 const CRASH_LOG_LINES = 5
-
-export interface CreateClusterOptions {
-  readonly dataDir: string
-  readonly brokers: number
-  readonly ports: readonly number[]
-}
 
 export class LocalCluster {
   readonly dataDir: string
@@ -90,7 +82,7 @@ export class LocalCluster {
     return cluster
   }
 
-  static create(options: CreateClusterOptions): LocalCluster {
+  static create(options: { dataDir: string; brokers: number; ports: readonly number[] }): LocalCluster {
     const dataDir = resolve(options.dataDir)
     createIgnoredDirectory(dataDir)
     writeFileSync(secretFilePath(dataDir), `${randomBytes(32).toString('base64url')}\n`, { mode: 0o600 })
@@ -175,7 +167,7 @@ export class LocalCluster {
       ...settings,
     }
     for (const [name, value] of Object.entries(all)) args.push('--set', `${name}=${value}`)
-    node.process = this.#processes.spawn(node, { execPath, args, launchId: randomBytes(16).toString('hex') })
+    node.process = this.#processes.spawn(node, execPath, args, randomBytes(16).toString('hex'))
     this.#saveClusterFile()
   }
 
@@ -184,7 +176,7 @@ export class LocalCluster {
     const gateway = localGateway(this.dataDir, { port, process: null })
     const args = ['gateway', '--listen', `127.0.0.1:${port}`, '--data-dir', gateway.dataDir, ...flags]
     const launchId = randomBytes(16).toString('hex')
-    gateway.process = this.#processes.spawn(gateway, { execPath: process.execPath, args, launchId, env })
+    gateway.process = this.#processes.spawn(gateway, process.execPath, args, launchId, env)
     this.#gateway = gateway
     this.#saveClusterFile()
   }

@@ -1,10 +1,13 @@
 // For `vltava migrate verify`: compares a compacted partition on the source cluster with its copy on the target. The two clusters compact
 // at different times, so only the latest record of each key must be the same. The comparison also translates each group's committed offset
 // into the target offset from which the group would skip nothing.
-import { MIGRATE_KEYS_PER_PASS_MAX } from '../../model/limits.ts'
+
+import { countWhile } from '../../base/count-while.ts'
+import { MIGRATE_DUPLICATE_WINDOW_RECORDS, MIGRATE_KEYS_PER_PASS_MAX } from '../../model/limits.ts'
 import { plural } from '../terminal/output.ts'
 import {
   type Comparison,
+  DeletionBudget,
   doubtAboutOldRecord,
   EMPTY_TALLY,
   extendHash,
@@ -14,7 +17,6 @@ import {
   shortHash,
   type Tally,
 } from './comparison.ts'
-import { UnmatchedRecords } from './unmatched-records.ts'
 
 /** A part of the partition's keys that fits into memory: those whose hash, divided by `modulus`, leaves `remainder`. */
 interface Shard {
@@ -83,7 +85,6 @@ async function readLatest(
 
 /** Adds up the comparisons of all shards into the result for the partition. */
 class KeyTotals {
-  /** Counts the records that only the target has, such as superseded values, which a comparison of the latest records misses. */
   readonly unmatched: UnmatchedRecords
   readonly #pair: PartitionPair
   readonly #tally: { -readonly [Field in keyof Tally]: Tally[Field] } = { ...EMPTY_TALLY }
@@ -202,4 +203,61 @@ function note(keys: KeyRange, { offset, timestampMs }: RecordDigest): void {
   if (timestampMs > keys.newestMs || (timestampMs === keys.newestMs && offset > keys.newestOffset))
     keys.newestOffset = offset
   keys.newestMs = Math.max(keys.newestMs, timestampMs)
+}
+
+/**
+ * Counts the records that only the target has. They can be superseded values, tombstones, or keys that the source lacks. Comparing the
+ * latest record of each key misses the first two kinds, but a consumer that reads from the start sees them.
+ */
+class UnmatchedRecords {
+  count = 0
+  /** Why one of them does not look like a record that the source has compacted away; empty if all do. */
+  doubt = ''
+  firstSourceTimestampMs: number | null = null
+  readonly #pair: PartitionPair
+  readonly #nextOffset = { source: 0, target: 0 }
+  #sourceRecords = 0
+  #newestSourceMs = -Infinity
+  #unsorted: number[] = []
+  #sorted: Float64Array | null = null
+  #budget: DeletionBudget | null = null
+
+  constructor(pair: PartitionPair) {
+    this.#pair = pair
+  }
+
+  /** The caller must add all records of the source before any of the target. A log may be read again; each record counts once. */
+  add(side: 'source' | 'target', record: RecordDigest): void {
+    if (record.offset < this.#nextOffset[side]) return
+    this.#nextOffset[side] = record.offset + 1
+    if (side === 'target') {
+      this.#addFromTarget(record)
+      return
+    }
+    this.firstSourceTimestampMs ??= record.timestampMs
+    this.#newestSourceMs = Math.max(this.#newestSourceMs, record.timestampMs)
+    if (++this.#sourceRecords <= MIGRATE_DUPLICATE_WINDOW_RECORDS)
+      this.#unsorted.push(shortHash(record.digest))
+  }
+
+  #addFromTarget(record: RecordDigest): void {
+    if (this.#sorted === null) {
+      this.#sorted = Float64Array.from(this.#unsorted).sort()
+      this.#unsorted = []
+    }
+    if (includes(this.#sorted, shortHash(record.digest))) return
+    this.count++
+    const { source, retention } = this.#pair
+    const isExpired = record.timestampMs < (retention?.expiredBeforeMs ?? -Infinity)
+    if (record.timestampMs > this.#newestSourceMs && !isExpired)
+      this.doubt ||= `the record at offset ${record.offset} of the target is newer than all records of the source`
+    // The source's records beyond the limit are unknown here, so their copies count as unverified, and must not raise a doubt.
+    this.#budget ??= new DeletionBudget(source.endOffset - this.#sorted.length)
+    this.doubt ||= this.#budget.take(record)
+  }
+}
+
+function includes(sorted: Float64Array, value: number): boolean {
+  const index = countWhile(sorted.length, (i) => sorted[i]! < value)
+  return sorted[index] === value
 }

@@ -42,7 +42,7 @@ export interface OrderedComparison extends Comparison {
   readonly settled: ReadonlyMap<number, number | null>
 }
 
-export interface OrderOptions {
+interface OrderOptions {
   /** A result for the same logs with the same start offsets, so that only new records are read. */
   readonly previous?: OrderedComparison | undefined
   /**

@@ -1,14 +1,21 @@
 // Reads the state of the source and the target cluster of a migration, without the records: topics, configs, log offsets and groups.
 // `vltava migrate verify` takes such a snapshot before and after it compares the records, to see whether anything changed meanwhile.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import { type CommittedOffset, fetchCommittedOffsets, listGroups } from '../kafka-client/group-admin.ts'
+import {
+  type CommittedOffset,
+  fetchCommittedOffsets,
+  type GroupListing,
+  listGroups,
+} from '../kafka-client/group-admin.ts'
 import type { KafkaCluster, TopicMetadata } from '../kafka-client/kafka-cluster.ts'
 import { type LogOffsets, listLogOffsets, type TopicPartition } from '../kafka-client/partition-logs.ts'
-import { describeTopicConfigs } from '../kafka-client/topic-admin.ts'
-import { mirrorGroupOf } from './mirror-properties.ts'
-import type { DescribedTopic } from './plan-migration.ts'
-import { matcherOf, type Selection, selectTopics, topicsOnlyOn } from './selection.ts'
-import type { Sides } from './sides.ts'
+import { type DescribedConfigs, describeTopicConfigs } from '../kafka-client/topic-admin.ts'
+import { mirrorGroupOf } from './migration-files.ts'
+import { matcherOf, type Selection, type Sides, selectTopics, topicsOnlyOn } from './sides.ts'
+
+export interface DescribedTopic extends TopicMetadata {
+  readonly configs: DescribedConfigs
+}
 
 export interface GroupState {
   readonly isActive: boolean
@@ -106,7 +113,7 @@ async function withConfigs(
 
 async function withOffsets(
   cluster: KafkaCluster,
-  groups: readonly { readonly name: string; readonly isActive: boolean }[],
+  groups: readonly GroupListing[],
   topics: ReadonlyMap<string, unknown>,
 ): Promise<ReadonlyMap<string, GroupState>> {
   const states = new Map(

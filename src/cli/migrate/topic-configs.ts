@@ -54,7 +54,7 @@ export function isEssential(name: string): boolean {
   return ['cleanup.policy', ...compact, ...deletion, ...Object.keys(CONFIGS_DURING_COPY)].includes(name)
 }
 
-export interface PlannedConfigs {
+interface PlannedConfigs {
   readonly configs: ConfigValues
   /** The values that replace those of CONFIGS_DURING_COPY. */
   readonly afterSwitch: ConfigValues

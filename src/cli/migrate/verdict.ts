@@ -8,7 +8,7 @@ import { partitionName, type TopicPartition } from '../kafka-client/partition-lo
 import { plural } from '../terminal/output.ts'
 import type { Comparison } from './comparison.ts'
 import { type Finding, Findings } from './findings.ts'
-import { isSkippedByMirrorMaker } from './selection.ts'
+import { isSkippedByMirrorMaker } from './sides.ts'
 import { type GroupState, partitionsOf, type Snapshot } from './snapshot.ts'
 import { cleanupPolicies, formatConfigs, weakerRetention } from './topic-configs.ts'
 

@@ -1,17 +1,21 @@
 import { editDistance } from '../../base/edit-distance.ts'
 import { formatColumns } from '../terminal/output.ts'
 import { UsageError } from '../terminal/terminal.ts'
-import { answerBeforeQuestionScenario } from './answer-before-question.ts'
-import { falseAlarmScenario } from './false-alarm.ts'
-import { followerRejoinScenario } from './follower-returns.ts'
-import { lostWritesScenario } from './lost-writes.ts'
-import { manualFailoverScenario } from './manual-failover.ts'
-import { nonMonotonicReadScenario } from './newer-then-older.ts'
-import { readYourWritesScenario } from './own-writes.ts'
 import { regionLostScenario } from './region-lost.ts'
-import { slowFollowerScenario } from './slow-follower.ts'
-import { splitBrainScenario } from './split-brain.ts'
-import type { DemoScenario } from './story.ts'
+import {
+  falseAlarmScenario,
+  followerRejoinScenario,
+  lostWritesScenario,
+  manualFailoverScenario,
+  slowFollowerScenario,
+  splitBrainScenario,
+} from './replication-stories.ts'
+import type { DemoScenario } from './stage.ts'
+import {
+  answerBeforeQuestionScenario,
+  nonMonotonicReadScenario,
+  readYourWritesScenario,
+} from './stale-read-stories.ts'
 
 /** The demo scenarios, in the recommended order for learning. */
 export const DEMO_SCENARIOS: readonly DemoScenario[] = [

@@ -1,10 +1,21 @@
-// Each record in a demo scenario has a short label as its key, usually its number, so that a log can be printed as "1-70,81".
+// What the stories of `vltava demo` share: the ids of their nodes, and their records. Each record has a short label as its key, usually its
+// number, so that a log can be printed as "1-70,81".
 
 import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import type { ReadResult } from '../../client/session/one-shot-reader.ts'
 import { toVltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+
+export const BROKERS: readonly NodeId[] = [1, 2, 3]
+/** The controller is separate, so that a broker failure triggers no controller election. */
+export const CONTROLLER: NodeId = 4
+/** Only in a scenario with `hasStandby`. */
+export const STANDBY: NodeId = 5
+
+/** A read timeout long enough to outlast any stall on a busy machine. */
+export const READ_TIMEOUT_MS = 60_000
 
 export function numberedRecordKeys(first: number, last: number): readonly string[] {
   return Array.from({ length: last - first + 1 }, (_, i) => String(first + i))

@@ -5,10 +5,13 @@ import { isDeepStrictEqual } from 'node:util'
 import { VltavaError } from '../../model/errors.ts'
 import { formatSeconds } from '../terminal/output.ts'
 import { EXIT, type Terminal } from '../terminal/terminal.ts'
-import { shellCommands } from './by-hand.ts'
-import { formatTimelineRow } from './row.ts'
-import { DemoScenarioCluster } from './stage.ts'
-import type { DemoAssertion, DemoScenario, DemoTimeline } from './story.ts'
+import {
+  type DemoAssertion,
+  type DemoScenario,
+  DemoScenarioCluster,
+  type DemoTimeline,
+  formatTimelineRow,
+} from './stage.ts'
 
 /** Guards against hangs. A demo scenario takes a few seconds, but much longer on an overloaded machine. */
 const SCENARIO_TIMEOUT_MS = 120_000
@@ -71,4 +74,16 @@ function scenarioResultLines(
 function formatAssertion(check: DemoAssertion): string {
   if (assertionPasses(check)) return `  ok  ${check.claim}`
   return `  NO  ${check.claim} Expected ${JSON.stringify(check.expected)}, saw ${JSON.stringify(check.actual)}.`
+}
+
+/** Starts a local cluster without preferred leader rebalancing, which would soon undo a manual election. */
+const START_CLUSTER_COMMAND = 'vltava cluster up -d --set leader.imbalance.check.interval.seconds=0'
+
+/** The commands that reproduce a story by hand. They contain no comments, because interactive zsh treats # as an argument. */
+export function shellCommands(
+  topic: string,
+  { commands, topicOptions }: DemoScenario['manualSteps'],
+): readonly string[] {
+  const create = `vltava topic create ${topic} --if-not-exists ${topicOptions ?? ''}`.trimEnd()
+  return [START_CLUSTER_COMMAND, create, ...commands, 'vltava cluster down']
 }

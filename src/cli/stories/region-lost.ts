@@ -7,11 +7,8 @@ import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { recoveryLossText } from '../../model/standby/standby-text.ts'
 import { formatCount, plural } from '../terminal/output.ts'
-import { formatKeyRanges } from './labels.ts'
-import { BROKERS, CONTROLLER, STANDBY } from './node-ids.ts'
-import type { DemoScenarioCluster } from './stage.ts'
-import type { DemoAssertion, DemoScenario } from './story.ts'
-import type { TopicInspector } from './topic-watch.ts'
+import { BROKERS, CONTROLLER, formatKeyRanges, STANDBY } from './labels.ts'
+import type { DemoAssertion, DemoScenario, DemoScenarioCluster, TopicInspector } from './stage.ts'
 
 const POLL_MS = 20
 

@@ -1,11 +1,19 @@
-// The in-process cluster of a demo scenario ("story"), with helpers to inject faults, wait and print narration.
+// A "story" is a narrated scenario of `vltava demo`, which shows one replication failure on real brokers and checks the outcome. This file
+// has the stage on which it plays: an in-process cluster, with helpers to inject faults, wait, look into the nodes and narrate.
+
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { type Clock, clampTimerDelayMs, type Timer } from '../../base/clock.ts'
 import { type Log, type LogFields, silentLog } from '../../base/log.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
-import type { NodeId } from '../../model/ids.ts'
+import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
+import { forEachBatch, readRecords } from '../../formats/record/batch-reader.ts'
+import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type NodeId, partitionKey, type TopicId } from '../../model/ids.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
+import type { NodeServer } from '../../server/node-server.ts'
 import {
   type RecoverOptions,
   type RecoveryReport,
@@ -15,10 +23,35 @@ import { findRunningNodes } from '../../server/recovery/running-nodes.ts'
 import { nodeName } from '../../testing/cluster/node-lifecycle.ts'
 import { TestCluster } from '../../testing/cluster/test-cluster.ts'
 import type { TestSettings } from '../../testing/cluster/test-settings.ts'
-import { ClockExcludingEventLoopStalls } from './clock-excluding-event-loop-stalls.ts'
-import { BROKERS } from './node-ids.ts'
-import { formatTimelineRow } from './row.ts'
-import { TopicInspector } from './topic-watch.ts'
+import { readReplicaLog } from '../chaos/chaos-checks.ts'
+import { BROKERS, CONTROLLER, formatKeyRanges, recordKeyText } from './labels.ts'
+
+/** An assertion printed at the end of a demo. It passes if `actual` and `expected` are deeply equal. */
+export interface DemoAssertion {
+  readonly claim: string
+  readonly actual: unknown
+  readonly expected: unknown
+}
+
+export interface DemoTimeline {
+  readonly legend: readonly string[]
+  readonly columns: readonly string[]
+}
+
+export interface DemoScenario extends DemoClusterOptions {
+  readonly name: string
+  readonly summary: string
+  /** For a scenario that gives `narrate` its own cells. By default, the columns show the log of each broker. */
+  readonly timeline?: DemoTimeline
+  readonly run: (stage: DemoScenarioCluster) => Promise<readonly DemoAssertion[]>
+  /** How users can reproduce the story on a local cluster. */
+  readonly manualSteps: {
+    readonly purpose: string
+    /** POSIX shell commands. They can assume a running local cluster with a topic named after the story. */
+    readonly commands: readonly string[]
+    readonly topicOptions?: string
+  }
+}
 
 const POLL_MS = 5
 
@@ -36,17 +69,11 @@ const LONG_TIMEOUTS: TestSettings = {
 
 type PrintLines = (lines: readonly string[]) => void
 
-export interface DemoClusterOptions {
+interface DemoClusterOptions {
   /** Broker settings for the timeouts that this scenario demonstrates. All other timeouts are very long. */
   readonly settings?: TestSettings
   /** Whether the cluster has a node for a standby, which the scenario adds and starts. */
   readonly hasStandby?: boolean
-}
-
-interface DemoClusterDependencies {
-  readonly clock: ClockExcludingEventLoopStalls
-  readonly print: PrintLines
-  readonly unreachablePairs: ReadonlySet<string>
 }
 
 export class DemoScenarioCluster {
@@ -65,7 +92,12 @@ export class DemoScenarioCluster {
   /** The latest start, stop or recovery of a node. It may still be writing files, so `close` waits for it. */
   #pendingStartOrStop: Promise<unknown> = Promise.resolve()
 
-  private constructor(cluster: TestCluster, { clock, print, unreachablePairs }: DemoClusterDependencies) {
+  private constructor(
+    cluster: TestCluster,
+    clock: ClockExcludingEventLoopStalls,
+    print: PrintLines,
+    unreachablePairs: ReadonlySet<string>,
+  ) {
     this.#clock = clock
     this.cluster = cluster
     this.client = cluster.client()
@@ -93,7 +125,7 @@ export class DemoScenarioCluster {
       clock.stop()
       throw error
     })
-    return new DemoScenarioCluster(cluster, { clock, print, unreachablePairs })
+    return new DemoScenarioCluster(cluster, clock, print, unreachablePairs)
   }
 
   /** Creates the topic whose logs are printed with each narrated step. Broker 1 leads partition 0, broker 2 partition 1. */
@@ -214,4 +246,204 @@ function unreachableBrokerRecordingLog(unreachablePairs: Set<string>, boundField
     },
     child: (fields) => unreachableBrokerRecordingLog(unreachablePairs, { ...boundFields, ...fields }),
   }
+}
+
+type Broker = NonNullable<NodeServer['broker']>
+
+/**
+ * Inspects a topic directly in the nodes' files and memory. Unlike a client, this also shows uncommitted records, and brokers that are down
+ * or cut off.
+ */
+export class TopicInspector {
+  readonly name: string
+  readonly #cluster: TestCluster
+  readonly #topicId: TopicId
+  readonly #cpu = createNodeEnvironment(silentLog).cpu
+
+  constructor(cluster: TestCluster, name: string, topicId: TopicId) {
+    this.name = name
+    this.#cluster = cluster
+    this.#topicId = topicId
+  }
+
+  get partitions(): readonly PartitionImage[] {
+    return this.#cluster.server(CONTROLLER).controller!.image.topics.get(this.#topicId)!.partitions
+  }
+
+  /** The metadata of partition 0, the only partition in most demos. */
+  get firstPartition(): PartitionImage {
+    return this.partitions[0]!
+  }
+
+  /** The ISR as a phrase, such as "1, 2 and 3". */
+  get isrText(): string {
+    return this.firstPartition.isr
+      .toSorted((a, b) => a - b)
+      .join(', ')
+      .replace(/, (?=\d+$)/, ' and ')
+  }
+
+  /** The record keys in a broker's segment files, as ranges such as "1-70". */
+  storedKeyRanges(id: NodeId): string {
+    return formatKeyRanges(this.partitions.flatMap(({ partition }) => this.storedRecordKeys(id, partition)))
+  }
+
+  get keyRangesPerBroker(): readonly string[] {
+    return BROKERS.map((id) => this.storedKeyRanges(id))
+  }
+
+  readSegmentFiles(id: NodeId, partition = 0): Buffer {
+    try {
+      return readReplicaLog(join(this.#cluster.directory!, nodeName(id)), {
+        topicId: this.#topicId,
+        partition,
+      })
+    } catch (error) {
+      if (fileErrorCodeOf(error) === 'ENOENT') return Buffer.alloc(0)
+      throw error
+    }
+  }
+
+  /** Whether the broker believes that it is a leader, even if it has been replaced. */
+  actsAsLeader(id: NodeId): boolean {
+    return this.partitions.some(({ partition }) => this.#replica(id, partition)?.leader != null)
+  }
+
+  /** The broker's metrics for this topic, counted since the broker last started. */
+  counters(id: NodeId): ReturnType<Broker['counters']['topic']> {
+    return this.#cluster.server(id).broker!.counters.topic(this.#topicId)
+  }
+
+  /** Whether these brokers have applied the latest metadata, are in the ISR or observers, and have caught up with the leader. */
+  areInSync(ids: readonly NodeId[]): boolean {
+    return this.partitions.every(({ partition, leader, leaderEpoch, partitionEpoch, isr, observers }) => {
+      if (leader === null || !ids.includes(leader)) return false
+      const endOffset = this.#replica(leader, partition)?.log.logEndOffset
+      return ids.every((id) => {
+        const replica = this.#replica(id, partition)
+        const { appliedImage } = this.#cluster.server(id).broker!.registry
+        return (
+          replica !== null &&
+          (isr.includes(id) || observers.includes(id)) &&
+          appliedImage.topics.get(this.#topicId)?.partitions[partition]?.partitionEpoch === partitionEpoch &&
+          (replica.leader ?? replica.follower)?.leaderEpoch === leaderEpoch &&
+          replica.log.logEndOffset === endOffset
+        )
+      })
+    })
+  }
+
+  /** Whether the broker's high watermark has reached its log end, so that it serves all its records. */
+  servesWholeLog(id: NodeId): boolean {
+    return this.partitions.every(({ partition }) => {
+      const replica = this.#replica(id, partition)
+      return (
+        replica !== null &&
+        replica.follower?.stateMachine.matchesLeader !== false &&
+        replica.highWatermark === replica.log.logEndOffset
+      )
+    })
+  }
+
+  storedRecordKeys(id: NodeId, partition: number): readonly string[] {
+    const bytes = this.readSegmentFiles(id, partition)
+    const keys: string[] = []
+    try {
+      forEachBatch(bytes, (position, sizeBytes) => {
+        keys.push(
+          ...readRecords(bytes.subarray(position, position + sizeBytes), { cpu: this.#cpu }).map(
+            recordKeyText,
+          ),
+        )
+      })
+    } catch (error) {
+      // Ignore a partial last batch: the broker may be writing it right now.
+      if (!(error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE')) throw error
+    }
+    return keys
+  }
+
+  #replica(id: NodeId, partition: number): ReturnType<Broker['registry']['find']> {
+    return this.#cluster.server(id).broker!.registry.find(partitionKey(this.#topicId, partition))
+  }
+}
+
+/** A longer gap between two clock reads is an event loop stall, and advances the clock by only this much. */
+const ADVANCE_PER_READ_MAX_MS = 50
+const TICK_INTERVAL_MS = ADVANCE_PER_READ_MAX_MS / 2
+
+/**
+ * A clock that does not count event loop stalls. All nodes of a demo share one thread, so after a stall each would see the others time out
+ * and start unplanned failovers.
+ */
+export class ClockExcludingEventLoopStalls implements Clock {
+  readonly #realClock: Clock
+  #elapsedMs = 0
+  #lastReadMs: number
+  /** Reads the clock regularly, so that idle time is not mistaken for a stall. */
+  #periodicReadTimer: Timer | null = null
+
+  constructor(realClock: Clock) {
+    this.#realClock = realClock
+    this.#lastReadMs = realClock.monotonicMs()
+    this.#tick()
+  }
+
+  monotonicMs(): number {
+    const nowMs = this.#realClock.monotonicMs()
+    const passedMs = nowMs - this.#lastReadMs
+    this.#elapsedMs +=
+      this.#periodicReadTimer === null ? passedMs : Math.min(passedMs, ADVANCE_PER_READ_MAX_MS)
+    this.#lastReadMs = nowMs
+    return this.#elapsedMs
+  }
+
+  wallMs(): number {
+    return this.#realClock.wallMs()
+  }
+
+  setTimer(delayMs: number, callback: () => void): Timer {
+    const dueMs = this.monotonicMs() + clampTimerDelayMs(delayMs)
+    const fire = (): void => {
+      const leftMs = dueMs - this.monotonicMs()
+      if (leftMs > 0) timer = this.#realClock.setTimer(leftMs, fire)
+      else callback()
+    }
+    let timer = this.#realClock.setTimer(delayMs, fire)
+    return { cancel: () => timer.cancel() }
+  }
+
+  afterPendingIo(callback: () => void): Timer {
+    return this.#realClock.afterPendingIo(callback)
+  }
+
+  /** Stops filtering out event loop stalls, so that the remaining timers do not delay process exit. */
+  stop(): void {
+    this.#periodicReadTimer?.cancel()
+    this.#periodicReadTimer = null
+  }
+
+  #tick(): void {
+    this.monotonicMs()
+    this.#periodicReadTimer = this.#realClock.setTimer(TICK_INTERVAL_MS, () => this.#tick())
+  }
+}
+
+const LINE_WIDTH = 100
+const TIME_COLUMN_WIDTH = 7
+const LOG_COLUMN_WIDTH = 8
+
+/** Formats one row of a story's timeline: the time, each broker's log, and the narration. */
+export function formatTimelineRow(time: string, logs: readonly string[], text: string): readonly string[] {
+  const cells = `${time.padStart(TIME_COLUMN_WIDTH)}  ${logs.map((log) => `${log.padEnd(LOG_COLUMN_WIDTH)}  `).join('')}`
+  const lines: string[] = []
+  let line = cells
+  for (const word of text.split(' ')) {
+    if (line.length > cells.length && line.length + word.length > LINE_WIDTH) {
+      lines.push(line.trimEnd())
+      line = ' '.repeat(cells.length)
+    }
+    line += `${word} `
+  }
+  return [...lines, line.trimEnd()]
 }

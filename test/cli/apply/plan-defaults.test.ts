@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { diffText } from '../../../src/cli/apply/diff-text.ts'
+import { diffText } from '../../../src/cli/apply/changes.ts'
 import { actualTopic, planOf } from './states.ts'
 
 const settings = (values: Readonly<Record<string, string>>) => new Map(Object.entries(values))

@@ -1,7 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import type { ActualState } from '../../../src/cli/apply/actual-state.ts'
-import { type Plan, type PlanOptions, PRUNE_KINDS } from '../../../src/cli/apply/changes.ts'
-import { changeLines, diffText } from '../../../src/cli/apply/diff-text.ts'
+import {
+  changeLines,
+  diffText,
+  type Plan,
+  type PlanOptions,
+  PRUNE_KINDS,
+} from '../../../src/cli/apply/changes.ts'
 import { toRequests } from '../../../src/cli/apply/run-changes.ts'
 import type { AclOperation } from '../../../src/model/acls.ts'
 import type { Quota } from '../../../src/model/quotas.ts'

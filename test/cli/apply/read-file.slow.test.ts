@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { plainConfigs } from '../../../src/cli/apply/desired-state.ts'
+import { plainConfigs } from '../../../src/cli/apply/apply-file.ts'
 import { readApplyFile } from '../../../src/cli/apply/read-file.ts'
 import { aclsOf, desiredOf } from './states.ts'
 

@@ -1,8 +1,8 @@
 // Files and cluster states for the tests of apply and export.
 import fc from 'fast-check'
 import type { ActualState, ActualTopic } from '../../../src/cli/apply/actual-state.ts'
+import type { DesiredState } from '../../../src/cli/apply/apply-file.ts'
 import type { Plan, PlanOptions } from '../../../src/cli/apply/changes.ts'
-import type { DesiredState } from '../../../src/cli/apply/desired-state.ts'
 import { planChanges } from '../../../src/cli/apply/plan.ts'
 import { readApplyFile } from '../../../src/cli/apply/read-file.ts'
 import {

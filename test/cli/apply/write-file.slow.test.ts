@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { ActualState } from '../../../src/cli/apply/actual-state.ts'
+import { plainConfigs, SECTIONS } from '../../../src/cli/apply/apply-file.ts'
 import { PRUNE_KINDS } from '../../../src/cli/apply/changes.ts'
-import { plainConfigs, SECTIONS } from '../../../src/cli/apply/desired-state.ts'
+import { writeApplyFile } from '../../../src/cli/apply/export.ts'
 import { readApplyFile } from '../../../src/cli/apply/read-file.ts'
-import { writeApplyFile } from '../../../src/cli/apply/write-file.ts'
 import { aclsOf, actualTopic, clusterContents, desiredOf, EMPTY_CLUSTER, planOf } from './states.ts'
 
 const textOf = (content: Partial<ActualState>, format: 'yaml' | 'json' = 'yaml'): string =>

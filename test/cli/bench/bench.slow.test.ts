@@ -1,9 +1,8 @@
 import { Readable, Writable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { BenchKeys } from '../../../src/cli/bench/bench-keys.ts'
 import { runLatency } from '../../../src/cli/bench/bench-runs.ts'
 import { BenchStats } from '../../../src/cli/bench/bench-stats.ts'
-import { BenchValues } from '../../../src/cli/bench/bench-values.ts'
+import { BenchKeys, BenchValues } from '../../../src/cli/bench/load.ts'
 import { runCommand } from '../../../src/cli/main.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
@@ -199,9 +198,9 @@ describe('vltava bench', () => {
       values: new BenchValues(16),
       producers: [client.producer()],
     }
-    await expect(
-      runLatency(writing, { consumer, stats: new BenchStats(), idleTimeoutMs: 0 }),
-    ).rejects.toThrow('3 records did not reach')
+    await expect(runLatency(writing, consumer, new BenchStats(), 0)).rejects.toThrow(
+      '3 records did not reach',
+    )
   })
 
   it('latency: values of other writers -> not counted', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { scanLog } from '../../../src/cli/chaos/chaos-logs.ts'
+import { scanLog } from '../../../src/cli/chaos/chaos-checks.ts'
 
 const event = (level: string, name: string): string => JSON.stringify({ level, time: 'now', event: name })
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { parseChaosOptions, parseFaults, type RawChaosOptions } from '../../../src/cli/chaos/chaos-options.ts'
-import { CHAOS_FAULT_NAMES } from '../../../src/cli/chaos/chaos-schedule.ts'
+import { parseChaosOptions, parseFaults, type RawChaosOptions } from '../../../src/cli/chaos/chaos.ts'
+import { CHAOS_FAULT_NAMES } from '../../../src/cli/chaos/chaos-faults.ts'
 import { UsageError } from '../../../src/cli/terminal/terminal.ts'
 import { parseDuration } from '../../../src/cli/terminal/text-options.ts'
 

@@ -1,7 +1,6 @@
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { dropSocket } from '../../../src/cli/chaos/chaos-pipe.ts'
-import { ChaosProxy, HEALTHY_NETWORK } from '../../../src/cli/chaos/chaos-proxy.ts'
+import { ChaosProxy, dropSocket, HEALTHY_NETWORK } from '../../../src/cli/chaos/chaos-network.ts'
 
 /** The bytes that a socket has received, and its fate. */
 class Peer {

@@ -1,14 +1,17 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { type NetworkFault, networkConditionsFor } from '../../../src/cli/chaos/chaos-network.ts'
-import { HEALTHY_NETWORK } from '../../../src/cli/chaos/chaos-proxy.ts'
 import {
   CHAOS_FAULT_NAMES,
   describeFault,
   type Fault,
   generateSchedule,
   type ScheduledFault,
-} from '../../../src/cli/chaos/chaos-schedule.ts'
+} from '../../../src/cli/chaos/chaos-faults.ts'
+import {
+  HEALTHY_NETWORK,
+  type NetworkFault,
+  networkConditionsFor,
+} from '../../../src/cli/chaos/chaos-network.ts'
 
 const OPTIONS = { faults: CHAOS_FAULT_NAMES, nodes: [1, 2, 3], durationMs: 60_000, intervalMs: 1_000 }
 

@@ -5,7 +5,7 @@ import {
   hasChaosRunPassed,
   reportAsJson,
   reportAsText,
-} from '../../../src/cli/chaos/chaos-verdict.ts'
+} from '../../../src/cli/chaos/chaos-report.ts'
 import { checkHistory } from '../../../src/core/history-checker/check-history.ts'
 import type { HistoryOperation, SeenRecord } from '../../../src/core/history-checker/history.ts'
 import { HistoryRecorder } from '../../../src/core/history-checker/history-recorder.ts'

@@ -13,9 +13,9 @@ import {
   takeStopRequest,
   whenStopRequested,
 } from '../../../src/cli/launch/stop-file.ts'
-import { localNode, writeClusterFile } from '../../../src/cli/local/cluster-file.ts'
-import { freePorts } from '../../../src/cli/local/free-ports.ts'
+import { localNode, writeClusterFile } from '../../../src/cli/local/cluster-directory.ts'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
+import { freePorts } from '../../../src/cli/local/ports.ts'
 import { readProcessIdentity } from '../../../src/io/platform/node/node-process.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
 

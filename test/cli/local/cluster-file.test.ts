@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } fro
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { localNode, readClusterFile, writeClusterFile } from '../../../src/cli/local/cluster-file.ts'
+import { localNode, readClusterFile, writeClusterFile } from '../../../src/cli/local/cluster-directory.ts'
 
 const PROCESS = { pid: 4711, bootId: 'boot', startTime: '99' }
 

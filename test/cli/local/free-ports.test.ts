@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { expect, test } from 'vitest'
-import { freePorts, reservePort } from '../../../src/cli/local/free-ports.ts'
+import { freePorts, reservePort } from '../../../src/cli/local/ports.ts'
 
 test('freePorts: concurrent calls -> distinct ports that the kernel gives to no other socket', async () => {
   const ports = (await Promise.all([freePorts(70), freePorts(70)])).flat()

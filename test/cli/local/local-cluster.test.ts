@@ -2,8 +2,8 @@ import { linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, wr
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { deleteClusterFiles } from '../../../src/cli/local/cluster-directory.ts'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
-import { deleteClusterFiles } from '../../../src/cli/local/own-files.ts'
 
 let scratch: string
 

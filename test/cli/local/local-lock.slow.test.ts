@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { loginInstructions } from '../../../src/cli/local/cluster-directory.ts'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
-import { loginInstructions } from '../../../src/cli/local/local-lock.ts'
 import { runCommand } from '../../../src/cli/main.ts'
 import { freeBasePort } from '../../docs/programs/tour.ts'
 import { destroyCluster, makeDirectory } from '../../end-to-end/command.ts'

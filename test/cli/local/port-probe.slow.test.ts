@@ -4,8 +4,7 @@ import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { freePorts } from '../../../src/cli/local/free-ports.ts'
-import { expectFreePorts, wouldShadowListener } from '../../../src/cli/local/port-probe.ts'
+import { expectFreePorts, freePorts, wouldShadowListener } from '../../../src/cli/local/ports.ts'
 
 const servers: Server[] = []
 const sockets = new Set<Socket>()

@@ -5,15 +5,10 @@ import { parseProperties } from '../../../src/cli/kafka-client/java-properties.t
 import type { LogOffsets } from '../../../src/cli/kafka-client/partition-logs.ts'
 import type { DescribedConfig } from '../../../src/cli/kafka-client/topic-admin.ts'
 import { type Comparison, EMPTY_TALLY } from '../../../src/cli/migrate/comparison.ts'
-import { mirrorProperties } from '../../../src/cli/migrate/mirror-properties.ts'
-import {
-  type DescribedTopic,
-  type Inventory,
-  type MigrationPlan,
-  planMigration,
-} from '../../../src/cli/migrate/plan-migration.ts'
-import { parseSelection, selectTopics } from '../../../src/cli/migrate/selection.ts'
-import type { SideSnapshot, Snapshot } from '../../../src/cli/migrate/snapshot.ts'
+import { mirrorProperties } from '../../../src/cli/migrate/migration-files.ts'
+import { type Inventory, type MigrationPlan, planMigration } from '../../../src/cli/migrate/plan.ts'
+import { parseSelection, selectTopics } from '../../../src/cli/migrate/sides.ts'
+import type { DescribedTopic, SideSnapshot, Snapshot } from '../../../src/cli/migrate/snapshot.ts'
 import { CONFIGS_DURING_COPY } from '../../../src/cli/migrate/topic-configs.ts'
 import { judge } from '../../../src/cli/migrate/verdict.ts'
 

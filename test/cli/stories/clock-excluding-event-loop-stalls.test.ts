@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest'
-import { ClockExcludingEventLoopStalls } from '../../../src/cli/stories/clock-excluding-event-loop-stalls.ts'
+import { ClockExcludingEventLoopStalls } from '../../../src/cli/stories/stage.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 it('ClockExcludingEventLoopStalls: idle time counts, a stall does not', () => {

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { freePorts } from '../../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../../src/cli/local/ports.ts'
 import { type Client, json } from '../../../src/index.ts'
 import { cellsOf, describeInChromium, expectSoon, startConsoleCluster } from '../../console/harness.ts'
 import { readDocument } from '../documents.ts'

@@ -1,8 +1,8 @@
 // The clusters that engines connect to: Vltava's broker processes, and Apache Kafka as the source or target of a copy.
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import { freePorts } from '../../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
+import { freePorts } from '../../../src/cli/local/ports.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { runJava, startJava } from './java.ts'

@@ -1,7 +1,7 @@
 // Three broker processes in rack `near`, and a standby in rack `far`.
 import { join } from 'node:path'
-import { freePorts } from '../../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
+import { freePorts } from '../../../src/cli/local/ports.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { packageFile } from '../../../src/server/package-files.ts'
 import type { Testbed } from './testbed.ts'

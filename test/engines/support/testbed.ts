@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import type { CommandLine } from '../../../benchmarks/peers/processes.ts'
 import { until } from '../../../benchmarks/until.ts'
-import { freePorts } from '../../../src/cli/local/free-ports.ts'
-import { lastLines } from '../../../src/cli/local/last-lines.ts'
+import { lastLines } from '../../../src/cli/local/broker-processes.ts'
+import { freePorts } from '../../../src/cli/local/ports.ts'
 
 /** A deadline against hangs, not a measure of speed. */
 const WAIT_MS = 300_000

@@ -1,6 +1,6 @@
 // One cluster, whose brokers have topic defaults in their configuration, serves all tests.
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { fetchState } from '../../../src/cli/apply/fetch-state.ts'
+import { fetchState } from '../../../src/cli/apply/actual-state.ts'
 import type { Client } from '../../../src/client/client.ts'
 import {
   alterConfigsApi,

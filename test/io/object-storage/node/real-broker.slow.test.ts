@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { freePorts } from '../../../../src/cli/local/free-ports.ts'
+import { freePorts } from '../../../../src/cli/local/ports.ts'
 import { MINIO_KEYS, SKIP_MINIO, startMinio } from '../../../support/minio.ts'
 
 test.skipIf(SKIP_MINIO)(

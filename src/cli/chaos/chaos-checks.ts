@@ -1,18 +1,18 @@
-// The checks of the replicas at the end of a chaos run. Every replica except the observers must rejoin the ISR, and the logs of a
-// partition's replicas must be equal byte for byte.
-import { readdirSync, readFileSync } from 'node:fs'
+// The checks of the nodes at the end of a chaos run. Every replica except the observers must rejoin the ISR, the logs of a partition's
+// replicas must be equal byte for byte, and no node may have logged an error.
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TopicDescription } from '../../client/admin/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
-import type { LocalNode } from '../local/local-cluster.ts'
+import type { LocalNode } from '../local/cluster-directory.ts'
 import { sleep } from './chaos-cluster.ts'
 
 const POLL_MS = 200
 const REQUEST_TIMEOUT_MS = 3_000
 
-export interface ReplicaCheckOptions {
+interface ReplicaCheckOptions {
   readonly client: Client
   readonly topic: string
   readonly timeoutMs: number
@@ -93,4 +93,53 @@ function firstDifferingIndex(a: Uint8Array, b: Uint8Array): number {
   let at = 0
   while (at < end && a[at] === b[at]) at++
   return at
+}
+
+const SHOWN_LINE_LENGTH_MAX = 240
+
+interface UnexpectedLogError {
+  readonly node: number
+  readonly line: number
+  readonly text: string
+  /** How many more times this node logged the same event. */
+  readonly repeated: number
+}
+
+/** Scans the nodes' logs for errors. A correct node logs no error when it or a peer is killed, paused or disconnected (JEP-4). */
+export function scanLogs(nodes: readonly LocalNode[]): readonly UnexpectedLogError[] {
+  return nodes.flatMap(({ id, logFile }) =>
+    existsSync(logFile) ? scanLog(id, readFileSync(logFile, 'utf8')) : [],
+  )
+}
+
+/** Finds error and fatal events, and non-JSON lines such as an uncaught exception. Ignores a line truncated by a kill. */
+export function scanLog(node: number, text: string): readonly UnexpectedLogError[] {
+  const problems = new Map<string, { line: number; text: string; repeated: number }>()
+  text.split('\n').forEach((line, i) => {
+    const event = errorKeyOfLogLine(line)
+    if (event === null) return
+    const known = problems.get(event)
+    const shown = line.length > SHOWN_LINE_LENGTH_MAX ? `${line.slice(0, SHOWN_LINE_LENGTH_MAX)}...` : line
+    if (known === undefined) problems.set(event, { line: i + 1, text: shown, repeated: 0 })
+    else known.repeated++
+  })
+  return [...problems.values()].map((problem) => ({ node, ...problem }))
+}
+
+/** A key to deduplicate the error in this log line; null if the line is harmless. */
+function errorKeyOfLogLine(line: string): string | null {
+  const trimmed = line.trim()
+  // Stack frames are skipped, because the error message above them is already reported.
+  if (trimmed === '' || trimmed.startsWith('at ') || trimmed === '}') return null
+  if (!trimmed.startsWith('{')) return trimmed
+  let parsed: { readonly level?: unknown; readonly event?: unknown }
+  try {
+    parsed = JSON.parse(trimmed) as typeof parsed
+  } catch {
+    // Not JSON: either a line of an error object that Node printed, or a log event truncated by a kill.
+    return null
+  }
+  const { level, event } = parsed
+  if (level !== 'error' && level !== 'fatal') return null
+  return `${String(level)} ${String(event)}`
 }
