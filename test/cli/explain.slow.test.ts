@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { formatEvent, loadHistory, parseSince } from '../../src/cli/explain.ts'
-import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
+import { startCluster } from '../../src/testing/cluster/test-cluster.ts'
 import { waitingOn } from '../support/cluster-wait.ts'
 
 describe('vltava explain', () => {

@@ -1,8 +1,11 @@
 // The brokers of these tests serve the page from dist/console, so `npm run build` comes first.
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, onTestFinished } from 'vitest'
-import { type StartClusterOptions, startCluster } from '../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
+import {
+  type StartClusterOptions,
+  startCluster,
+  type TestCluster,
+} from '../../src/testing/cluster/test-cluster.ts'
 import { findChromium, launchChromium, NO_CHROMIUM } from './chromium.ts'
 
 /** A deadline against hangs. */

@@ -1,7 +1,7 @@
 // Tiered topics and backups in the console, on a real S3 server that works, refuses every request, or never responds.
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import type { StartClusterOptions } from '../../src/testing/cluster/start-cluster.ts'
+import type { StartClusterOptions } from '../../src/testing/cluster/test-cluster.ts'
 import { SKIP_MINIO } from '../support/minio.ts'
 import { consoleUrl } from './chromium.ts'
 import { type FaultyStore, type StoreFault, startFaultyStore } from './faulty-store.ts'

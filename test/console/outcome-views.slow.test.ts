@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { PermanentError, text } from '../../src/index.ts'
-import type { StartClusterOptions } from '../../src/testing/cluster/start-cluster.ts'
+import type { StartClusterOptions } from '../../src/testing/cluster/test-cluster.ts'
 import { consoleUrl } from './chromium.ts'
 import { describeInChromium, expectSoon } from './harness.ts'
 import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start } from './steps.ts'

@@ -7,8 +7,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { WebSocket } from 'ws'
 import { SUBPROTOCOL } from '../../src/io/net/transport.ts'
 import { consoleOriginsOf } from '../../src/io/net/web-origin.ts'
-import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
+import { startCluster, type TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 
 async function ask(cluster: TestCluster, path: string, headers: Record<string, string> = {}) {
   const request = get({ host: '127.0.0.1', port: cluster.server(1).port, path, headers, agent: false })

@@ -1,7 +1,7 @@
 // The steps that the browser tests have in common.
 import type { Locator, Page } from 'playwright-core'
 import { onTestFinished } from 'vitest'
-import type { StartClusterOptions } from '../../src/testing/cluster/start-cluster.ts'
+import type { StartClusterOptions } from '../../src/testing/cluster/test-cluster.ts'
 import { cellsOf, expectSoon, startConsoleCluster } from './harness.ts'
 
 export const PHONE = { viewport: { width: 360, height: 700 } }

@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest'
-import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
+import { startCluster } from '../../src/testing/cluster/test-cluster.ts'
 
 export async function start(brokers: number, settings: Record<string, string> = {}) {
   const cluster = await startCluster({

@@ -4,7 +4,7 @@ import { BrokerCounters } from '../../src/broker/common/broker-counters.ts'
 import type { ClusterImage } from '../../src/core/metadata/cluster-image.ts'
 import type { TopicId } from '../../src/model/ids.ts'
 import { TrafficSampler } from '../../src/server/metrics/traffic-sampler.ts'
-import { type StartClusterOptions, startCluster } from '../../src/testing/cluster/start-cluster.ts'
+import { type StartClusterOptions, startCluster } from '../../src/testing/cluster/test-cluster.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 
 const TOPIC_ID = 'orders-id' as TopicId

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { getKeys } from '../../src/formats/protocol/keys/key-apis.ts'
 import { json, text } from '../../src/index.ts'
-import { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
+import { RandomStreams } from '../../src/testing/process/random-choices.ts'
 import { range, tap } from '../client/keys/stage.ts'
 import { toArray } from '../client/typed/stage.ts'
 import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/stage.ts'

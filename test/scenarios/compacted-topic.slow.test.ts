@@ -1,8 +1,7 @@
 // A compacted topic on whole nodes in one process: what its consumers and its replicas find.
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../src/client/client.ts'
-import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
+import { startCluster, type TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 import { batchesOf, keyedRecords, lastOf } from '../io/storage/upkeep/compaction-fixtures.ts'
 import { waitingOn } from '../support/cluster-wait.ts'
 

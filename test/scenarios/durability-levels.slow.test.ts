@@ -2,8 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../src/client/client.ts'
 import type { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
-import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
+import { startCluster, type TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 import { waitingOn } from '../support/cluster-wait.ts'
 import { readAll, send, TOPIC } from './text-topic.ts'
 

@@ -3,7 +3,7 @@
 import type { MemoryBuckets } from '../../src/io/object-storage/store/memory-bucket.ts'
 import { createMacrotaskRunner } from '../../src/io/platform/node/node-fence.ts'
 import { SimulatedNetwork } from '../../src/testing/network/simulated-network.ts'
-import { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
+import { RandomStreams } from '../../src/testing/process/random-choices.ts'
 import { SimulatedCluster } from '../../src/testing/simulation/simulated-cluster.ts'
 import { SimulationKernel } from '../../src/testing/simulation/simulation-kernel.ts'
 

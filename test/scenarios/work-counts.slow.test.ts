@@ -4,7 +4,7 @@
 import { promiseHooks } from 'node:v8'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { json } from '../../src/client/node.ts'
-import { HaltableClock } from '../../src/testing/process/haltable-clock.ts'
+import { HaltableClock } from '../../src/testing/process/memory-process.ts'
 import { VirtualCluster } from './virtual-cluster.ts'
 
 /** Leaves room for changes of timing, which reorder simultaneous events. */

@@ -1,7 +1,7 @@
 // Rare branches that a set of runs must have reached, or it has tested nothing there (SIM-25). Marks are the names of
 // faults that took effect, of events that nodes logged, of outcomes that clients saw, and of what became of messages.
 
-import { FAULT_NAMES } from '../../src/testing/simulation/nemesis.ts'
+import { FAULT_NAMES } from '../../src/testing/cluster/faults.ts'
 import { GRAY_FAULT_NAMES } from './gray/gray-plan.ts'
 import type { RunReport } from './messages.ts'
 import { STORE_FAULTS } from './run/simulation-plan.ts'

@@ -1,6 +1,6 @@
 // The command lines of the runners, as `npm run sim` and `npm run mutants` call them; each call is a module of its own.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { FAULT_NAMES } from '../../src/testing/simulation/nemesis.ts'
+import { FAULT_NAMES } from '../../src/testing/cluster/faults.ts'
 
 interface Outcome {
   readonly exitCode: number

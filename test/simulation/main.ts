@@ -1,7 +1,7 @@
 // npm run sim: runs seeds of the simulation of whole clusters, on all cores.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { FAULT_NAMES, type FaultName } from '../../src/testing/simulation/nemesis.ts'
+import { FAULT_NAMES, type FaultName } from '../../src/testing/cluster/faults.ts'
 import { type ChosenSeeds, ciSeeds, landingSeeds } from './ci-seeds.ts'
 import { Coverage } from './coverage.ts'
 import { Lanes } from './lanes.ts'

@@ -1,5 +1,5 @@
 // The messages between the runner and its worker processes.
-import type { FaultName } from '../../src/testing/simulation/nemesis.ts'
+import type { FaultName } from '../../src/testing/cluster/faults.ts'
 
 export interface RunRequest {
   readonly seed: number

@@ -1,6 +1,6 @@
 // The plan of a seed that runs a load under faults.
 import type { FaultName } from '../../src/testing/cluster/faults.ts'
-import type { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
+import type { RandomStreams } from '../../src/testing/process/random-choices.ts'
 import { withKeys } from './keys/key-plan.ts'
 import { withTiering } from './object-storage/tiering-plan.ts'
 import { withBurst, withJobIds, withQueues } from './queues/queue-plan.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { FAULT_NAMES, type FaultName } from '../../src/testing/simulation/nemesis.ts'
+import { FAULT_NAMES, type FaultName } from '../../src/testing/cluster/faults.ts'
 import type { RunReport } from './messages.ts'
 import { shrink } from './shrink.ts'
 

@@ -1,5 +1,5 @@
 // Takes fault kinds away from a failing seed, one after the other, for as long as it still fails (SIM-23).
-import type { FaultName } from '../../src/testing/simulation/nemesis.ts'
+import type { FaultName } from '../../src/testing/cluster/faults.ts'
 import type { RunReport } from './messages.ts'
 
 export interface Shrunk {

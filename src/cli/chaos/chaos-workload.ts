@@ -7,12 +7,15 @@ import { createClient } from '../../client/node.ts'
 import type { TopicPartitionKey } from '../../core/history-checker/history.ts'
 import { topicPartitionKey } from '../../core/history-checker/history-key.ts'
 import type { HistoryRecorder } from '../../core/history-checker/history-recorder.ts'
-import { type DrainResult, runFinalReads } from '../../testing/recording/final-phase.ts'
 import { RecordedConsumer } from '../../testing/recording/recorded-consumer.ts'
-import type { OperationOutcome } from '../../testing/recording/recorded-process.ts'
+import type { OperationOutcome, ValueCodec } from '../../testing/recording/recorded-process.ts'
 import { RecordedProducer } from '../../testing/recording/recorded-producer.ts'
-import type { ValueCodec } from '../../testing/recording/value-codec.ts'
-import { consumeLoop, produceLoop } from '../../testing/recording/workload.ts'
+import {
+  consumeLoop,
+  type DrainResult,
+  produceLoop,
+  runFinalReads,
+} from '../../testing/recording/workload.ts'
 
 /** The mean time until a client is closed abruptly to simulate a crash. */
 const CRASH_INTERVAL_MS = 30_000

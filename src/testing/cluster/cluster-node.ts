@@ -16,12 +16,12 @@ import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
 import type { ProcessFailure } from '../process/memory-process.ts'
 import type { ClusterTime } from '../time/cluster-time.ts'
-import type { KafkaPort } from './kafka-port.ts'
 import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from './node-lifecycle.ts'
+import type { KafkaPort } from './node-port.ts'
 import type { NodeStorage } from './node-storage.ts'
 import type { KillableEndpoint, PartitionableNetwork } from './partitionable-network.ts'
 
-export interface ClusterNodeOptions {
+interface ClusterNodeOptions {
   readonly id: NodeId
   readonly clock: Clock
   readonly time: ClusterTime | undefined

@@ -9,8 +9,12 @@ import { readConfig } from '../../server/config.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { Environment } from '../../server/node-environment.ts'
 import { NodeServer, type NodeServerOptions } from '../../server/node-server.ts'
-import { HaltableClock } from '../process/haltable-clock.ts'
-import { MemoryMachine, MemoryProcess, type ProcessFailure } from '../process/memory-process.ts'
+import {
+  HaltableClock,
+  MemoryMachine,
+  MemoryProcess,
+  type ProcessFailure,
+} from '../process/memory-process.ts'
 import type { ClusterTime } from '../time/cluster-time.ts'
 
 export interface NodeIncarnation {

@@ -1,4 +1,8 @@
+// The TCP ports of a test cluster's node, for the native protocol and for Kafka's. Their numbers survive restarts of the node.
 import type { Clock } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
+import type { FrameListenerFactory } from '../../io/net/frame-stream.ts'
+import { TcpListenerFactory } from '../../io/net/node/frame-listener.ts'
 import type { Channel, Listener, ListenerFactory, ListenOptions } from '../../io/net/transport.ts'
 import { toVltavaError } from '../../model/errors.ts'
 
@@ -6,7 +10,7 @@ import { toVltavaError } from '../../model/errors.ts'
 const REOPEN_TIMEOUT_MS = 5_000
 const REOPEN_RETRY_DELAY_MS = 20
 
-export interface NodePortOptions {
+interface NodePortOptions {
   readonly clock: Clock
   readonly listeners: ListenerFactory
   readonly host: string
@@ -60,7 +64,7 @@ export class NodePort implements ListenerFactory {
   }
 }
 
-export async function listenWithRetry(clock: Clock, listen: () => Promise<Listener>): Promise<Listener> {
+async function listenWithRetry(clock: Clock, listen: () => Promise<Listener>): Promise<Listener> {
   const deadlineMs = clock.monotonicMs() + REOPEN_TIMEOUT_MS
   for (;;) {
     try {
@@ -85,5 +89,41 @@ class AcceptQueue {
   handOverToNode(nodeListenOptions: ListenOptions): void {
     this.nodeListenOptions = nodeListenOptions
     for (const channel of this.#queuedChannels.splice(0)) nodeListenOptions.onChannel(channel)
+  }
+}
+
+/** A node's Kafka port. The port number survives restarts, so that clients can reconnect. */
+export class KafkaPort {
+  readonly #clock: Clock
+  readonly #listeners: FrameListenerFactory
+  #port: number | null = null
+  #listenerPromise: Promise<Listener> | null = null
+
+  constructor(clock: Clock, log: Log) {
+    this.#clock = clock
+    this.#listeners = new TcpListenerFactory({ clock, log })
+  }
+
+  /** @param isAlive false once the process was killed; `listen` then never settles */
+  listenerFactory(isAlive: () => boolean): FrameListenerFactory {
+    return {
+      listen: async (options) => {
+        if (!isAlive()) return new Promise<never>(() => {})
+        const open = (): Promise<Listener> =>
+          this.#listeners.listen({ ...options, port: this.#port ?? options.port })
+        this.#listenerPromise = this.#port === null ? open() : listenWithRetry(this.#clock, open)
+        const listener = await this.#listenerPromise
+        this.#port = listener.port
+        return listener
+      },
+    }
+  }
+
+  /** Closes the listener of a killed node. Ignores a failure to listen, which startup has already reported. */
+  async close(): Promise<void> {
+    await this.#listenerPromise?.then(
+      (listener) => listener.close(),
+      () => {},
+    )
   }
 }

@@ -1,12 +1,20 @@
 // The disk of a test cluster's node: in memory, or a directory on this machine.
-import type { FileSystem } from '../../io/storage/files/file-system.ts'
+
+import { deferred } from '../../base/async/deferred.ts'
+import type {
+  DirectoryEntry,
+  DiskSpace,
+  FileHandle,
+  FileSystem,
+  OpenMode,
+} from '../../io/storage/files/file-system.ts'
 import {
   MemoryFileSystem,
   type MemoryFileSystemOptions,
   type PowerLoss,
 } from '../../io/storage/files/memory-file-system.ts'
+import { NodeFileSystem } from '../../io/storage/files/node-file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { HaltingFileSystem } from './halting-file-system.ts'
 
 /** A node's disk. Its content survives restarts. */
 export interface NodeStorage {
@@ -47,26 +55,19 @@ export class MemoryStorage implements NodeStorage {
   }
 }
 
-export interface DirectoryStorageOptions {
-  readonly fileSystem: FileSystem
-  readonly directory: string
-  /** The name of the data directory. Each disk replacement gets a new suffix. */
-  readonly name: string
-}
-
 export class DirectoryStorage implements NodeStorage {
-  readonly #options: DirectoryStorageOptions
-  #fileSystem: HaltingFileSystem
+  readonly #firstPath: string
+  readonly #realFileSystem = new NodeFileSystem()
+  #fileSystem = new HaltingFileSystem(this.#realFileSystem)
   #diskGeneration = 1
 
-  constructor(options: DirectoryStorageOptions) {
-    this.#options = options
-    this.#fileSystem = new HaltingFileSystem(options.fileSystem)
+  constructor(path: string) {
+    this.#firstPath = path
   }
 
+  /** Each replaced disk gets a new suffix. */
   get path(): string {
-    const { directory, name } = this.#options
-    return `${directory}/${name}${this.#diskGeneration === 1 ? '' : `-disk-${this.#diskGeneration}`}`
+    return `${this.#firstPath}${this.#diskGeneration === 1 ? '' : `-disk-${this.#diskGeneration}`}`
   }
 
   get fileSystem(): FileSystem {
@@ -75,7 +76,7 @@ export class DirectoryStorage implements NodeStorage {
 
   async afterKill(): Promise<void> {
     const halted = this.#fileSystem.halt()
-    this.#fileSystem = new HaltingFileSystem(this.#options.fileSystem)
+    this.#fileSystem = new HaltingFileSystem(this.#realFileSystem)
     await halted
   }
 
@@ -88,5 +89,101 @@ export class DirectoryStorage implements NodeStorage {
 
   replaceWithEmptyDisk(): void {
     this.#diskGeneration++
+  }
+}
+
+/** Wraps a real file system to simulate a killed process: once halted, it starts no operation and settles no promise. */
+export class HaltingFileSystem implements FileSystem {
+  readonly #fileSystem: FileSystem
+  readonly #openHandles = new Set<FileHandle>()
+  #isHalted = false
+  #operationsInFlight = 0
+  readonly #idle = deferred<void>()
+
+  constructor(fileSystem: FileSystem) {
+    this.#fileSystem = fileSystem
+  }
+
+  /** Resolves when no operation is in progress and every file is closed. */
+  async halt(): Promise<void> {
+    this.#isHalted = true
+    if (this.#operationsInFlight > 0) await this.#idle.promise
+    await Promise.all([...this.#openHandles].map((handle) => handle.close()))
+    this.#openHandles.clear()
+  }
+
+  open(path: string, mode: OpenMode): Promise<FileHandle> {
+    return this.#runUnlessHalted(async () => {
+      const handle = await this.#fileSystem.open(path, mode)
+      this.#openHandles.add(handle)
+      return this.#wrapHandle(handle)
+    })
+  }
+
+  list(directory: string): Promise<readonly DirectoryEntry[]> {
+    return this.#runUnlessHalted(() => this.#fileSystem.list(directory))
+  }
+
+  exists(path: string): Promise<boolean> {
+    return this.#runUnlessHalted(() => this.#fileSystem.exists(path))
+  }
+
+  link(path: string, newPath: string): Promise<void> {
+    return this.#runUnlessHalted(() => this.#fileSystem.link(path, newPath))
+  }
+
+  rename(path: string, newPath: string): Promise<void> {
+    return this.#runUnlessHalted(() => this.#fileSystem.rename(path, newPath))
+  }
+
+  remove(path: string): Promise<void> {
+    return this.#runUnlessHalted(() => this.#fileSystem.remove(path))
+  }
+
+  makeDirectory(path: string): Promise<void> {
+    return this.#runUnlessHalted(() => this.#fileSystem.makeDirectory(path))
+  }
+
+  removeDirectory(path: string): Promise<void> {
+    return this.#runUnlessHalted(() => this.#fileSystem.removeDirectory(path))
+  }
+
+  syncDirectory(path: string): Promise<void> {
+    return this.#runUnlessHalted(() => this.#fileSystem.syncDirectory(path))
+  }
+
+  space(path: string): Promise<DiskSpace> {
+    return this.#runUnlessHalted(() => this.#fileSystem.space(path))
+  }
+
+  #wrapHandle(handle: FileHandle): FileHandle {
+    return {
+      read: (target, position) => this.#runUnlessHalted(() => handle.read(target, position)),
+      write: (parts, position) => this.#runUnlessHalted(() => handle.write(parts, position)),
+      sync: () => this.#runUnlessHalted(() => handle.sync()),
+      truncate: (sizeBytes) => this.#runUnlessHalted(() => handle.truncate(sizeBytes)),
+      size: () => this.#runUnlessHalted(() => handle.size()),
+      close: () =>
+        this.#runUnlessHalted(() => {
+          this.#openHandles.delete(handle)
+          return handle.close()
+        }),
+    }
+  }
+
+  #runUnlessHalted<T>(operation: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      if (this.#isHalted) return
+      this.#operationsInFlight++
+      const settle = (deliver: () => void): void => {
+        this.#operationsInFlight--
+        if (!this.#isHalted) deliver()
+        else if (this.#operationsInFlight === 0) this.#idle.resolve()
+      }
+      operation().then(
+        (value) => settle(() => resolve(value)),
+        (error: Error) => settle(() => reject(error)),
+      )
+    })
   }
 }

@@ -15,6 +15,7 @@ import { createSyncHashing } from '../../io/platform/node/node-hashing.ts'
 import { requireOptional } from '../../io/platform/node/optional-package.ts'
 import { isTracingSdkRegistered } from '../../io/platform/web/open-telemetry-sdk.ts'
 import { warnOnConsole } from '../../io/platform/web/web-console.ts'
+import { operatorToken } from '../../server/security/operator-token.ts'
 
 /** The options of `createClient`, without `bootstrap`, which the cluster supplies. */
 export type TestClientOptions = Omit<CreateClientOptions, 'bootstrap'>
@@ -67,4 +68,9 @@ export function createTestClient(options: TestClientOptions, context: TestClient
     },
     { setting: tracing, isSdkRegistered: isTracingSdkRegistered, loadPackage: requireOptional },
   )
+}
+
+/** Authenticates with the cluster secret, which grants all permissions. */
+export function operatorAuth(secret: Uint8Array, clock: Clock): Auth {
+  return { token: () => operatorToken(secret, clock.wallMs()) }
 }

@@ -1,10 +1,22 @@
+// `startCluster()` and the cluster that it returns: real brokers inside the test's process, which the test can kill, partition and move
+// through time.
+
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { type Log, silentLog } from '../../base/log.ts'
+import { toLog } from '../../base/logger-adapter.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { Duration } from '../../base/units.ts'
 import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
+import { LOG_OPTION } from '../../client/common/client-options.ts'
+import {
+  choiceOption,
+  customOption,
+  integerOption,
+  type OptionsInput,
+  resolveOptions,
+} from '../../client/common/options.ts'
 import { MemoryNetwork } from '../../io/net/memory-transport.ts'
 import { WsListenerFactory } from '../../io/net/node/ws-listener.ts'
 import { WsTransport } from '../../io/net/node/ws-transport.ts'
@@ -20,7 +32,6 @@ import {
 import { offerTestClock } from '../../io/platform/node/test-clocks.ts'
 import type { FileSystem } from '../../io/storage/files/file-system.ts'
 import type { MemoryFileSystemOptions, PowerLoss } from '../../io/storage/files/memory-file-system.ts'
-import { NodeFileSystem } from '../../io/storage/files/node-file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
@@ -28,16 +39,91 @@ import type { NodeServer } from '../../server/node-server.ts'
 import { parseOrigins } from '../../server/setting-readers.ts'
 import type { RunningBrokers } from '../time/cluster-survey.ts'
 import { ClusterTime } from '../time/cluster-time.ts'
-import { TimeAdvancer } from '../time/time-advancer.ts'
-import type { AdvanceTimeOptions, WhenIdleOptions } from '../time/time-options.ts'
+import { type AdvanceTimeOptions, TimeAdvancer, type WhenIdleOptions } from '../time/time-advancer.ts'
 import { ClusterNode } from './cluster-node.ts'
-import { KafkaPort } from './kafka-port.ts'
 import { nodeName } from './node-lifecycle.ts'
-import { NodePort } from './node-port.ts'
-import { DirectoryStorage, MemoryStorage, type NodeStorage } from './node-storage.ts'
-import { operatorAuth } from './operator-auth.ts'
+import { KafkaPort, NodePort } from './node-port.ts'
+import { DirectoryStorage, MemoryStorage } from './node-storage.ts'
 import { PartitionableNetwork } from './partitionable-network.ts'
-import { createMistakeLog, createTestClient, type TestClientOptions } from './test-client.ts'
+import { createMistakeLog, createTestClient, operatorAuth, type TestClientOptions } from './test-client.ts'
+import {
+  checkRealTimers,
+  checkTestSettings,
+  isSeed,
+  settingsOption,
+  type TestSettings,
+} from './test-settings.ts'
+
+/**
+ * Short intervals, so that the cluster forms, detects a crash and elects new leaders within a few hundred milliseconds. The
+ * session timeout stays long, because it matters only when a node fails without closing its connections. A broker that loses its
+ * controller needs 3 s to find the next (2 s heartbeat timeout, 1 s to query the others), and must not be fenced meanwhile.
+ */
+const SHORT_TIMEOUT_SETTINGS: TestSettings = {
+  'broker.heartbeat.interval.ms': 100,
+  'broker.session.timeout.ms': 4_000,
+  'broker.disconnect.grace.ms': 50,
+  'controller.quorum.election.timeout.ms': 150,
+  'controller.quorum.heartbeat.interval.ms': 30,
+  'controlled.shutdown.timeout.ms': 1_000,
+}
+
+const START_CLUSTER_OPTIONS = {
+  /** The number of nodes, 1 to 9. Each is both broker and controller. Default 3. */
+  brokers: integerOption({ min: 1, max: 9, fallback: 3 }),
+  /**
+   * Set to true to listen on free loopback ports, so that other processes can connect: Vltava clients through
+   * `cluster.bootstrap`, Kafka clients through `cluster.kafka`. Default false: an in-memory network.
+   */
+  sockets: customOption<boolean>({
+    fallback: false,
+    allowed: 'true or false',
+    check: (value) => typeof value === 'boolean',
+  }),
+  /** `'memory'` (the default) is faster and supports `losePower`. `'directory'` uses a temporary directory, deleted on `stop`. */
+  storage: choiceOption(['memory', 'directory'], 'memory'),
+  /** Seeds the random numbers of nodes and clients, 0 to 2^32-1. Timing still varies between runs. Default null: unseeded. */
+  seed: customOption<number | null>({
+    fallback: null,
+    allowed: 'an integer from 0 to 4294967295, or null',
+    check: (value) => value === null || isSeed(value),
+  }),
+  /** A logger for the nodes, such as `console`; any logger that `createClient` accepts. Default: no logging. */
+  log: LOG_OPTION,
+  /** Settings for every node. They override the test cluster's fast-failover defaults. */
+  settings: settingsOption,
+} as const
+
+/** The options of `startCluster()`. All are optional. */
+export type StartClusterOptions = OptionsInput<typeof START_CLUSTER_OPTIONS>
+
+/**
+ * Starts a cluster of real brokers in this process. Resolves when all are ready, usually within half a second. Call `stop()` when
+ * done, or declare it with `await using`.
+ * @throws VltavaError INVALID_ARGUMENT for an invalid option or unknown setting; INVALID_CONFIG for an invalid setting value;
+ * REQUEST_TIMED_OUT if the nodes are not ready within 30 s
+ * @example
+ * ```ts
+ * import { text } from 'vltava/client'
+ * import { startCluster } from 'vltava/testing'
+ *
+ * await using cluster = await startCluster({ brokers: 1 })
+ * const greetings = cluster.client().topic('greetings', { value: text() })
+ * await greetings.create()
+ * await greetings.send('hello')
+ * ```
+ */
+export async function startCluster(options: StartClusterOptions = {}): Promise<TestCluster> {
+  const resolved = resolveOptions(START_CLUSTER_OPTIONS, options, 'startCluster')
+  const settings = checkTestSettings('startCluster', resolved.settings, SHORT_TIMEOUT_SETTINGS)
+  checkRealTimers('startCluster')
+  return await TestCluster.start({
+    ...resolved,
+    settings,
+    canSkipTime: true,
+    log: toLog(resolved.log ?? null),
+  })
+}
 
 const READY_POLL_MS = 2
 const READY_TIMEOUT_MS = 30_000
@@ -54,7 +140,7 @@ const CLIENTS_HOST_NAME = 'clients'
 /** One side of a network partition: a node id, or `'clients'` for all clients created by `cluster.client()`. */
 export type Party = NodeId | typeof CLIENTS_HOST_NAME
 
-export interface TestClusterConfig {
+interface TestClusterConfig {
   readonly brokers: number
   /** Adds a dedicated controller node after the brokers. By default every broker is also a controller. */
   readonly isControllerApart?: boolean
@@ -130,7 +216,7 @@ export class TestCluster {
     const addresses = ids.map((id) => nodeAddress(resources, id))
     const urls = addresses.map(({ host, port }) => `ws://${host}:${port}`)
     this.bootstrap = urls.filter((_, i) => processRoles(config, i + 1) !== 'controller').join(',')
-    this.#network = new PartitionableNetwork({ clock, endpoint: endpointFactory(resources) })
+    this.#network = new PartitionableNetwork(clock, endpointFactory(resources))
     for (const id of ids) this.#network.registerNodeAddress(urls[id - 1]!, nodeName(id))
     const votersFor = (ownId: NodeId): string =>
       ids
@@ -153,8 +239,11 @@ export class TestCluster {
           buckets,
           log: config.log ?? silentLog,
           network: this.#network,
-          storage: createStorage(resources, id),
-          kafkaPort: config.sockets ? new KafkaPort({ clock, log: config.log ?? silentLog }) : null,
+          storage:
+            directory === null
+              ? new MemoryStorage(config.disk?.(id))
+              : new DirectoryStorage(`${directory}/${nodeName(id)}`),
+          kafkaPort: config.sockets ? new KafkaPort(clock, config.log ?? silentLog) : null,
           config: {
             ...config.settings,
             'process.roles': processRoles(config, id),
@@ -477,9 +566,4 @@ function endpointFactory({
     connect: (url, options) => transport.connect(url, options),
     listen: (options) => ports.find(({ port }) => port === options.port)!.listen(options),
   })
-}
-
-function createStorage({ config, directory }: ClusterResources, id: NodeId): NodeStorage {
-  if (directory === null) return new MemoryStorage(config.disk?.(id))
-  return new DirectoryStorage({ fileSystem: new NodeFileSystem(), directory, name: nodeName(id) })
 }

@@ -1,5 +1,8 @@
-// The node settings that a test may set: all except those that the test cluster assigns itself.
+// What `startCluster()` and `simulate()` both check: the seed, the real timers, and the node settings. A test may set all settings except
+// those that the cluster assigns itself.
 import type { NodeSettingName } from '../../core/metadata/settings/node-settings.ts'
+import { hasRealTimers } from '../../io/platform/node/real-timers.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { readConfig } from '../../server/config.ts'
 import { checkSettingNames, nodeSettingsOption } from '../../server/settings-option.ts'
 
@@ -46,7 +49,8 @@ export const settingsOption = nodeSettingsOption<TestSettings>({})
  */
 export function checkTestSettings(
   what: string,
-  { given, defaults }: { readonly given: TestSettings; readonly defaults: TestSettings },
+  given: TestSettings,
+  defaults: TestSettings = {},
 ): TestSettings {
   const managed: readonly string[] = CLUSTER_MANAGED_SETTINGS
   checkSettingNames(what, given, (name) =>
@@ -55,4 +59,13 @@ export function checkTestSettings(
   const settings = { ...defaults, ...given }
   readConfig({ flags: settings, environment: {}, file: null })
   return settings
+}
+
+/** Throws if fake timers installed before the import hide the real ones, because the cluster would hang. */
+export function checkRealTimers(call: string): void {
+  if (hasRealTimers()) return
+  throw new VltavaError(
+    'INVALID_ARGUMENT',
+    `${call}: fake timers were enabled before Vltava was imported, and they hide the real ones. Import vltava/testing first, or enable the fake timers later.`,
+  )
 }

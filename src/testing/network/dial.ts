@@ -1,13 +1,19 @@
-// One attempt to open a WebSocket on the simulated network. It models the steps separately, because a fault or a timeout can hit between
-// any two: the TCP handshake, the upgrade request, and its response.
+// Opens a WebSocket on the simulated network: the attempt of the connecting side, and the listeners that it reaches. The steps are modelled
+// separately, because a fault or a timeout can hit between any two: the TCP handshake, the upgrade request, and its response.
+
+import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
-import type { Channel, ConnectOptions } from '../../io/net/transport.ts'
+import { CLOSE_CODES } from '../../io/net/close-codes.ts'
+import { formatHostPort, type HostPort } from '../../io/net/server-address.ts'
+import type { Channel, ConnectOptions, HttpHandler, Listener, ListenOptions } from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NetworkContext } from './network-context.ts'
-import type { NetworkLink } from './network-link.ts'
-import { type NetworkProcess, setProcessTimer } from './network-process.ts'
+import {
+  type NetworkContext,
+  type NetworkLink,
+  type NetworkProcess,
+  setProcessTimer,
+} from './network-context.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
-import type { SimulatedListener } from './simulated-listener.ts'
 
 /** The current state of the path from a connecting process to an address. */
 export interface NetworkRoute {
@@ -18,7 +24,7 @@ export interface NetworkRoute {
   readonly listener: SimulatedListener | null
 }
 
-export interface ConnectAttemptOptions {
+interface ConnectAttemptOptions {
   readonly context: NetworkContext
   readonly process: NetworkProcess
   readonly url: string
@@ -157,6 +163,105 @@ export class ConnectAttempt {
   }
 
   #trace(what: string): void {
-    this.#options.context.trace?.traceEvent(`${what} ${this.#options.traceLabel}`)
+    this.#options.context.trace?.(`${what} ${this.#options.traceLabel}`)
+  }
+}
+
+const FIRST_EPHEMERAL_PORT = 49_152
+
+/** The listening ports, by host and port. */
+export class ListenerTable {
+  readonly #listeners = new Map<string, SimulatedListener>()
+  /** The host that last listened at each address. It refuses connections to that address after the listener closes. */
+  readonly #hostNameByAddress = new Map<string, string>()
+  #nextPort = FIRST_EPHEMERAL_PORT
+
+  get size(): number {
+    return this.#listeners.size
+  }
+
+  at(address: HostPort): SimulatedListener | null {
+    return this.#listeners.get(formatHostPort(address)) ?? null
+  }
+
+  /** The name of the host that owns an address. If nothing ever listened there, it is the address's host name. */
+  hostNameAt(address: HostPort): string {
+    return this.#hostNameByAddress.get(formatHostPort(address)) ?? address.host
+  }
+
+  listen(process: NetworkProcess, options: ListenOptions): Promise<Listener> {
+    return new Promise((resolve, reject) => {
+      // The promises of a terminated process never settle.
+      if (!process.isAlive) return
+      const { host } = options
+      const port = options.port === 0 ? this.#findFreePort(host) : options.port
+      const key = formatHostPort({ host, port })
+      if (this.#listeners.has(key)) {
+        const detail = `port ${port} on ${host} is in use; choose another one, or stop what listens there.`
+        setProcessTimer(process, 0, () => reject(new VltavaError('INVALID_ARGUMENT', detail)))
+        return
+      }
+      const listener = new SimulatedListener(process, { ...options, port }, () => this.#listeners.delete(key))
+      this.#listeners.set(key, listener)
+      this.#hostNameByAddress.set(key, process.name)
+      setProcessTimer(process, 0, () => resolve(listener))
+    })
+  }
+
+  onProcessEnded(process: NetworkProcess): void {
+    for (const [key, listener] of this.#listeners)
+      if (listener.process === process) this.#listeners.delete(key)
+  }
+
+  #findFreePort(host: string): number {
+    while (this.#listeners.has(formatHostPort({ host, port: this.#nextPort }))) this.#nextPort++
+    return this.#nextPort++
+  }
+}
+
+/** A listening port on the simulated network. Closing it closes the channels that it has accepted, and resolves once they are gone. */
+class SimulatedListener implements Listener {
+  readonly process: NetworkProcess
+  readonly port: number
+  readonly #options: ListenOptions
+  readonly #onClose: () => void
+  readonly #channels = new Set<SimulatedChannel>()
+  #closed: Deferred<void> | null = null
+
+  constructor(process: NetworkProcess, options: ListenOptions, onClose: () => void) {
+    this.process = process
+    this.port = options.port
+    this.#options = options
+    this.#onClose = onClose
+  }
+
+  get isClosed(): boolean {
+    return this.#closed !== null
+  }
+
+  get httpHandler(): HttpHandler | null {
+    return this.#options.httpHandler ?? null
+  }
+
+  /** Must be called from a timer of the listening process. */
+  accept(channel: SimulatedChannel): void {
+    this.#channels.add(channel)
+    this.#options.onChannel(channel)
+  }
+
+  removeChannel(channel: SimulatedChannel): void {
+    this.#channels.delete(channel)
+    if (this.#channels.size === 0 && this.process.isAlive) this.#closed?.resolve()
+  }
+
+  close(): Promise<void> {
+    if (this.#closed !== null) return this.#closed.promise
+    const closed = deferred<void>()
+    this.#closed = closed
+    this.#onClose()
+    if (this.#channels.size === 0) setProcessTimer(this.process, 0, closed.resolve)
+    const { code, meaning } = CLOSE_CODES.SHUTTING_DOWN
+    for (const channel of [...this.#channels]) channel.close(code, meaning)
+    return closed.promise
   }
 }

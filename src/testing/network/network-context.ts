@@ -1,4 +1,8 @@
-// What all connections of one simulated network share: the random numbers, the TCP parameters, the counters and the trace.
+// What all connections of one simulated network share: the random numbers, the TCP parameters, the counters and the trace, the processes at
+// their ends, and the links between the hosts.
+
+import { assert } from '../../base/assert.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import type { GeneratedCodecs } from '../../formats/protocol/wire/generated-codecs.ts'
 
@@ -6,17 +10,16 @@ export interface NetworkContext {
   readonly random: Random
   readonly codecs: GeneratedCodecs
   readonly counts: NetworkCounts
-  readonly trace: NetworkTrace | null
+  readonly links: NetworkLinkTable
+  /** Records an event in the simulation's trace. */
+  readonly trace: ((event: string) => void) | undefined
+  /** Messages appear in the trace with their checksum, so any changed byte changes the trace. */
+  readonly crc32c: (bytes: Uint8Array) => number
   /** How many unacknowledged bytes the kernel's socket buffers absorb before `bufferedBytes` grows. */
   readonly socketBufferBytes: number
   readonly retransmitTimeoutMs: { readonly minMs: number; readonly maxMs: number }
   readonly hasKeepalive: boolean
   readonly hasRetransmitBackoff: boolean
-}
-
-export function randomRetransmitTimeoutMs({ random, retransmitTimeoutMs }: NetworkContext): number {
-  const { minMs, maxMs } = retransmitTimeoutMs
-  return minMs + random.below(Math.floor(maxMs - minMs) + 1)
 }
 
 /** Event counters. They show whether an injected fault had any effect. */
@@ -56,22 +59,121 @@ export function emptyNetworkCounts(): NetworkCounts {
   }
 }
 
-/** Records network events in the simulation trace. Messages appear with their checksum, so any changed byte changes the trace. */
-export class NetworkTrace {
-  readonly #onEvent: (event: string) => void
-  readonly #crc32c: (bytes: Uint8Array) => number
+/** A machine outlives the processes that run on it. */
+export interface NetworkMachine {
+  readonly name: string
+  isPoweredOff: boolean
+}
 
-  constructor(onEvent: (event: string) => void, crc32c: (bytes: Uint8Array) => number) {
-    this.#onEvent = onEvent
-    this.#crc32c = crc32c
+/** A participant in the simulated network: one process, from its start until it terminates. */
+export interface NetworkProcess {
+  readonly name: string
+  /** All network callbacks into the process run from timers of this clock, so pausing the clock pauses the process. */
+  readonly clock: Clock
+  readonly machine: NetworkMachine
+  isAlive: boolean
+}
+
+/** The callback is skipped if the process has terminated by then. */
+export function setProcessTimer(process: NetworkProcess, delayMs: number, callback: () => void): Timer {
+  return process.clock.setTimer(delayMs, () => {
+    if (process.isAlive) callback()
+  })
+}
+
+/** One-way message latency: the minimum plus an exponentially distributed queueing delay. */
+export interface Latency {
+  readonly minMs: number
+  /** At least `minMs`. */
+  readonly meanMs: number
+}
+
+/** The state of one direction between two hosts. */
+export interface NetworkLinkState {
+  readonly latency: Latency
+  /** The bandwidth per channel; greater than 0. */
+  readonly bytesPerMs: number
+  /** While blocked, messages are held back as if TCP were retransmitting them, and connection attempts time out. */
+  readonly blocked: boolean
+  /** Whether connections are refused even though the address has a listener. */
+  readonly refuseDials: boolean
+}
+
+const DEFAULT_NETWORK_LINK_STATE: NetworkLinkState = {
+  latency: { minMs: 0.1, meanMs: 0.5 },
+  bytesPerMs: Number.POSITIVE_INFINITY,
+  blocked: false,
+  refuseDials: false,
+}
+
+const LOOPBACK_LATENCY: Latency = { minMs: 0.01, meanMs: 0.05 }
+
+/** One direction between two hosts, with its latency, bandwidth and faults. All connections between those hosts share it. */
+export class NetworkLink {
+  #state: NetworkLinkState
+
+  constructor(state: NetworkLinkState) {
+    this.#state = validateLinkState(state)
   }
 
-  traceEvent(text: string): void {
-    this.#onEvent(text)
+  get blocked(): boolean {
+    return this.#state.blocked
   }
 
-  traceMessageSent(route: string, message: { readonly number: number; readonly bytes: Uint8Array }): void {
-    const crc = this.#crc32c(message.bytes).toString(16)
-    this.#onEvent(`send ${route}.${message.number} len=${message.bytes.length} crc=${crc}`)
+  get refuseDials(): boolean {
+    return this.#state.refuseDials
   }
+
+  get bytesPerMs(): number {
+    return this.#state.bytesPerMs
+  }
+
+  set(change: Partial<NetworkLinkState>): void {
+    this.#state = validateLinkState({ ...this.#state, ...change })
+  }
+
+  /** Samples a one-way latency, rounded to microseconds to keep traces readable. */
+  randomLatencyMs(random: Random): number {
+    const { minMs, meanMs } = this.#state.latency
+    const ms = minMs - (meanMs - minMs) * Math.log((random.u32() + 1) / 2 ** 32)
+    return Math.round(ms * 1_000) / 1_000
+  }
+}
+
+/** All directed links, by source and target name. `get` creates them on demand. */
+export class NetworkLinkTable {
+  readonly #defaults: NetworkLinkState
+  readonly #links = new Map<string, Map<string, NetworkLink>>()
+
+  constructor(defaults: Partial<NetworkLinkState> = {}) {
+    this.#defaults = validateLinkState({ ...DEFAULT_NETWORK_LINK_STATE, ...defaults })
+  }
+
+  get(source: string, target: string): NetworkLink {
+    let row = this.#links.get(source)
+    if (row === undefined) {
+      row = new Map()
+      this.#links.set(source, row)
+    }
+    let link = row.get(target)
+    if (link === undefined) {
+      link = new NetworkLink(
+        source === target ? { ...DEFAULT_NETWORK_LINK_STATE, latency: LOOPBACK_LATENCY } : this.#defaults,
+      )
+      row.set(target, link)
+    }
+    return link
+  }
+
+  *all(): Iterable<NetworkLink> {
+    for (const row of this.#links.values()) yield* row.values()
+  }
+}
+
+function validateLinkState(state: NetworkLinkState): NetworkLinkState {
+  const { minMs, meanMs } = state.latency
+  assert(minMs >= 0 && Number.isFinite(minMs), `latency.minMs must be 0 or more, got ${minMs}`)
+  assert(meanMs >= minMs && Number.isFinite(meanMs), `latency.meanMs must be at least minMs, got ${meanMs}`)
+  assert(state.bytesPerMs > 0, `bytesPerMs must be above 0, got ${state.bytesPerMs}`)
+  return state
 }

@@ -1,22 +1,40 @@
-// Carries the messages of a simulated connection from one end, the source, to the other, the target. The `NetworkLink` between their
-// machines sets the latency and bandwidth, and is *blocked* during a network partition. The `SendWindow` counts the bytes that the source
-// has sent and that are not acknowledged yet. `break` causes a *local* reset, which arrives even over a blocked link.
-import type { Timer } from '../../base/clock.ts'
-import type { NetworkContext } from './network-context.ts'
-import type { NetworkLink } from './network-link.ts'
-import {
-  type Frame,
-  type FrameOrReset,
-  isLocalReset,
-  type Packet,
-  type PipeEnd,
-  wireBytes,
-} from './pipe-end.ts'
-import { SendWindow, type SendWindowOptions } from './send-window.ts'
+// Simulates one direction of TCP. A `Pipe` carries packets from one end of a WebSocket, the source, to the other, the target. The
+// `NetworkLink` between their machines sets the latency and bandwidth, and is *blocked* during a network partition. The `SendWindow` counts
+// the bytes that the source has sent and that are not acknowledged yet. `break` causes a *local* reset, which arrives even over a blocked
+// link.
 
-export interface PipeOptions extends Omit<SendWindowOptions, 'isPeerUnreachable'> {
-  readonly target: PipeEnd
-  readonly link: NetworkLink
+import type { Timer } from '../../base/clock.ts'
+import type { CloseReason } from '../../io/net/transport.ts'
+import type { NetworkContext, NetworkLink, NetworkProcess } from './network-context.ts'
+
+/** A message or control frame that one end of a channel sends to the other. */
+type Frame =
+  | { readonly kind: 'message'; readonly number: number; readonly bytes: Uint8Array }
+  | { readonly kind: 'close'; readonly reason: CloseReason }
+  | { readonly kind: 'opened' | 'ping' | 'pong' }
+
+/** A received frame or a connection reset. A locally caused reset is delivered even during a network partition. */
+export type FrameOrReset = Frame | { readonly kind: 'reset'; readonly isLocal: boolean }
+
+interface Packet {
+  readonly content: FrameOrReset
+  /** When the packet arrives, on the receiver's clock. */
+  arrivalMs: number
+}
+
+export const CONTROL_FRAME_BYTES = 6
+
+/** One end of a simulated connection, as its `Pipe`s see it. They call it only from timers of that end's process. */
+export interface PipeEnd {
+  readonly process: NetworkProcess
+  readonly isClosed: boolean
+  /** Whether this end accepts incoming frames: during the handshake, and once its handlers are set. */
+  readonly isReceiving: boolean
+  receive(arrival: FrameOrReset): void
+  /** Called after each read with the number of bytes of the next message received so far. */
+  partlyReceived?(bytes: number): void
+  onSendBufferDrained(): void
+  onRetransmitTimeout(): void
 }
 
 /** After an outage, TCP retransmits within this time; with backoff, within the duration of the outage. */
@@ -32,12 +50,13 @@ const NEVER_MS = Number.NEGATIVE_INFINITY
  */
 export class Pipe {
   readonly traceLabel: string
-  readonly #context: NetworkContext
-  readonly #source: PipeEnd
+  readonly context: NetworkContext
+  readonly source: PipeEnd
+  /** Carries the TCP acknowledgements. */
+  readonly reverseLink: NetworkLink
+  readonly sendWindow = new SendWindow(this)
   readonly #target: PipeEnd
   readonly #link: NetworkLink
-  readonly #reverseLink: NetworkLink
-  readonly #sendWindow: SendWindow
   /** The opposite direction of the same connection; set by `pairDirections`. */
   #reversePipe!: Pipe
   readonly #queue: Packet[] = []
@@ -53,36 +72,21 @@ export class Pipe {
   #retransmitAtMs = NEVER_MS
   #hasReset = false
 
-  constructor(options: PipeOptions) {
-    const { context, traceLabel, source, reverseLink } = options
-    this.#context = context
-    this.traceLabel = traceLabel
-    this.#source = source
-    this.#target = options.target
-    this.#link = options.link
-    this.#reverseLink = reverseLink
-    this.#wasLinkBlocked = options.link.blocked
-    this.#blockedAtMs = options.target.process.clock.monotonicMs()
-    this.#sendWindow = new SendWindow({
-      context,
-      traceLabel,
-      source,
-      reverseLink,
-      isPeerUnreachable: () => this.#isPeerUnreachable,
-    })
+  constructor(context: NetworkContext, source: PipeEnd, target: PipeEnd, connectionNumber: number) {
+    const [from, to] = [source.process.name, target.process.name]
+    this.traceLabel = `${from}>${to} #${connectionNumber}`
+    this.context = context
+    this.source = source
+    this.#target = target
+    this.#link = context.links.get(from, to)
+    this.reverseLink = context.links.get(to, from)
+    this.#wasLinkBlocked = this.#link.blocked
+    this.#blockedAtMs = target.process.clock.monotonicMs()
   }
 
   static pairDirections(forward: Pipe, back: Pipe): void {
     forward.#reversePipe = back
     back.#reversePipe = forward
-  }
-
-  get sentBytes(): number {
-    return this.#sendWindow.sentBytes
-  }
-
-  get bufferedBytes(): number {
-    return this.#sendWindow.bufferedBytes
   }
 
   /** Whether a connection reset is in flight or was delivered. No data can follow it. */
@@ -105,15 +109,15 @@ export class Pipe {
       return
     }
     const bytes = wireBytes(content)
-    this.#sendWindow.recordSent(bytes)
-    const isStalled = this.#isPeerUnreachable
-    if (isStalled) this.#sendWindow.startRetransmitTimeout()
+    this.sendWindow.recordSent(bytes)
+    const isStalled = this.isPeerUnreachable
+    if (isStalled) this.sendWindow.startRetransmitTimeout()
     if (this.#target.isClosed) {
       this.#recordLostMessage(content)
       if (!isStalled) this.#sendResetToSource(0)
       return
     }
-    const { counts, random } = this.#context
+    const { counts, random } = this.context
     if (this.#link.blocked) counts.bytesHeld += bytes
     this.#queue.push({
       content,
@@ -133,7 +137,7 @@ export class Pipe {
   /** The sender closed its socket: some packets in flight still arrive, followed by a TCP reset. */
   onSourceClosed(): void {
     this.onSourceLostPower()
-    this.#enqueueReset({ isLocal: false, delayMs: this.#link.randomLatencyMs(this.#context.random) })
+    this.#enqueueReset({ isLocal: false, delayMs: this.#link.randomLatencyMs(this.context.random) })
   }
 
   onSourceAborted(): void {
@@ -143,18 +147,18 @@ export class Pipe {
 
   /** The sender lost power: some packets in flight still arrive, and no TCP reset follows. */
   onSourceLostPower(): void {
-    this.#sendWindow.cancelRetransmitTimeout()
-    this.#dropPacketsFrom(this.#context.random.below(this.#queue.length + 1))
+    this.sendWindow.cancelRetransmitTimeout()
+    this.#dropPacketsFrom(this.context.random.below(this.#queue.length + 1))
   }
 
   onSourceRetransmitTimeout(): void {
-    this.#sendWindow.cancelRetransmitTimeout()
+    this.sendWindow.cancelRetransmitTimeout()
     this.#dropPacketsFrom(0)
   }
 
   /** Breaks the connection: some packets in flight still arrive, followed by a TCP reset. */
   break(): void {
-    const { random } = this.#context
+    const { random } = this.context
     this.#dropPacketsFrom(this.#awaitsRetransmit ? 0 : random.below(this.#queue.length + 1))
     const delayMs = this.#link.randomLatencyMs(random) + random.below(RESET_DELAY_MAX_MS)
     this.#enqueueReset({ isLocal: true, delayMs })
@@ -167,14 +171,14 @@ export class Pipe {
       if (this.#wasLinkBlocked) this.#onLinkBlocked()
       else this.#onLinkUnblocked()
     }
-    if (this.#source.isClosed) return
-    if (this.#isPeerUnreachable) {
-      this.#sendWindow.startRetransmitTimeout()
+    if (this.source.isClosed) return
+    if (this.isPeerUnreachable) {
+      this.sendWindow.startRetransmitTimeout()
       return
     }
-    this.#sendWindow.resume()
-    if (this.#target.isClosed && this.#sendWindow.hasUnacknowledgedBytes) {
-      this.#sendResetToSource(this.#context.random.below(RETRANSMIT_DELAY_MAX_MS))
+    this.sendWindow.resume()
+    if (this.#target.isClosed && this.sendWindow.hasUnacknowledgedBytes) {
+      this.#sendResetToSource(this.context.random.below(RETRANSMIT_DELAY_MAX_MS))
     }
   }
 
@@ -183,8 +187,8 @@ export class Pipe {
     return this.#link.blocked || this.#target.process.clock.monotonicMs() < this.#retransmitAtMs
   }
 
-  get #isPeerUnreachable(): boolean {
-    return this.#link.blocked || this.#reverseLink.blocked || this.#target.process.machine.isPoweredOff
+  get isPeerUnreachable(): boolean {
+    return this.#link.blocked || this.reverseLink.blocked || this.#target.process.machine.isPoweredOff
   }
 
   #computeArrivalAtMs(bytes: number, latencyMs: number): number {
@@ -213,7 +217,7 @@ export class Pipe {
       const head = this.#queue[0]
       if (head === undefined || head.arrivalMs > nowMs || this.#isBlocked(head)) break
       this.#queue.shift()
-      this.#sendWindow.recordDelivered(wireBytes(head.content))
+      this.sendWindow.recordDelivered(wireBytes(head.content))
       this.#target.receive(head.content)
     }
     if (Number.isFinite(this.#link.bytesPerMs)) this.#target.partlyReceived?.(this.partlyArrivedBytes)
@@ -226,14 +230,14 @@ export class Pipe {
 
   #onLinkBlocked(): void {
     this.#blockedAtMs = this.#target.process.clock.monotonicMs()
-    for (const { content } of this.#queue) this.#context.counts.bytesHeld += wireBytes(content)
+    for (const { content } of this.#queue) this.context.counts.bytesHeld += wireBytes(content)
     // A broken connection cannot retransmit, so a network partition loses its packets in flight.
     if (isLocalReset(this.#queue.at(-1)?.content)) this.#dropPacketsFrom(0)
     this.#rescheduleDelivery()
   }
 
   #onLinkUnblocked(): void {
-    const { random, hasRetransmitBackoff } = this.#context
+    const { random, hasRetransmitBackoff } = this.context
     const heldMs = Math.floor(this.#target.process.clock.monotonicMs() - this.#blockedAtMs)
     const nextAttemptMaxMs = hasRetransmitBackoff
       ? Math.max(RETRANSMIT_DELAY_MAX_MS, heldMs)
@@ -250,9 +254,9 @@ export class Pipe {
   #sendResetToSource(delayMs: number): void {
     const reverse = this.#reversePipe
     if (reverse.#hasReset) return
-    const { counts, random } = this.#context
+    const { counts, random } = this.context
     counts.halfOpenResets++
-    const roundTripMs = this.#link.randomLatencyMs(random) + this.#reverseLink.randomLatencyMs(random)
+    const roundTripMs = this.#link.randomLatencyMs(random) + this.reverseLink.randomLatencyMs(random)
     reverse.#enqueueReset({ isLocal: false, delayMs: delayMs + roundTripMs })
   }
 
@@ -278,8 +282,8 @@ export class Pipe {
 
   #recordLostMessage(content: FrameOrReset): void {
     if (content.kind !== 'message') return
-    this.#context.counts.messagesLost++
-    this.#context.trace?.traceEvent(`lost ${this.traceLabel}.${content.number}`)
+    this.context.counts.messagesLost++
+    this.context.trace?.(`lost ${this.traceLabel}.${content.number}`)
   }
 
   #rescheduleDelivery(): void {
@@ -287,4 +291,102 @@ export class Pipe {
     this.#deliveryTimer = null
     this.#scheduleDelivery()
   }
+}
+
+/**
+ * The sender's TCP state for one direction of a simulated connection: unacknowledged bytes, backpressure beyond the socket buffers, and the
+ * retransmission timeout. Its timers run on the sender's clock.
+ */
+class SendWindow {
+  readonly #pipe: Pipe
+  #sentBytes = 0
+  #deliveredBytes = 0
+  #acknowledgedBytes = 0
+  #ackTimer: Timer | null = null
+  #retransmitTimer: Timer | null = null
+
+  constructor(pipe: Pipe) {
+    this.#pipe = pipe
+  }
+
+  get sentBytes(): number {
+    return this.#sentBytes
+  }
+
+  get bufferedBytes(): number {
+    const { socketBufferBytes } = this.#pipe.context
+    return Math.max(0, this.#sentBytes - this.#acknowledgedBytes - socketBufferBytes)
+  }
+
+  get hasUnacknowledgedBytes(): boolean {
+    return this.#sentBytes > this.#acknowledgedBytes
+  }
+
+  recordSent(bytes: number): void {
+    this.#sentBytes += bytes
+  }
+
+  recordDelivered(bytes: number): void {
+    this.#deliveredBytes += bytes
+    const { reverseLink, source } = this.#pipe
+    if (reverseLink.blocked || source.isClosed) return
+    // Without backpressure the sender cannot observe an acknowledgement, so apply it at once and save a timer.
+    if (this.bufferedBytes === 0) this.#acknowledgedBytes = this.#deliveredBytes
+    else this.#scheduleAck()
+  }
+
+  /** Starts the timer after which TCP gives up on unacknowledged bytes, unless it is running or there are none. */
+  startRetransmitTimeout(): void {
+    const { context, source } = this.#pipe
+    if (this.#retransmitTimer !== null || source.isClosed || !this.hasUnacknowledgedBytes) return
+    const { minMs, maxMs } = context.retransmitTimeoutMs
+    const timeoutMs = minMs + context.random.below(Math.floor(maxMs - minMs) + 1)
+    this.#retransmitTimer = source.process.clock.setTimer(timeoutMs, this.#onRetransmitTimeout)
+  }
+
+  /** Called when messages and acknowledgements get through again. */
+  resume(): void {
+    this.cancelRetransmitTimeout()
+    if (this.#deliveredBytes > this.#acknowledgedBytes) this.#scheduleAck()
+  }
+
+  cancelRetransmitTimeout(): void {
+    this.#retransmitTimer?.cancel()
+    this.#retransmitTimer = null
+  }
+
+  #scheduleAck(): void {
+    if (this.#ackTimer !== null) return
+    const { context, source, reverseLink } = this.#pipe
+    this.#ackTimer = source.process.clock.setTimer(
+      reverseLink.randomLatencyMs(context.random),
+      this.#acknowledge,
+    )
+  }
+
+  readonly #acknowledge = (): void => {
+    this.#ackTimer = null
+    const { source, reverseLink } = this.#pipe
+    if (source.isClosed || reverseLink.blocked) return
+    const hadBuffered = this.bufferedBytes > 0
+    this.#acknowledgedBytes = this.#deliveredBytes
+    if (hadBuffered && this.bufferedBytes === 0) source.onSendBufferDrained()
+  }
+
+  readonly #onRetransmitTimeout = (): void => {
+    this.#retransmitTimer = null
+    const { context, traceLabel, source } = this.#pipe
+    if (source.isClosed || !this.#pipe.isPeerUnreachable || !this.hasUnacknowledgedBytes) return
+    context.counts.retransmitTimeouts++
+    context.trace?.(`retransmit-timeout ${traceLabel}`)
+    source.onRetransmitTimeout()
+  }
+}
+
+function wireBytes(content: FrameOrReset): number {
+  return content.kind === 'message' ? content.bytes.length : CONTROL_FRAME_BYTES
+}
+
+function isLocalReset(content: FrameOrReset | undefined): boolean {
+  return content?.kind === 'reset' && content.isLocal
 }

@@ -1,20 +1,107 @@
-// One end of a connection in the simulated network. To a node or a client it is a `Channel`, as a real WebSocket is. Two *pipes*, one for
-// each direction, simulate TCP underneath. They call `receive` and the other methods of `PipeEnd`.
+// One connection of the simulated network. The dialer is the process that connected, and the acceptor is the one that listens. Each has a
+// `SimulatedChannel`, which is a `Channel` to a node or a client, as a real WebSocket is. Two `Pipe`s, one for each direction, simulate TCP
+// underneath, and call `receive` and the other methods of `PipeEnd`.
+
 import { assert, unreachable } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'
+import { API_BY_KEY } from '../../formats/protocol/wire/api-table.ts'
+import { decodeFrame, isResponseKind } from '../../formats/protocol/wire/frame.ts'
 import type { GeneratedCodecs } from '../../formats/protocol/wire/generated-codecs.ts'
 import { ABNORMAL_CLOSE, CLOSE_CODES, sanitizeCloseReason } from '../../io/net/close-codes.ts'
 import { concatIntoCopy } from '../../io/net/memory-channel.ts'
 import { Keepalive } from '../../io/net/node/keepalive.ts'
 import type { Channel, ChannelHandlers, CloseReason, LivenessSignals } from '../../io/net/transport.ts'
-import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
-import { MessageLanes } from './message-lanes.ts'
-import type { NetworkContext } from './network-context.ts'
-import { type NetworkProcess, setProcessTimer } from './network-process.ts'
-import type { Pipe } from './pipe.ts'
-import { CONTROL_FRAME_BYTES, type FrameOrReset, type PipeEnd } from './pipe-end.ts'
+import { CLOSE_TIMEOUT_MS, HEADER_MAX_BYTES, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
+import { type NetworkContext, type NetworkProcess, setProcessTimer } from './network-context.ts'
+import { CONTROL_FRAME_BYTES, type FrameOrReset, Pipe, type PipeEnd } from './pipe.ts'
 
-export interface SimulatedChannelOptions {
+interface ChannelPairOptions {
+  readonly connectionNumber: number
+  readonly dialer: NetworkProcess
+  readonly acceptor: NetworkProcess
+  /** The host:port that the connecting side used. */
+  readonly address: string
+  readonly onDialerOpened: (channel: SimulatedChannel) => void
+  readonly onAcceptedChannelClosed: (channel: SimulatedChannel) => void
+  readonly onBothEndsClosed: (pair: ChannelPair) => void
+}
+
+/** A simulated connection: two ends and a pipe for each direction. The dialer's end opens when the handshake response arrives. */
+export class ChannelPair {
+  readonly dialerChannel: SimulatedChannel
+  readonly acceptedChannel: SimulatedChannel
+  readonly #options: ChannelPairOptions
+  readonly #forwardPipe: Pipe
+  readonly #backwardPipe: Pipe
+
+  constructor(context: NetworkContext, options: ChannelPairOptions) {
+    this.#options = options
+    const { connectionNumber, dialer, acceptor } = options
+    this.dialerChannel = new SimulatedChannel({
+      context,
+      process: dialer,
+      remoteAddress: options.address,
+      state: 'opening',
+      onOpened: options.onDialerOpened,
+      onClosed: () => this.#notifyIfBothEndsClosed(),
+    })
+    this.acceptedChannel = new SimulatedChannel({
+      context,
+      process: acceptor,
+      remoteAddress: dialer.name,
+      state: 'open',
+      onClosed: (channel) => {
+        options.onAcceptedChannelClosed(channel)
+        this.#notifyIfBothEndsClosed()
+      },
+    })
+    this.#forwardPipe = new Pipe(context, this.dialerChannel, this.acceptedChannel, connectionNumber)
+    this.#backwardPipe = new Pipe(context, this.acceptedChannel, this.dialerChannel, connectionNumber)
+    Pipe.pairDirections(this.#forwardPipe, this.#backwardPipe)
+    this.dialerChannel.attach(this.#forwardPipe, this.#backwardPipe)
+    this.acceptedChannel.attach(this.#backwardPipe, this.#forwardPipe)
+    this.#backwardPipe.send({ kind: 'opened' })
+  }
+
+  get isIntact(): boolean {
+    const { dialerChannel, acceptedChannel } = this
+    return (
+      !dialerChannel.isClosed &&
+      !acceptedChannel.isClosed &&
+      !this.#forwardPipe.hasReset &&
+      !this.#backwardPipe.hasReset
+    )
+  }
+
+  get hostNames(): readonly [dialer: string, acceptor: string] {
+    return [this.dialerChannel.process.name, this.acceptedChannel.process.name]
+  }
+
+  /** Resets the connection, with an independent delay for each direction. It must not be closed or reset already. */
+  break(): void {
+    const { context } = this.#forwardPipe
+    context.counts.channelsBroken++
+    context.trace?.(`break ${this.#forwardPipe.traceLabel}`)
+    this.#forwardPipe.break()
+    this.#backwardPipe.break()
+  }
+
+  onNetworkChanged(): void {
+    this.#forwardPipe.onNetworkChanged()
+    this.#backwardPipe.onNetworkChanged()
+  }
+
+  onProcessEnded(process: NetworkProcess): void {
+    if (this.dialerChannel.process === process) this.dialerChannel.closeOnProcessExit()
+    if (this.acceptedChannel.process === process) this.acceptedChannel.closeOnProcessExit()
+  }
+
+  #notifyIfBothEndsClosed(): void {
+    if (this.dialerChannel.isClosed && this.acceptedChannel.isClosed) this.#options.onBothEndsClosed(this)
+  }
+}
+
+interface SimulatedChannelOptions {
   readonly context: NetworkContext
   readonly process: NetworkProcess
   readonly remoteAddress: string
@@ -70,9 +157,9 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     this.#onClosed = options.onClosed
   }
 
-  attach(pipes: { readonly outgoing: Pipe; readonly incoming: Pipe }): void {
-    this.#outgoingPipe = pipes.outgoing
-    this.#incomingPipe = pipes.incoming
+  attach(outgoing: Pipe, incoming: Pipe): void {
+    this.#outgoingPipe = outgoing
+    this.#incomingPipe = incoming
     if (this.#state === 'open') this.#startKeepalive()
   }
 
@@ -89,7 +176,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   }
 
   get bufferedBytes(): number {
-    return this.#state === 'closed' ? 0 : this.#outgoingPipe.bufferedBytes
+    return this.#state === 'closed' ? 0 : this.#outgoingPipe.sendWindow.bufferedBytes
   }
 
   start(handlers: ChannelHandlers): void {
@@ -101,8 +188,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
 
   /** Delays the responses and notifications that arrive from now on. All messages must be frames of the native protocol. */
   delayMessages(nextDelayMs: () => number): void {
-    const deliver = (message: Uint8Array): void => this.#deliver(message)
-    this.#lanes = new MessageLanes({ process: this.process, nextDelayMs, deliver })
+    this.#lanes = new MessageLanes(this.process, nextDelayMs, (message) => this.#deliver(message))
   }
 
   limitMessages(maxBytes: number): void {
@@ -115,7 +201,9 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     const number = ++this.#sentMessageCount
     const message = { kind: 'message', number, bytes } as const
     this.#context.counts.messagesSent++
-    this.#context.trace?.traceMessageSent(this.#outgoingPipe.traceLabel, message)
+    this.#context.trace?.(
+      `send ${this.#outgoingPipe.traceLabel}.${number} len=${bytes.length} crc=${this.#context.crc32c(bytes).toString(16)}`,
+    )
     this.tap?.onSent(bytes)
     this.#outgoingPipe.send(message)
   }
@@ -124,14 +212,14 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     if (this.#state !== 'open') return
     this.#state = 'closing'
     this.tap?.onClosed()
-    this.#context.trace?.traceEvent(`close ${this.#outgoingPipe.traceLabel} ${code}`)
+    this.#context.trace?.(`close ${this.#outgoingPipe.traceLabel} ${code}`)
     this.#outgoingPipe.send({ kind: 'close', reason: { code, reason: sanitizeCloseReason(reason) } })
     this.#closeTimer = setProcessTimer(this.process, CLOSE_TIMEOUT_MS, () => this.abort())
   }
 
   abort(reason: CloseReason = ABNORMAL_CLOSE): void {
     if (this.#state === 'closed') return
-    this.#context.trace?.traceEvent(`abort ${this.#outgoingPipe.traceLabel}`)
+    this.#context.trace?.(`abort ${this.#outgoingPipe.traceLabel}`)
     this.#outgoingPipe.onSourceAborted()
     this.#markClosed()
     this.#pendingCloseReason = reason
@@ -169,12 +257,12 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
         this.#onOpened?.(this)
         break
       case 'close':
-        this.#context.trace?.traceEvent(`closed ${this.#incomingPipe.traceLabel} ${arrival.reason.code}`)
+        this.#context.trace?.(`closed ${this.#incomingPipe.traceLabel} ${arrival.reason.code}`)
         if (this.#state === 'open') this.#outgoingPipe.send(arrival)
         this.#closeAndNotify(arrival.reason)
         break
       case 'reset':
-        this.#context.trace?.traceEvent(`reset ${this.#incomingPipe.traceLabel}`)
+        this.#context.trace?.(`reset ${this.#incomingPipe.traceLabel}`)
         this.#closeAndNotify(ABNORMAL_CLOSE)
         break
       default:
@@ -206,7 +294,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
       return
     }
     this.#context.counts.messagesDelivered++
-    this.#context.trace?.traceEvent(`receive ${this.#incomingPipe.traceLabel}.${message.number}`)
+    this.#context.trace?.(`receive ${this.#incomingPipe.traceLabel}.${message.number}`)
     if (this.#lanes === null) this.#deliver(bytes)
     else this.#lanes.add(bytes)
   }
@@ -231,7 +319,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   }
 
   get sentBytes(): number {
-    return this.#outgoingPipe.sentBytes
+    return this.#outgoingPipe.sendWindow.sentBytes
   }
 
   get pongs(): number {
@@ -251,7 +339,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
       ping: () => this.ping(),
       onDead: (reason) => {
         this.#context.counts.keepaliveTimeouts++
-        this.#context.trace?.traceEvent(`keepalive-timeout ${this.#outgoingPipe.traceLabel}`)
+        this.#context.trace?.(`keepalive-timeout ${this.#outgoingPipe.traceLabel}`)
         this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason })
       },
     })
@@ -286,5 +374,69 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     this.#pendingCloseReason = null
     this.#handlers?.onClose(reason)
     this.#onClosed(this)
+  }
+}
+
+/** The delayed messages of one kind, which keep their order. */
+interface Lane {
+  readonly held: { readonly message: Uint8Array; readonly dueMs: number }[]
+  timer: Timer | null
+}
+
+/**
+ * An optional fault: delays the responses and the notifications (one-way messages) that arrive on one connection independently, so that
+ * each kind can overtake the other. TCP keeps their order, but the processes do not: a response may wait for a write at its sender, and for
+ * its promise at its receiver. There is one lane for notifications, and one for all other messages.
+ */
+class MessageLanes {
+  readonly #process: NetworkProcess
+  /** Called once for each response and each notification. */
+  readonly #nextDelayMs: () => number
+  readonly #deliver: (message: Uint8Array) => void
+  readonly #notifications: Lane = { held: [], timer: null }
+  readonly #others: Lane = { held: [], timer: null }
+
+  constructor(process: NetworkProcess, nextDelayMs: () => number, deliver: (message: Uint8Array) => void) {
+    this.#process = process
+    this.#nextDelayMs = nextDelayMs
+    this.#deliver = deliver
+  }
+
+  add(message: Uint8Array): void {
+    const { kind, apiKey } = decodeFrame(message, HEADER_MAX_BYTES)
+    const isNotification = API_BY_KEY.get(apiKey)?.oneWay === true
+    const lane = isNotification ? this.#notifications : this.#others
+    const delayMs = isNotification || isResponseKind(kind) ? this.#nextDelayMs() : 0
+    if (delayMs === 0 && lane.held.length === 0) {
+      this.#deliver(message)
+      return
+    }
+    lane.held.push({ message, dueMs: this.#process.clock.monotonicMs() + delayMs })
+    this.#schedule(lane)
+  }
+
+  /**
+   * Delivers all delayed messages at once. It is called when the connection closes, because a close must not overtake a message that has
+   * arrived.
+   */
+  flush(): void {
+    for (const lane of [this.#others, this.#notifications]) {
+      lane.timer?.cancel()
+      lane.timer = null
+      for (const { message } of lane.held.splice(0)) this.#deliver(message)
+    }
+  }
+
+  #schedule(lane: Lane): void {
+    const process = this.#process
+    const [first] = lane.held
+    if (first === undefined || lane.timer !== null) return
+    lane.timer = setProcessTimer(process, Math.max(0, first.dueMs - process.clock.monotonicMs()), () => {
+      lane.timer = null
+      // A drifting clock may read slightly less than the due time.
+      const nowMs = Math.max(first.dueMs, process.clock.monotonicMs())
+      while (lane.held.length > 0 && lane.held[0]!.dueMs <= nowMs) this.#deliver(lane.held.shift()!.message)
+      this.#schedule(lane)
+    })
   }
 }

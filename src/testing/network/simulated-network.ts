@@ -1,3 +1,4 @@
+// The simulated network as a whole. It hands each process its interface, opens the connections, and injects the faults.
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import { crc32c as tableCrc32c } from '../../base/crc32c.ts'
@@ -13,19 +14,17 @@ import type {
   Transport,
 } from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { ChannelPair } from './channel-pair.ts'
-import { ConnectAttempt, type NetworkRoute } from './dial.ts'
-import { ListenerTable } from './listener-table.ts'
+import { ConnectAttempt, ListenerTable, type NetworkRoute } from './dial.ts'
 import {
   emptyNetworkCounts,
   type NetworkContext,
   type NetworkCounts,
-  NetworkTrace,
+  type NetworkLinkState,
+  NetworkLinkTable,
+  type NetworkMachine,
+  type NetworkProcess,
 } from './network-context.ts'
-import { type NetworkLinkState, NetworkLinkTable } from './network-link.ts'
-import type { NetworkMachine, NetworkProcess } from './network-process.ts'
-import type { ChannelTap, SimulatedChannel } from './simulated-channel.ts'
-import type { SimulatedListener } from './simulated-listener.ts'
+import { ChannelPair, type ChannelTap } from './simulated-channel.ts'
 
 export interface SimulatedNetworkOptions {
   /** The source of all network randomness. Use a dedicated stream, so that other components do not shift its sequence. */
@@ -63,7 +62,6 @@ export class SimulatedNetwork {
   /** If set, a host gets each response and notification this much later, on the connections that are opened from now on. */
   messageDelayMs: ((hostName: string) => number) | null = null
   readonly #context: NetworkContext
-  readonly #links: NetworkLinkTable
   readonly #machines = new Map<string, NetworkMachine>()
   readonly #processes = new Set<NetworkProcess>()
   readonly #listeners = new ListenerTable()
@@ -79,15 +77,13 @@ export class SimulatedNetwork {
     )
     const counts = emptyNetworkCounts()
     this.counts = counts
-    this.#links = new NetworkLinkTable(options.link)
     this.#context = {
       random: options.random,
       codecs: new GeneratedCodecs(),
       counts,
-      trace:
-        options.onEvent === undefined
-          ? null
-          : new NetworkTrace(options.onEvent, options.crc32c ?? tableCrc32c),
+      links: new NetworkLinkTable(options.link),
+      trace: options.onEvent,
+      crc32c: options.crc32c ?? tableCrc32c,
       socketBufferBytes: options.socketBufferBytes ?? SOCKET_BUFFER_BYTES,
       retransmitTimeoutMs,
       hasKeepalive: options.hasKeepalive ?? true,
@@ -101,7 +97,7 @@ export class SimulatedNetwork {
   }
 
   get hasBlockedLinks(): boolean {
-    return [...this.#links.all()].some((link) => link.blocked)
+    return [...this.#context.links.all()].some((link) => link.blocked)
   }
 
   get pendingDialCount(): number {
@@ -140,8 +136,8 @@ export class SimulatedNetwork {
 
   /** The hosts need not exist yet. */
   setLink(source: string, target: string, change: Partial<NetworkLinkState>): void {
-    this.#links.get(source, target).set(change)
-    this.#traceEvent(`link ${source}>${target} ${JSON.stringify(change)}`)
+    this.#context.links.get(source, target).set(change)
+    this.#context.trace?.(`link ${source}>${target} ${JSON.stringify(change)}`)
     this.#notifyNetworkChanged()
   }
 
@@ -154,17 +150,18 @@ export class SimulatedNetwork {
     for (const group of groups) {
       for (const other of groups) {
         if (group === other) continue
-        for (const from of group) for (const to of other) this.#links.get(from, to).set({ blocked: true })
+        for (const from of group)
+          for (const to of other) this.#context.links.get(from, to).set({ blocked: true })
       }
     }
-    this.#traceEvent(`partition ${groups.map((group) => group.join(',')).join(' | ')}`)
+    this.#context.trace?.(`partition ${groups.map((group) => group.join(',')).join(' | ')}`)
     this.#notifyNetworkChanged()
   }
 
   /** Unblocks all links and stops refusing connections. Latency and bandwidth are unchanged. */
   heal(): void {
-    for (const link of this.#links.all()) link.set({ blocked: false, refuseDials: false })
-    this.#traceEvent('heal')
+    for (const link of this.#context.links.all()) link.set({ blocked: false, refuseDials: false })
+    this.#context.trace?.('heal')
     this.#notifyNetworkChanged()
   }
 
@@ -190,20 +187,20 @@ export class SimulatedNetwork {
 
   /** The killed process's machine still delivers some sent messages, resets its channels and refuses connections. */
   onProcessKilled(name: string): void {
-    this.#traceEvent(`killed ${name}`)
+    this.#context.trace?.(`killed ${name}`)
     this.#terminateProcesses(name)
   }
 
   /** The machine's peers get no reset, and messages to it are lost. */
   onPowerLost(name: string): void {
-    this.#traceEvent(`power-lost ${name}`)
+    this.#context.trace?.(`power-lost ${name}`)
     this.#machine(name).isPoweredOff = true
     this.#terminateProcesses(name)
   }
 
   /** Powers a machine back on. It responds with a TCP reset when a peer sends on a connection from before the outage. */
   onPoweredOn(name: string): void {
-    this.#traceEvent(`powered-on ${name}`)
+    this.#context.trace?.(`powered-on ${name}`)
     this.#machine(name).isPoweredOff = false
     this.#notifyNetworkChanged()
   }
@@ -251,15 +248,20 @@ export class SimulatedNetwork {
         options,
         traceLabel: `${process.name}>${formatHostPort(address)} #${connectionNumber}`,
         route: () => this.#route(process, address),
-        accept: (listener, onOpened) =>
-          this.#createConnection({
+        accept: (listener, onOpened) => {
+          const pair = new ChannelPair(this.#context, {
             connectionNumber,
-            process,
-            address,
-            listener,
-            onOpened,
-            earlyHello: earlyHelloIn(options.subprotocols ?? []),
-          }),
+            dialer: process,
+            acceptor: listener.process,
+            address: formatHostPort(address),
+            onDialerOpened: onOpened,
+            onAcceptedChannelClosed: (channel) => listener.removeChannel(channel),
+            onBothEndsClosed: (closed) => this.#connections.delete(closed),
+          })
+          this.#addConnection(pair, earlyHelloIn(options.subprotocols ?? []))
+          listener.accept(pair.acceptedChannel)
+          return pair.dialerChannel
+        },
         onFinished: () => this.#connectAttempts.delete(attempt),
         resolve,
         reject,
@@ -271,8 +273,8 @@ export class SimulatedNetwork {
   #route(process: NetworkProcess, address: HostPort): NetworkRoute {
     const listener = this.#listeners.at(address)
     const name = this.#listeners.hostNameAt(address)
-    const forwardLink = this.#links.get(process.name, name)
-    const reverseLink = this.#links.get(name, process.name)
+    const forwardLink = this.#context.links.get(process.name, name)
+    const reverseLink = this.#context.links.get(name, process.name)
     return {
       forwardLink,
       reverseLink,
@@ -281,40 +283,16 @@ export class SimulatedNetwork {
     }
   }
 
-  #createConnection(ends: {
-    readonly connectionNumber: number
-    readonly process: NetworkProcess
-    readonly address: HostPort
-    readonly listener: SimulatedListener
-    readonly earlyHello: Uint8Array | undefined
-    readonly onOpened: (channel: SimulatedChannel) => void
-  }): SimulatedChannel {
-    const { connectionNumber, process, address, listener } = ends
-    const pair = new ChannelPair({
-      context: this.#context,
-      links: this.#links,
-      connectionNumber,
-      dialer: process,
-      acceptor: listener.process,
-      address: formatHostPort(address),
-      onDialerOpened: ends.onOpened,
-      onAcceptedChannelClosed: (channel) => listener.removeChannel(channel),
-      onBothEndsClosed: (closed) => this.#connections.delete(closed),
-    })
+  #addConnection(pair: ChannelPair, earlyHello: Uint8Array | undefined): void {
+    const { dialerChannel, acceptedChannel } = pair
     this.#connections.add(pair)
-    pair.acceptedChannel.tap = this.tapAccepted?.(listener.process.name) ?? null
-    pair.dialerChannel.tap = this.tapDialed?.(process.name) ?? null
+    acceptedChannel.tap = this.tapAccepted?.(acceptedChannel.process.name) ?? null
+    dialerChannel.tap = this.tapDialed?.(dialerChannel.process.name) ?? null
     const { messageDelayMs } = this
     if (messageDelayMs !== null)
-      for (const channel of [pair.dialerChannel, pair.acceptedChannel])
+      for (const channel of [dialerChannel, acceptedChannel])
         channel.delayMessages(() => messageDelayMs(channel.process.name))
-    pair.acceptedChannel.earlyHello = ends.earlyHello
-    if (ends.earlyHello !== undefined) pair.dialerChannel.subprotocol = EARLY_HELLO_SUBPROTOCOL
-    listener.accept(pair.acceptedChannel)
-    return pair.dialerChannel
-  }
-
-  #traceEvent(text: string): void {
-    this.#context.trace?.traceEvent(text)
+    acceptedChannel.earlyHello = earlyHello
+    if (earlyHello !== undefined) dialerChannel.subprotocol = EARLY_HELLO_SUBPROTOCOL
   }
 }

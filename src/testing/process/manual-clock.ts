@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { type Clock, clampTimerDelayMs, type Timer } from '../../base/clock.ts'
 
-export interface ManualClockOptions {
+interface ManualClockOptions {
   /** The initial value of `monotonicMs()`. Default 0. */
   readonly monotonicMs?: number
   /** The initial value of `wallMs()`, in milliseconds since the Unix epoch. Default 2026-01-01T00:00:00Z. */

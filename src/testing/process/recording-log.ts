@@ -1,6 +1,6 @@
 import type { Log, LogFields } from '../../base/log.ts'
 
-export interface LoggedEvent {
+interface LoggedEvent {
   readonly level: 'debug' | 'info' | 'warn' | 'error'
   readonly event: string
   /** The event's fields merged with those of its logger. The event's own values win. */

@@ -5,20 +5,23 @@ import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Client } from '../../client/client.ts'
 import type { StartPosition } from '../../client/cluster/start-position.ts'
+import type { ConsumerRecord } from '../../client/common/records.ts'
+import type { Consumer, ConsumerBatch } from '../../client/consumer/consumer.ts'
 import type { ConsumerOptions } from '../../client/consumer/consumer-options.ts'
 import type { SeenRecord, TopicPartitionKey } from '../../core/history-checker/history.ts'
 import { parseTopicPartitionKey, topicPartitionKey } from '../../core/history-checker/history-key.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
-import { PollableConsumer } from './pollable-consumer.ts'
 import {
   type OperationOutcome,
   type OperationResult,
   RecordedProcess,
   type RecordedProcessOptions,
+  textCodec,
+  type ValueCodec,
 } from './recorded-process.ts'
-import { textCodec, type ValueCodec } from './value-codec.ts'
 
-export interface RecordedConsumerOptions extends RecordedProcessOptions {
+interface RecordedConsumerOptions extends RecordedProcessOptions {
   readonly client: Client
   readonly clock: Clock
   /** Options for the underlying consumers, one per topic. */
@@ -28,7 +31,7 @@ export interface RecordedConsumerOptions extends RecordedProcessOptions {
   readonly forgetsEpochs?: boolean
 }
 
-export interface AssignOptions {
+interface AssignOptions {
   /**
    * `'beginning'`: all partitions start at their log start offsets. `'last'` (the default): continue after the last record read;
    * new partitions start at the beginning. `'end'`: like `'last'`, but new partitions start at the log end. Another consumer must
@@ -37,14 +40,14 @@ export interface AssignOptions {
   readonly from?: 'beginning' | 'last' | 'end'
 }
 
-export interface PollOptions {
+interface PollOptions {
   /** How long to wait for the first record. Default 1,000. */
   readonly timeoutMs?: number
   /** The most records that one poll returns. Default 1,000. */
   readonly recordsMax?: number
 }
 
-export interface PollOutcome extends OperationOutcome {
+interface PollOutcome extends OperationOutcome {
   readonly records: ReadonlyMap<TopicPartitionKey, readonly SeenRecord[]>
 }
 
@@ -212,13 +215,10 @@ export class RecordedConsumer {
   }
 
   #createTopicConsumer(topic: string, starts: ReadonlyMap<PartitionIndex, StartPosition>): PollableConsumer {
-    const consumer: PollableConsumer = new PollableConsumer({
-      client: this.#options.client,
-      consumer: { ...this.#options.consumer, topic, from: starts },
-      onReady: () => {
-        // Wake the pending poll, unless this topic's consumer has been replaced.
-        if (this.#consumersByTopic.get(topic) === consumer) this.#pollWakeup?.resolve()
-      },
+    const opened = this.#options.client.consumer({ ...this.#options.consumer, topic, from: starts })
+    const consumer: PollableConsumer = new PollableConsumer(opened, () => {
+      // Wake the pending poll, unless this topic's consumer has been replaced.
+      if (this.#consumersByTopic.get(topic) === consumer) this.#pollWakeup?.resolve()
     })
     return consumer
   }
@@ -259,5 +259,65 @@ export class RecordedConsumer {
     const consumers = [...this.#consumersByTopic.values()]
     this.#consumersByTopic.clear()
     await Promise.all(consumers.map((consumer) => consumer.close()))
+  }
+}
+
+/** Adapts the async iterator of a single-topic consumer to non-blocking polling. */
+class PollableConsumer {
+  readonly #consumer: Consumer
+  readonly #batches: AsyncIterator<ConsumerBatch>
+  readonly #onReady: () => void
+  #records: readonly ConsumerRecord[] = []
+  #nextRecordIndex = 0
+  #isAwaitingBatch = false
+  #failure: unknown = null
+
+  /** @param onReady called when records are available or the consumer has failed */
+  constructor(consumer: Consumer, onReady: () => void) {
+    this.#onReady = onReady
+    this.#consumer = consumer
+    this.#batches = this.#consumer.batches()
+  }
+
+  get topic(): string {
+    return this.#consumer.topic
+  }
+
+  get failure(): unknown {
+    return this.#failure
+  }
+
+  /** Returns up to `recordsMax` buffered records, and requests the next batch once the buffer is empty. */
+  take(recordsMax: number): readonly ConsumerRecord[] {
+    const records = this.#records.slice(this.#nextRecordIndex, this.#nextRecordIndex + recordsMax)
+    this.#nextRecordIndex += records.length
+    if (this.#nextRecordIndex === this.#records.length) this.#requestBatch()
+    return records
+  }
+
+  async close(): Promise<void> {
+    await this.#consumer.close()
+  }
+
+  #requestBatch(): void {
+    if (this.#isAwaitingBatch || this.#failure !== null) return
+    this.#isAwaitingBatch = true
+    this.#batches
+      .next()
+      .then(({ value, done }) => {
+        if (done === true) throw new VltavaError('CLOSED', 'The consumer was closed.')
+        this.#records = value.records
+        this.#nextRecordIndex = 0
+      })
+      .catch((thrown: unknown) => {
+        this.#failure = thrown
+      })
+      .then(
+        () => {
+          this.#isAwaitingBatch = false
+          this.#onReady()
+        },
+        () => {},
+      )
   }
 }

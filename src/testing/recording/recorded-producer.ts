@@ -12,10 +12,11 @@ import {
   type OperationResult,
   RecordedProcess,
   type RecordedProcessOptions,
+  textCodec,
+  type ValueCodec,
 } from './recorded-process.ts'
-import { textCodec, type ValueCodec } from './value-codec.ts'
 
-export interface RecordedProducerOptions extends RecordedProcessOptions {
+interface RecordedProducerOptions extends RecordedProcessOptions {
   readonly client: Client
   /** Producer options. With `acks: 0` every send is recorded with an unknown outcome (`info`). */
   readonly producer?: ProducerOptions
@@ -57,7 +58,8 @@ export class RecordedProducer {
     const steps: readonly SendMicroOp[] = sent.map((value) => ['send', key, value])
     let offsets: readonly (number | null)[] = sent.map(() => null)
     const outcome = await this.#process.run({ f: 'send', steps }, async () => {
-      const producer = this.#getOrCreateProducer()
+      this.#producer ??= this.#options.client.producer(this.#options.producer ?? {})
+      const producer = this.#producer
       const results = await Promise.allSettled(
         sent.map((value) =>
           producer.send({ topic, partition, key: recordKeyOf(value), value: codec.encode(value) }),
@@ -82,11 +84,6 @@ export class RecordedProducer {
     this.#producer = null
     // Every send has already been awaited, so there is nothing to flush.
     await producer?.close({ timeoutMs: 0 })
-  }
-
-  #getOrCreateProducer(): Producer {
-    this.#producer ??= this.#options.client.producer(this.#options.producer ?? {})
-    return this.#producer
   }
 }
 

@@ -1,8 +1,18 @@
-// The client loops of the simulation and `vltava chaos run`. Reordering their random calls changes what each seed does.
+// The clients' work in a simulation or a `vltava chaos run`. While faults are injected, they run loops, and reordering the random calls of
+// those changes what each seed does.
+//
+// In the final phase (JEP-2), after all faults are healed, every consumer reads all partitions from the beginning. Without it, the checker
+// could not tell a lost record from one that nobody has read yet. The history is the record of all client operations.
+
+import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import type { TopicPartitionKey } from '../../core/history-checker/history.ts'
+import { LargestOffsets } from '../../core/history-checker/history-offsets.ts'
+import type { HistoryRecorder } from '../../core/history-checker/history-recorder.ts'
+import type { Offset } from '../../model/ids.ts'
 import { randomChance, randomElement, randomIntBetween, shuffled } from '../process/random-choices.ts'
 import type { RecordedConsumer } from './recorded-consumer.ts'
+import type { RecordedProcessOptions } from './recorded-process.ts'
 import type { RecordedProducer } from './recorded-producer.ts'
 
 const SWITCH_PARTITIONS_PERCENT = 2
@@ -48,4 +58,82 @@ export async function consumeLoop(
     }
     await poll()
   }
+}
+
+interface DrainOptions {
+  readonly recorder: HistoryRecorder
+  readonly clock: Clock
+  /** The partitions to read. Default: all that appear in the history. */
+  readonly keys?: readonly TopicPartitionKey[]
+  /** The total time allowed for reading. Default 200,000. */
+  readonly timeoutMs?: number
+  /** A consumer that has not finished after this time is restarted. Default 10,000. */
+  readonly restartMs?: number
+  /** Poll timeout. Default 1,000. */
+  readonly pollMs?: number
+  /**
+   * Log end offsets (exclusive) that the consumer must also reach. Needed for compacted topics, where a record that no client has
+   * seen may have replaced an earlier one. By default the largest offset in the history is enough.
+   */
+  readonly ends?: ReadonlyMap<TopicPartitionKey, Offset>
+  /** Whether the log was deleted up to and including this offset. Default: nothing is deleted. */
+  readonly isDeleted?: (key: TopicPartitionKey, offset: number) => boolean
+}
+
+type PartitionLag = { readonly position: number; readonly largestOffset: number }
+
+export interface DrainResult {
+  /** Whether every partition was read up to its largest known offset. */
+  readonly isComplete: boolean
+  readonly laggingPartitions: ReadonlyMap<TopicPartitionKey, PartitionLag>
+}
+
+/**
+ * Reads each partition from the beginning to its end offset (`ends`) and to the largest offset in the history, which other
+ * consumers may raise meanwhile. Each attempt first records a consumer crash to reset its positions.
+ */
+export async function drainPartitions(
+  consumer: RecordedConsumer,
+  options: DrainOptions,
+): Promise<DrainResult> {
+  const { recorder, clock, timeoutMs = 200_000, restartMs = 10_000, pollMs = 1_000 } = options
+  const { ends, isDeleted } = options
+  const largest = new LargestOffsets()
+  const deadlineMs = clock.monotonicMs() + timeoutMs
+  for (;;) {
+    const restartAtMs = Math.min(deadlineMs, clock.monotonicMs() + restartMs)
+    largest.update(recorder.events)
+    const keys = options.keys ?? [...largest.byPartition.keys()]
+    await consumer.crash()
+    await consumer.assign(keys, { from: 'beginning' })
+    for (;;) {
+      largest.update(recorder.events)
+      const laggingPartitions = new Map<TopicPartitionKey, PartitionLag>()
+      for (const key of keys) {
+        const largestOffset = Math.max(largest.byPartition.get(key) ?? -1, (ends?.get(key) ?? 0) - 1)
+        const position = consumer.positions.get(key) ?? 0
+        if (position <= largestOffset && !isDeleted?.(key, largestOffset))
+          laggingPartitions.set(key, { position, largestOffset })
+      }
+      if (laggingPartitions.size === 0) return { isComplete: true, laggingPartitions }
+      const leftMs = restartAtMs - clock.monotonicMs()
+      if (leftMs <= 0) {
+        if (restartAtMs < deadlineMs) break
+        return { isComplete: false, laggingPartitions }
+      }
+      await consumer.poll({ timeoutMs: Math.min(pollMs, leftMs) })
+    }
+  }
+}
+
+interface FinalReadsOptions extends DrainOptions, RecordedProcessOptions {
+  /** The consumers to drain; at least one. Each reads all partitions. */
+  readonly consumers: readonly RecordedConsumer[]
+}
+
+/** Records the start of the final phase and drains every consumer. The cluster must be healthy, with no sends in flight. */
+export async function runFinalReads(options: FinalReadsOptions): Promise<readonly DrainResult[]> {
+  const { consumers, recorder, nowMs } = options
+  recorder.record({ process: recorder.newProcess(), timeMs: nowMs(), operation: { f: 'final-phase' } })
+  return Promise.all(consumers.map((consumer) => drainPartitions(consumer, options)))
 }

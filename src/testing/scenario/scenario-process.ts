@@ -1,10 +1,14 @@
+// The processes that a scenario starts with `sim.process()`, the fault that crashes them, and the clock that they see.
+
+import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TestClientOptions } from '../cluster/test-client.ts'
+import { randomElement, randomExponential } from '../process/random-choices.ts'
+import { faultDurationMs } from '../simulation/nemesis.ts'
 import { SimulatedClock } from '../simulation/simulated-clock.ts'
 import type { SimulationEnvironment } from '../simulation/simulation-environment.ts'
-import { type SimulationClock, withSleep } from './simulation-clock.ts'
 
 /** A failed process is restarted after this delay, as by a supervisor. */
 const RESTART_DELAY_MS = 500
@@ -38,7 +42,7 @@ export interface ProcessOptions {
   readonly onError?: 'fail' | 'restart'
 }
 
-export interface ScenarioProcessDependencies {
+interface ScenarioProcessDependencies {
   readonly environment: SimulationEnvironment
   readonly name: string
   readonly main: ProcessMain
@@ -160,5 +164,67 @@ export class ScenarioProcess {
     this.#currentRun!.clock.halt()
     this.#currentRun = null
     environment.network.onProcessKilled(name)
+  }
+}
+
+/** The `crash-process` fault: kills scenario processes at random times and restarts them later. */
+export class ProcessCrasher {
+  readonly #environment: SimulationEnvironment
+  readonly #processes: readonly ScenarioProcess[]
+  readonly #onFault: (name: 'crash-process') => void
+  readonly #random: Random
+  #isStopped = false
+
+  constructor(
+    environment: SimulationEnvironment,
+    processes: readonly ScenarioProcess[],
+    onFault: (name: 'crash-process') => void,
+  ) {
+    this.#environment = environment
+    this.#processes = processes
+    this.#onFault = onFault
+    this.#random = environment.randomStreams.stream('crasher')
+  }
+
+  start(): void {
+    const { kernel, config } = this.#environment
+    kernel.schedule(kernel.nowMs + config.faultEveryMs * randomExponential(this.#random), () => {
+      if (this.#isStopped) return
+      this.#crashRandomProcess()
+      this.start()
+    })
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  #crashRandomProcess(): void {
+    const running = this.#processes.filter(({ isRunning }) => isRunning)
+    if (running.length === 0) return
+    const victim = randomElement(this.#random, running)
+    this.#environment.log(`fault crash-process ${victim.name}`)
+    this.#onFault('crash-process')
+    victim.crash()
+    const { kernel, config } = this.#environment
+    kernel.schedule(kernel.nowMs + faultDurationMs(this.#random, config), () => {
+      if (!this.#isStopped && !victim.isRunning) victim.restart()
+    })
+  }
+}
+
+/** A clock with virtual time. It advances only while code waits. */
+export interface SimulationClock extends Clock {
+  /** Resolves after `ms` of virtual time, unless the clock's process is killed first. */
+  sleep(ms: number): Promise<void>
+}
+
+export function withSleep(clock: Clock): SimulationClock {
+  return {
+    monotonicMs: () => clock.monotonicMs(),
+    wallMs: () => clock.wallMs(),
+    setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
+    afterPendingIo: (callback) => clock.afterPendingIo(callback),
+    sleep: (ms) => new Promise((resolve) => clock.setTimer(ms, resolve)),
   }
 }

@@ -1,5 +1,4 @@
-// The options of `simulate()` and `simulateMany()`, and their validation. Those run a user's test function, the *scenario*, against a
-// cluster in virtual time, with faults that a seed chooses.
+// The options of `simulate()` and `simulateMany()`, and their validation.
 import type { CreateTopicOptions } from '../../client/admin/admin-options.ts'
 import {
   customOption,
@@ -103,7 +102,7 @@ function isValidSeedCount(value: unknown): boolean {
 }
 
 /** The options shared by `simulate` and `simulateMany`. */
-export type ScenarioOptions = OptionsInput<typeof SCENARIO_OPTIONS>
+type ScenarioOptions = OptionsInput<typeof SCENARIO_OPTIONS>
 /** The options of `simulate()`. Only `seed` is required. */
 export type SimulateOptions = ScenarioOptions & {
   /** An integer from 0 to 2^32-1. The same seed gives the same run, event by event. */
@@ -121,7 +120,7 @@ export type ResolvedScenarioOptions = ResolvedOptions<typeof SCENARIO_OPTIONS> &
 
 export function resolveSimulateOptions(given: SimulateOptions): ResolvedScenarioOptions {
   const resolved = resolveOptions(SIMULATE_OPTIONS, requireOptionsObject(given, 'simulate'), 'simulate')
-  return { ...resolved, settings: checkTestSettings('simulate', { given: resolved.settings, defaults: {} }) }
+  return { ...resolved, settings: checkTestSettings('simulate', resolved.settings) }
 }
 
 export function resolveSimulateManyOptions(given: SimulateManyOptions): {

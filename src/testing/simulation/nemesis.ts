@@ -3,15 +3,13 @@
 import type { Random } from '../../base/random.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { FaultName } from '../cluster/faults.ts'
-import type { Latency } from '../network/network-link.ts'
+import type { Latency } from '../network/network-context.ts'
 import type { SimulatedNetwork } from '../network/simulated-network.ts'
 import { randomElement, randomExponential, randomIntBetween, shuffled } from '../process/random-choices.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import { type DiskFaults, HEALTHY_DISK } from './simulated-disk.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { SimulationKernel } from './simulation-kernel.ts'
-
-export { FAULT_NAMES, type FaultName } from '../cluster/faults.ts'
 
 export interface FaultInjectionConfig {
   readonly faults: readonly FaultName[]

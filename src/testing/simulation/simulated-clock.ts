@@ -1,6 +1,5 @@
 import { type Clock, clampTimerDelayMs, type Timer } from '../../base/clock.ts'
-import type { SimulatedEvent } from './event-queue.ts'
-import type { SimulationKernel } from './simulation-kernel.ts'
+import type { SimulatedEvent, SimulationKernel } from './simulation-kernel.ts'
 
 const WALL_START_MS = Date.UTC(2026, 0, 1)
 

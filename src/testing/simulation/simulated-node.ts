@@ -10,12 +10,12 @@ import type { NodeServer } from '../../server/node-server.ts'
 import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from '../cluster/node-lifecycle.ts'
 import type { SimulatedNetwork } from '../network/simulated-network.ts'
 import type { MemoryMachine, ProcessFailure } from '../process/memory-process.ts'
+import type { RandomStreams } from '../process/random-choices.ts'
 import type { ClusterTime } from '../time/cluster-time.ts'
-import type { RandomStreams } from './random-streams.ts'
 import { SimulatedClock, type SimulatedClockOptions } from './simulated-clock.ts'
 import { type DiskFaultName, type DiskSpeed, SimulatedDisk } from './simulated-disk.ts'
 import type { SimulationKernel } from './simulation-kernel.ts'
-import { TraceLog } from './trace-log.ts'
+import { TraceLog } from './trace.ts'
 
 const SECRET_BYTES = 32
 

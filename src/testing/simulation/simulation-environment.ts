@@ -6,9 +6,9 @@ import { createNodeDigest } from '../../io/platform/node/node-crypto.ts'
 import { createMacrotaskRunner } from '../../io/platform/node/node-fence.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { SimulatedNetwork } from '../network/simulated-network.ts'
+import type { RandomStreams } from '../process/random-choices.ts'
 import { ClusterTime } from '../time/cluster-time.ts'
 import { type FaultHooks, type FaultInjectionConfig, Nemesis } from './nemesis.ts'
-import type { RandomStreams } from './random-streams.ts'
 import { SimulatedClock } from './simulated-clock.ts'
 import { SimulatedCluster, type SimulatedClusterOptions } from './simulated-cluster.ts'
 import type { DiskSpeed } from './simulated-disk.ts'
@@ -31,7 +31,7 @@ export interface EnvironmentConfig extends FaultInjectionConfig {
   readonly disk: DiskSpeed
 }
 
-export interface SimulationEnvironmentOptions
+interface SimulationEnvironmentOptions
   extends Pick<SimulationKernelOptions, 'onTurn' | 'onStray'>,
     Pick<
       SimulatedClusterOptions,

@@ -4,7 +4,6 @@
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { SequentialMacrotaskRunner } from '../../io/platform/node/node-fence.ts'
-import { EventQueue, type SimulatedEvent } from './event-queue.ts'
 
 const EVENTS_PER_EVENT_LOOP_TURN = 64
 const RUN_LAST_PRIORITY = 2 ** 32
@@ -21,7 +20,7 @@ export interface SimulationKernelOptions {
   readonly onStray?: (() => void) | undefined
 }
 
-export interface RunOptions {
+interface RunOptions {
   /** The virtual time at which to stop. Later events stay queued. */
   readonly untilMs: number
   /** Called after each event and the microtasks that it caused. Return true to stop the run. */
@@ -83,18 +82,44 @@ export class SimulationKernel {
     assert(!this.#isRunning, 'the kernel runs already')
     this.#isRunning = true
     return new Promise((resolve, reject) => {
-      const driver = new EventLoopDriver({
-        afterEvent: options.afterEvent,
-        runNextEvent: () => this.#runNextEvent(options),
-        runInOneLoopTurn: this.#options.runInOneLoopTurn,
-        onLoopTurnBoundary: (isBeginning) => this.#setInEventLoopTurn(isBeginning),
-        onEnd: (end) => {
-          this.#isRunning = false
-          if (end.error === null) resolve(end.reason)
-          else reject(end.error.thrown)
-        },
-      })
-      driver.start()
+      let end: StopReason | { readonly thrown: unknown } | null = null
+      let isFirstEventOfTurn = true
+      const checkStopCondition = (): void => {
+        try {
+          if (end === null && options.afterEvent?.() === true) end = 'condition'
+        } catch (thrown) {
+          end = { thrown }
+        }
+      }
+      const step = (): void => {
+        if (!isFirstEventOfTurn) checkStopCondition()
+        if (end !== null) return
+        try {
+          if (isFirstEventOfTurn) this.#setInEventLoopTurn(true)
+          isFirstEventOfTurn = false
+          end = this.#runNextEvent(options)
+        } catch (thrown) {
+          end = { thrown }
+        }
+      }
+      // The turn ends in a callback of its own, so that microtasks queued by the last `afterEvent` run first.
+      const endTurn = (): void => {
+        isFirstEventOfTurn = true
+        this.#setInEventLoopTurn(false)
+        if (end === null) {
+          this.#options.runInOneLoopTurn(turn)
+          return
+        }
+        this.#isRunning = false
+        if (typeof end === 'string') resolve(end)
+        else reject(end.thrown)
+      }
+      const turn = [
+        ...Array.from({ length: EVENTS_PER_EVENT_LOOP_TURN }, () => step),
+        checkStopCondition,
+        endTurn,
+      ]
+      this.#options.runInOneLoopTurn(turn)
     })
   }
 
@@ -126,68 +151,89 @@ export class SimulationKernel {
   }
 }
 
-type CaughtError = { readonly thrown: unknown }
-
-interface EventLoopDriverOptions {
-  readonly afterEvent: RunOptions['afterEvent']
-  readonly runNextEvent: () => StopReason | null
-  readonly runInOneLoopTurn: SequentialMacrotaskRunner
-  readonly onLoopTurnBoundary: (isBeginning: boolean) => void
-  readonly onEnd: (end: { readonly reason: StopReason; readonly error: CaughtError | null }) => void
+export interface SimulatedEvent {
+  readonly atMs: number
+  /** Breaks ties between simultaneous events. It is random, so that different seeds explore different orders. */
+  readonly priority: number
+  readonly sequence: number
+  readonly run: () => void
+  /** True once the event has been dequeued or cancelled. */
+  isDone: boolean
 }
 
-/** Drives one call of `SimulationKernel.run` on the real event loop. */
-class EventLoopDriver {
-  readonly #options: EventLoopDriverOptions
-  readonly #loopTurnCallbacks: readonly (() => void)[]
-  #stopReason: StopReason | null = null
-  #error: CaughtError | null = null
-  #isFirstEventOfTurn = true
+/** A binary heap of events by time, then priority, then the order in which they were added. */
+export class EventQueue {
+  readonly #heap: SimulatedEvent[] = []
+  #cancelledCount = 0
 
-  constructor(options: EventLoopDriverOptions) {
-    this.#options = options
-    const step = (): void => this.#checkAndRunNextEvent()
-    this.#loopTurnCallbacks = [
-      ...Array.from({ length: EVENTS_PER_EVENT_LOOP_TURN }, () => step),
-      () => this.#checkStopCondition(),
-      // End the event loop turn in a separate callback, so that microtasks queued by the last `afterEvent` run first.
-      () => this.#endEventLoopTurn(),
-    ]
+  get size(): number {
+    return this.#heap.length - this.#cancelledCount
   }
 
-  start(): void {
-    this.#options.runInOneLoopTurn(this.#loopTurnCallbacks)
-  }
-
-  get #hasStopped(): boolean {
-    return this.#stopReason !== null || this.#error !== null
-  }
-
-  #checkAndRunNextEvent(): void {
-    if (!this.#isFirstEventOfTurn) this.#checkStopCondition()
-    if (this.#hasStopped) return
-    try {
-      if (this.#isFirstEventOfTurn) this.#options.onLoopTurnBoundary(true)
-      this.#isFirstEventOfTurn = false
-      this.#stopReason = this.#options.runNextEvent()
-    } catch (thrown) {
-      this.#error = { thrown }
+  add(event: SimulatedEvent): void {
+    const heap = this.#heap
+    let at = heap.length
+    heap.push(event)
+    while (at > 0) {
+      const parent = (at - 1) >> 1
+      if (!isBefore(event, heap[parent]!)) break
+      heap[at] = heap[parent]!
+      at = parent
     }
+    heap[at] = event
   }
 
-  #checkStopCondition(): void {
-    if (this.#hasStopped) return
-    try {
-      if (this.#options.afterEvent?.() === true) this.#stopReason = 'condition'
-    } catch (thrown) {
-      this.#error = { thrown }
+  cancel(event: SimulatedEvent): void {
+    if (event.isDone) return
+    event.isDone = true
+    this.#cancelledCount++
+    // Purge cancelled events in bulk: every request sets and cancels a timeout, and these would fill the heap.
+    if (this.#cancelledCount > 1_024 && this.#cancelledCount > this.#heap.length / 2)
+      this.#purgeCancelledEvents()
+  }
+
+  peek(): SimulatedEvent | null {
+    for (let first = this.#heap[0]; first !== undefined; first = this.#heap[0]) {
+      if (!first.isDone) return first
+      this.#removeFirst()
+      this.#cancelledCount--
     }
+    return null
   }
 
-  #endEventLoopTurn(): void {
-    this.#isFirstEventOfTurn = true
-    this.#options.onLoopTurnBoundary(false)
-    if (this.#hasStopped) this.#options.onEnd({ reason: this.#stopReason ?? 'condition', error: this.#error })
-    else this.#options.runInOneLoopTurn(this.#loopTurnCallbacks)
+  take(): SimulatedEvent | null {
+    const first = this.peek()
+    if (first === null) return null
+    this.#removeFirst()
+    first.isDone = true
+    return first
   }
+
+  #removeFirst(): void {
+    const heap = this.#heap
+    const last = heap.pop()!
+    if (heap.length === 0) return
+    let at = 0
+    for (;;) {
+      let child = 2 * at + 1
+      if (child >= heap.length) break
+      if (child + 1 < heap.length && isBefore(heap[child + 1]!, heap[child]!)) child++
+      if (!isBefore(heap[child]!, last)) break
+      heap[at] = heap[child]!
+      at = child
+    }
+    heap[at] = last
+  }
+
+  #purgeCancelledEvents(): void {
+    const live = this.#heap.filter((event) => !event.isDone)
+    this.#heap.length = 0
+    this.#cancelledCount = 0
+    for (const event of live) this.add(event)
+  }
+}
+
+function isBefore(a: SimulatedEvent, b: SimulatedEvent): boolean {
+  if (a.atMs !== b.atMs) return a.atMs < b.atMs
+  return a.priority === b.priority ? a.sequence < b.sequence : a.priority < b.priority
 }

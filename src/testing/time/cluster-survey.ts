@@ -8,10 +8,13 @@ import type { ClusterImage, PartitionImage, TopicImage } from '../../core/metada
 import { type NodeId, partitionKey } from '../../model/ids.ts'
 import { isInternalTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
 
+/** A segment's age counts from its first append, which is a little later than the record's timestamp. */
+const APPEND_LATENCY_MAX_MS = 1_000
+
 /** The running nodes by id; null for one that is starting. */
 export type RunningBrokers = ReadonlyMap<NodeId, BrokerNode | null>
 
-export interface LedPartition {
+interface LedPartition {
   readonly topic: string
   readonly broker: BrokerNode
   readonly role: LeaderRole
@@ -117,6 +120,21 @@ export class ClusterSurvey {
         if (role) count += status.availableCount + Math.max(0, role.highWatermark - status.endOffset)
       }
     return count
+  }
+
+  /** The next wall time at which a log becomes compactable. Tombstones expire only `delete.retention.ms` after that compaction. */
+  nextCompactionAtMs(afterMs: number): number {
+    let nextMs = Number.POSITIVE_INFINITY
+    for (const { role } of this.ledPartitions()) {
+      if (!role.log.compaction.isEnabled) continue
+      const { segmentMs, minCompactionLagMs, maxCompactionLagMs } = role.log.settings
+      const newestMs = role.log.retentionStats.knownNewestTimestampMs
+      for (const ageMs of [segmentMs, minCompactionLagMs, maxCompactionLagMs]) {
+        const atMs = newestMs + (ageMs ?? 0) + APPEND_LATENCY_MAX_MS
+        if (ageMs && atMs > afterMs) nextMs = Math.min(nextMs, atMs)
+      }
+    }
+    return nextMs
   }
 
   #findLeader({ name, topicId }: TopicImage, { partition, leader }: PartitionImage): LedPartition | null {

@@ -10,7 +10,7 @@ import type { NodeId } from '../../model/ids.ts'
 /** Allows for corrections of the system clock, and for the fake time that a test runner adds while it polls. */
 const DATE_DRIFT_MAX_MS = 5_000
 
-export interface ClockOwner {
+interface ClockOwner {
   /** null for a client. */
   readonly nodeId: NodeId | null
   /** A killed process cannot cancel its listeners, so they are dropped once this returns false. */

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { PartitionDescription } from '../../../src/client/admin/admin.ts'
-import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
 
 const TOPIC = 't'

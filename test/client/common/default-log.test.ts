@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createDefaultLog } from '../../../src/client/common/environment.ts'
 import { createClient } from '../../../src/client/node.ts'
-import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
+import { startCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { TestClock } from '../test-clock.ts'
 
 let lines: string[]

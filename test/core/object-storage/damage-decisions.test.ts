@@ -11,7 +11,7 @@ import {
   unionOf,
 } from '../../../src/model/object-storage/offset-ranges.ts'
 import { emptyRange } from '../../../src/model/object-storage/remote-log.ts'
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
+import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
 
 const span = (startOffset: number, endOffset: number): OffsetRange => ({ startOffset, endOffset })
 const offsetsOf = (ranges: readonly OffsetRange[]): number[] =>

@@ -8,7 +8,7 @@ import { NodeFileSystem } from '../../../src/io/storage/files/node-file-system.t
 import type { LogDirectory } from '../../../src/io/storage/log-directory.ts'
 import { CorruptLogError } from '../../../src/io/storage/segment/batch-scan.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
-import { HaltingFileSystem } from '../../../src/testing/cluster/halting-file-system.ts'
+import { HaltingFileSystem } from '../../../src/testing/cluster/node-storage.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { MemoryMachine, MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'

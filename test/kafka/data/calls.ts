@@ -2,8 +2,11 @@
 import { fetchApi } from '../../../src/formats/kafka-wire/apis/fetch.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { forEachBatch, visitRecords } from '../../../src/formats/record/batch-reader.ts'
-import { type StartClusterOptions, startCluster } from '../../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
+import {
+  type StartClusterOptions,
+  startCluster,
+  type TestCluster,
+} from '../../../src/testing/cluster/test-cluster.ts'
 import type { KafkaSocket, Received, Sent } from '../kafka-socket.ts'
 
 type Produced = Received<typeof produceApi>['responses'][number]['partitionResponses'][number]

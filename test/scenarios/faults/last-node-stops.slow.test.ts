@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import type { ScenarioCluster } from '../../../src/testing/scenario/scenario-cluster.ts'
 import { simulate } from '../../../src/testing/scenario/simulate.ts'
+import type { ScenarioCluster } from '../../../src/testing/scenario/simulation.ts'
 
 interface Stop {
   readonly brokers?: number

@@ -1,8 +1,7 @@
 // Settings of brokers that change while the brokers run, on whole nodes.
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
-import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
 import { send, TOPIC } from '../text-topic.ts'
 

@@ -2,8 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Drained } from '../../../src/client/admin/broker-admin.ts'
 import type { Client } from '../../../src/client/client.ts'
-import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 
 const RECORDS = 60
 const decoder = new TextDecoder()

@@ -2,8 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import type { PartitionView } from '../../../src/client/cluster/cluster-view.ts'
-import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
 import { send, TOPIC } from '../text-topic.ts'
 

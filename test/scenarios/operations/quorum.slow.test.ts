@@ -4,8 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { QuorumMember } from '../../../src/client/admin/quorum-admin.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
 
 describe('a cluster whose controllers change', () => {

@@ -1,8 +1,7 @@
 // A cluster under load whose partition moves to other brokers.
 import { expect } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
-import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
-import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
 
 export const TOPIC = 't'

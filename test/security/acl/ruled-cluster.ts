@@ -9,7 +9,7 @@ import { openConnection } from '../../../src/io/net/open-connection.ts'
 import { Router } from '../../../src/io/net/router.ts'
 import { type Acl, CLUSTER_RESOURCE_NAME } from '../../../src/model/acls.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
-import { operatorAuth } from '../../../src/testing/cluster/operator-auth.ts'
+import { operatorAuth } from '../../../src/testing/cluster/test-client.ts'
 import { KafkaSocket } from '../../kafka/kafka-socket.ts'
 import { Nodes } from '../../kafka/nodes.ts'
 

@@ -5,7 +5,7 @@ import { hello } from '../../../src/formats/protocol/hello.ts'
 import { decodeFrame, encodeFrame } from '../../../src/formats/protocol/wire/frame.ts'
 import { CLOSE_CODES } from '../../../src/io/net/close-codes.ts'
 import { subprotocolsOffering } from '../../../src/io/net/early-hello.ts'
-import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
+import { startCluster } from '../../../src/testing/cluster/test-cluster.ts'
 
 test('the upgrade request has a first message -> it is served and checked like any other', async () => {
   const cluster = await startCluster({ brokers: 1, sockets: true })

@@ -5,8 +5,8 @@
 // - NAMED: health names the node
 // - RETURN: once the fault is over, the cluster becomes healthy without an operator
 import type { NodeId } from '../../../src/model/ids.ts'
-import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
+import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
+import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { demand } from '../invariants/violation.ts'

@@ -1,6 +1,6 @@
 // Any change of timing changes what a seed does, so each test runs suitable seeds until they have reached its cases.
 import { expect, it } from 'vitest'
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
+import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
 import { planOfSeed } from '../plan-of-seed.ts'
 import type { SimulationPlan } from '../run/simulation-plan.ts'
 import { runSimulation } from '../run/simulation-run.ts'

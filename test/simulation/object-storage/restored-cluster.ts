@@ -3,11 +3,13 @@
 import { isInternalTopicName } from '../../../src/model/topic-name.ts'
 import type { FaultName } from '../../../src/testing/cluster/faults.ts'
 import { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
-import { randomChance } from '../../../src/testing/process/random-choices.ts'
-import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
+import { RandomStreams, randomChance } from '../../../src/testing/process/random-choices.ts'
 import { Nemesis } from '../../../src/testing/simulation/nemesis.ts'
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
-import { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
+import {
+  activeControllerImage,
+  SimulatedCluster,
+  unhealthyReason,
+} from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from '../invariants/violation.ts'
 import { LoadDriver } from '../modelled/modelled-load.ts'
 import { sleep } from '../run/operator.ts'

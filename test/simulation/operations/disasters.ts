@@ -16,7 +16,7 @@ import {
   shuffled,
 } from '../../../src/testing/process/random-choices.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
-import { TraceLog } from '../../../src/testing/simulation/trace-log.ts'
+import { TraceLog } from '../../../src/testing/simulation/trace.ts'
 import { demand } from '../invariants/violation.ts'
 import { BUCKET } from '../object-storage/tiering-plan.ts'
 import { sleep } from '../run/operator.ts'

@@ -4,8 +4,7 @@
 // - REMEDY: the remedies of the health check lead to a healthy cluster, and destroy no record that an available copy had, unless
 //   they list that loss
 
-import { randomChance } from '../../../src/testing/process/random-choices.ts'
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
+import { RandomStreams, randomChance } from '../../../src/testing/process/random-choices.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import { planOf } from '../run/simulation-plan.ts'

@@ -5,8 +5,12 @@ import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
 import { minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
 import { flushMessagesOf, topicConfigOf } from '../../../src/core/metadata/settings/topic-configs.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
-import { DATA_DIR, type SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
+import {
+  activeControllerImage,
+  DATA_DIR,
+  type SimulatedCluster,
+  unhealthyReason,
+} from '../../../src/testing/simulation/simulated-cluster.ts'
 import { latestRecords } from '../invariants/latest-records.ts'
 import { ReplicaLog, type StoredBatch } from '../invariants/replica-log.ts'
 import { InvariantViolation } from '../invariants/violation.ts'

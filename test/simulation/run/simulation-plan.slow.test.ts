@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { checkTopicConfigs } from '../../../src/core/metadata/settings/topic-configs.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../../src/model/limits.ts'
 import { readConfig } from '../../../src/server/config.ts'
-import { FAULT_NAMES, type FaultName } from '../../../src/testing/simulation/nemesis.ts'
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
+import { FAULT_NAMES, type FaultName } from '../../../src/testing/cluster/faults.ts'
+import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
 import {
   drawPlan,
   type SimulationPlan,

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { NondeterministicApiGuard } from '../../../src/io/platform/node/nondeterministic-api-guard.ts'
-import { FAULT_NAMES } from '../../../src/testing/simulation/nemesis.ts'
+import { FAULT_NAMES } from '../../../src/testing/cluster/faults.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { InvariantViolation } from '../invariants/violation.ts'
 import { runSimulation, type SimulationOptions, type SimulationResult } from './simulation-run.ts'

@@ -6,14 +6,10 @@ import type { TopicPartitionKey } from '../../../src/core/history-checker/histor
 import { parseTopicPartitionKey, topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import type { NodeId, Offset } from '../../../src/model/ids.ts'
+import type { FaultName } from '../../../src/testing/cluster/faults.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
-import { randomChance } from '../../../src/testing/process/random-choices.ts'
-import {
-  type FaultHooks,
-  type FaultName,
-  startNetworkOutage,
-} from '../../../src/testing/simulation/nemesis.ts'
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
+import { RandomStreams, randomChance } from '../../../src/testing/process/random-choices.ts'
+import { type FaultHooks, startNetworkOutage } from '../../../src/testing/simulation/nemesis.ts'
 import type { RunningNodeView, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import type {

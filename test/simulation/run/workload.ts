@@ -12,18 +12,16 @@ import { toVltavaError } from '../../../src/model/errors.ts'
 import type { Offset } from '../../../src/model/ids.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
 import {
+  type RandomStreams,
   randomChance,
   randomElement,
   randomExponential,
   randomIntBetween,
 } from '../../../src/testing/process/random-choices.ts'
-import { runFinalReads } from '../../../src/testing/recording/final-phase.ts'
 import { RecordedConsumer } from '../../../src/testing/recording/recorded-consumer.ts'
-import type { RecordedProcessOptions } from '../../../src/testing/recording/recorded-process.ts'
+import type { RecordedProcessOptions, ValueCodec } from '../../../src/testing/recording/recorded-process.ts'
 import { RecordedProducer, type SendOutcome } from '../../../src/testing/recording/recorded-producer.ts'
-import type { ValueCodec } from '../../../src/testing/recording/value-codec.ts'
-import { consumeLoop, produceLoop } from '../../../src/testing/recording/workload.ts'
-import type { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
+import { consumeLoop, produceLoop, runFinalReads } from '../../../src/testing/recording/workload.ts'
 import type { SimulatedClient, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulationKernel } from '../../../src/testing/simulation/simulation-kernel.ts'
 import { KeyLoad } from '../keys/key-load.ts'

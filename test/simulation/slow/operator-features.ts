@@ -1,5 +1,5 @@
 // What operators do on a slow cluster.
-import { activeControllerImage } from '../../../src/testing/simulation/cluster-health.ts'
+import { activeControllerImage } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { runJobs } from './client-features.ts'
 import type { SlowApplication } from './slow-application.ts'
 

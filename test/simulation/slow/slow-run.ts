@@ -1,7 +1,7 @@
 // Runs features on a cluster whose disks and links stay slow. Beside the invariants of replicas, metadata and transactions:
 //
 // - PROGRESS: every feature finishes its work while the cluster is slow
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
+import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
 import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { LogObserver } from '../modelled/log-observer.ts'

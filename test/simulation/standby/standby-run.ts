@@ -1,5 +1,5 @@
 // Runs one seed with standbys. A recovery loses committed records, so the checks of the other kinds of seeds do not apply.
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
+import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import type { OperationsResult } from '../operations/operations-run.ts'

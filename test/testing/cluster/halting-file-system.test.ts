@@ -6,7 +6,7 @@ import { deferred } from '../../../src/base/async/deferred.ts'
 import type { FileSystem } from '../../../src/io/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import { NodeFileSystem } from '../../../src/io/storage/files/node-file-system.ts'
-import { HaltingFileSystem } from '../../../src/testing/cluster/halting-file-system.ts'
+import { HaltingFileSystem } from '../../../src/testing/cluster/node-storage.ts'
 import { fileSystemContract } from '../../contracts/file-system-contract.ts'
 import { IS_WINDOWS } from '../../support/system.ts'
 

@@ -8,7 +8,7 @@ describeTransportContract({
   create: () => {
     const clock = createNodeClock()
     const memory = new MemoryNetwork(clock)
-    const network = new PartitionableNetwork({ clock, endpoint: (party) => memory.endpoint(party) })
+    const network = new PartitionableNetwork(clock, (party) => memory.endpoint(party))
     return { transport: network.endpoint('dialer'), listeners: network.endpoint('listener') }
   },
   abortCode: 1006,

@@ -23,10 +23,7 @@ class World {
 
   private constructor() {
     const memory = new MemoryNetwork(this.clock)
-    this.network = new PartitionableNetwork({
-      clock: this.clock,
-      endpoint: (party) => memory.endpoint(party),
-    })
+    this.network = new PartitionableNetwork(this.clock, (party) => memory.endpoint(party))
     this.network.registerNodeAddress(URL_B, 'b')
     this.a = this.network.endpoint('a')
     this.b = this.network.endpoint('b')

@@ -2,8 +2,11 @@ import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
 import { createClient } from '../../../src/client/node.ts'
-import { type StartClusterOptions, startCluster } from '../../../src/testing/cluster/start-cluster.ts'
-import { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
+import {
+  type StartClusterOptions,
+  startCluster,
+  TestCluster,
+} from '../../../src/testing/cluster/test-cluster.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
 

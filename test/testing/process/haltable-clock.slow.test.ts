@@ -1,5 +1,5 @@
 import { createNodeClock } from '../../../src/io/platform/node/node-clock.ts'
-import { HaltableClock } from '../../../src/testing/process/haltable-clock.ts'
+import { HaltableClock } from '../../../src/testing/process/memory-process.ts'
 import { clockContract } from '../../contracts/clock-contract.ts'
 
 clockContract('haltable', () => ({

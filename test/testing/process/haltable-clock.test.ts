@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { HaltableClock } from '../../../src/testing/process/haltable-clock.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { HaltableClock } from '../../../src/testing/process/memory-process.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import { clockContract } from '../../contracts/clock-contract.ts'
 import { newKernel } from '../simulation/kernels.ts'

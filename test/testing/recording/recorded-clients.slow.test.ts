@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { HistoryEvent } from '../../../src/core/history-checker/history.ts'
 import { HistoryRecorder } from '../../../src/core/history-checker/history-recorder.ts'
-import { drainPartitions, runFinalReads } from '../../../src/testing/recording/final-phase.ts'
 import { RecordedConsumer } from '../../../src/testing/recording/recorded-consumer.ts'
 import { RecordedProducer } from '../../../src/testing/recording/recorded-producer.ts'
+import { drainPartitions, runFinalReads } from '../../../src/testing/recording/workload.ts'
 import { simulate } from '../../../src/testing/scenario/simulate.ts'
 import type { Simulation } from '../../../src/testing/scenario/simulation.ts'
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { EventQueue, type SimulatedEvent } from '../../../src/testing/simulation/event-queue.ts'
+import { EventQueue, type SimulatedEvent } from '../../../src/testing/simulation/simulation-kernel.ts'
 
 function newEvent(sequence: number, overrides: Partial<SimulatedEvent> = {}): SimulatedEvent {
   return { atMs: 0, priority: 0, sequence, run: () => {}, isDone: false, ...overrides }

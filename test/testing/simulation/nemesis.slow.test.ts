@@ -1,13 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
+import { FAULT_NAMES, type FaultName } from '../../../src/testing/cluster/faults.ts'
 import { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
-import {
-  FAULT_NAMES,
-  type FaultName,
-  Nemesis,
-  type NemesisOptions,
-} from '../../../src/testing/simulation/nemesis.ts'
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
+import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
+import { Nemesis, type NemesisOptions } from '../../../src/testing/simulation/nemesis.ts'
 import { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
 import type { SimulationKernel } from '../../../src/testing/simulation/simulation-kernel.ts'

@@ -1,15 +1,14 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { Random } from '../../../src/base/random.ts'
-import { seededRandom } from '../../../src/base/random.ts'
+import { type Random, seededRandom } from '../../../src/base/random.ts'
 import {
+  RandomStreams,
   randomChance,
   randomElement,
   randomExponential,
   randomIntBetween,
   shuffled,
 } from '../../../src/testing/process/random-choices.ts'
-import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 
 function draws(random: Random, count = 20): number[] {
   return Array.from({ length: count }, () => random.u32())

@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { createNodeDigest } from '../../../src/io/platform/node/node-crypto.ts'
-import { Trace } from '../../../src/testing/simulation/trace.ts'
-import { showFields, TraceLog, type TraceLogOptions } from '../../../src/testing/simulation/trace-log.ts'
+import { showFields, Trace, TraceLog, type TraceLogOptions } from '../../../src/testing/simulation/trace.ts'
 
 interface Line {
   readonly atMs: number

@@ -1,9 +1,12 @@
 // Runs a queue on a cluster without faults, because a fault excuses any wait, and IDLE-SLOT is about those without an excuse.
 import type { Random } from '../../../../src/base/random.ts'
 import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
-import { randomElement, randomIntBetween } from '../../../../src/testing/process/random-choices.ts'
-import { unhealthyReason } from '../../../../src/testing/simulation/cluster-health.ts'
-import { RandomStreams } from '../../../../src/testing/simulation/random-streams.ts'
+import {
+  RandomStreams,
+  randomElement,
+  randomIntBetween,
+} from '../../../../src/testing/process/random-choices.ts'
+import { unhealthyReason } from '../../../../src/testing/simulation/simulated-cluster.ts'
 import { SimulationEnvironment } from '../../../../src/testing/simulation/simulation-environment.ts'
 import type { OperationsResult } from '../../operations/operations-run.ts'
 import { sleep } from '../../run/operator.ts'
