@@ -121,7 +121,6 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['io/object-storage', ['store', 'node', 'log', 'backups']],
   ['io/net', ['link', '.', 'relay', 'node', 'web']],
   ['io/platform', ['node', 'web']],
-  ['core/groups', ['queues', '.']],
   ['controller', ['defaults', 'object-storage', '.']],
   [
     'formats/protocol',

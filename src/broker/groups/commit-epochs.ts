@@ -4,7 +4,7 @@
 // This broker's metadata alone is not enough. If it lags behind a clean election, the epoch is too low, and the group would be rewound
 // without need. So the epoch is confirmed by a replica that has committed the offset, or else by the controller.
 import { settledWithin } from '../../base/async/settled-within.ts'
-import type { CommitEpoch } from '../../core/groups/offset-epochs.ts'
+import type { CommitEpoch } from '../../core/groups/committed-offsets.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'

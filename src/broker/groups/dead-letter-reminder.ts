@@ -1,6 +1,6 @@
 // A new leader loads a share partition at its first fetch. In a queue without workers, pending dead letters would then wait until
 // retention has deleted their records. Only the coordinator knows of them, so it asks the leaders to load those partitions.
-import type { ShareGroupView } from '../../core/groups/queues/share-views.ts'
+import type { ShareGroupView } from '../../core/groups/group-views.ts'
 import { resumeDeadLetters } from '../../formats/protocol/queues/share-peer-apis.ts'
 import type { Peers } from '../cluster/peers.ts'
 

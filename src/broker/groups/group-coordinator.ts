@@ -9,14 +9,12 @@ import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import type {
   JoinRequest,
-  JoinResult,
   MemberGeneration,
   MemberIdentity,
   RemovalResults,
   SyncRequest,
-  SyncResult,
-} from '../../core/groups/classic-requests.ts'
-import type { TopicCatalog } from '../../core/groups/context.ts'
+} from '../../core/groups/classic-group.ts'
+import type { JoinResult, PartitionSet, SyncResult, TopicCatalog } from '../../core/groups/context.ts'
 import type {
   CommitResults,
   Group,
@@ -24,10 +22,8 @@ import type {
   OffsetCommitRequest,
 } from '../../core/groups/group.ts'
 import type { NamedPartition } from '../../core/groups/group-records.ts'
-import type { GroupView, OffsetView } from '../../core/groups/group-view.ts'
+import type { GroupView, OffsetView, ShareGroupView } from '../../core/groups/group-views.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../core/groups/membership.ts'
-import type { PartitionSet } from '../../core/groups/partition-sets.ts'
-import type { ShareGroupView } from '../../core/groups/queues/share-views.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { withGroupConfigs } from '../../core/metadata/settings/group-configs.ts'
 import type { CoordinatorPosition } from '../../model/coordinator-position.ts'
@@ -330,7 +326,7 @@ export class GroupCoordinator {
       ({ offsets }, catalog) => {
         const unstable = requireStable ? offsets.findUnstable(requested, catalog) : undefined
         if (unstable === undefined)
-          return requested === null ? offsets.all() : offsets.select(requested, { catalog })
+          return requested === null ? offsets.all() : offsets.select(requested, catalog)
         throw new VltavaError(
           'UNSTABLE_OFFSET_COMMIT',
           `An open transaction has a pending offset of group ${groupId} for partition ${unstable.partition} of ${unstable.topic}. Try again, or find it with: vltava transaction list`,

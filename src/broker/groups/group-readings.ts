@@ -4,8 +4,7 @@
 //
 // A retry topic carries replayed dead letters to one group. A reading's `retryEnds` has the sum of the high watermarks of each retry topic
 // that the group has drained, and null for the others.
-import type { GroupView } from '../../core/groups/group-view.ts'
-import type { ShareGroupView } from '../../core/groups/queues/share-views.ts'
+import type { GroupView, ShareGroupView } from '../../core/groups/group-views.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { measureLag } from '../../formats/protocol/groups/measure-lag.ts'
 import {

@@ -8,17 +8,17 @@ import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type {
   JoinRequest,
-  JoinResult,
   MemberGeneration,
   MemberIdentity,
   RemovalResults,
-  RequestId,
   SyncRequest,
-  SyncResult,
-} from '../../core/groups/classic-requests.ts'
+} from '../../core/groups/classic-group.ts'
 import {
   type CoordinatorContext,
+  type JoinResult,
   newCoordinatorContext,
+  type RequestId,
+  type SyncResult,
   type TopicCatalog,
 } from '../../core/groups/context.ts'
 import {
@@ -28,7 +28,7 @@ import {
   type OffsetCommitRequest,
 } from '../../core/groups/group.ts'
 import type { GroupRecord } from '../../core/groups/group-records.ts'
-import type { GroupView } from '../../core/groups/group-view.ts'
+import type { GroupView } from '../../core/groups/group-views.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../core/groups/membership.ts'
 import { encodeRecord } from '../../core/groups/record-format.ts'
 import { evictMembers } from '../../core/groups/restored-progress.ts'

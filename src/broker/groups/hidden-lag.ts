@@ -1,7 +1,7 @@
 // A caller sees only those topics of a group that its ACLs let it describe. This file decides whether that hides a part of the lag.
 //
 // A group can have a *retry topic* for each topic that it reads. A dead letter is *replayed* by copying it there, in a transaction.
-import type { GroupView } from '../../core/groups/group-view.ts'
+import type { GroupView } from '../../core/groups/group-views.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {
   groupOffsets,

@@ -3,8 +3,8 @@
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
+import type { EpochReport } from '../../core/groups/committed-offsets.ts'
 import type { LogEnd, LogEndsByPartition, OffsetToCommit } from '../../core/groups/group.ts'
-import type { EpochReport } from '../../core/groups/offset-epochs.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { listOffsets } from '../../formats/protocol/list-offsets.ts'
 import {

@@ -7,16 +7,16 @@
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
-import type { Group, OffsetCommitRequest, OffsetToCommit } from '../../core/groups/group.ts'
-import type { CommittedOffset, NamedPartition } from '../../core/groups/group-records.ts'
 import {
   type EpochReport,
   epochOf,
   epochToStore,
   judgeOffset,
   mayRead,
-} from '../../core/groups/offset-epochs.ts'
-import type { PartitionSet } from '../../core/groups/partition-sets.ts'
+} from '../../core/groups/committed-offsets.ts'
+import type { PartitionSet } from '../../core/groups/context.ts'
+import type { Group, OffsetCommitRequest, OffsetToCommit } from '../../core/groups/group.ts'
+import type { CommittedOffset, NamedPartition } from '../../core/groups/group-records.ts'
 import { evictMembers } from '../../core/groups/restored-progress.ts'
 import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -182,12 +182,12 @@ export class OffsetValidator {
    */
   async #stampQueue({ groupId, share }: Group): Promise<number> {
     const { epochs, shards } = this.#options
-    const resets = share?.resetsWithoutEpoch() ?? []
+    const resets = share?.states.resetsWithoutEpoch() ?? []
     if (resets.length === 0) return NEVER
     const found = await epochs.find(resets)
     await shards.forKey(groupId).applyIfWritable(groupId, (group, ctx) => {
       for (const [i, { leaderEpoch, isConfirmed }] of found.entries())
-        if (isConfirmed && leaderEpoch >= 0) group.share?.stampReset(resets[i]!, leaderEpoch, ctx)
+        if (isConfirmed && leaderEpoch >= 0) group.share?.states.stampReset(resets[i]!, leaderEpoch, ctx)
     })
     return found.every(({ isConfirmed }) => isConfirmed) ? NEVER : RETRY_MS
   }

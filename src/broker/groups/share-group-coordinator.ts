@@ -6,7 +6,7 @@
 
 import type { TopicCatalog } from '../../core/groups/context.ts'
 import type { GroupRecord } from '../../core/groups/group-records.ts'
-import type { ShareGroupView } from '../../core/groups/queues/share-views.ts'
+import type { ShareGroupView } from '../../core/groups/group-views.ts'
 import type {
   LoadedShareState,
   QueueHeartbeat,
@@ -76,7 +76,7 @@ export class ShareGroupCoordinator {
     options.tasks.listenToSkips({
       onSkip: (skippedMs) => {
         for (const { groups } of this.#shards.active())
-          for (const { share } of groups) share?.skipTime(skippedMs)
+          for (const { share } of groups) share?.states.permitPool.skipTime(skippedMs)
       },
     })
     options.tasks.every(

@@ -4,7 +4,7 @@
 
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Infer } from '../../base/schema.ts'
-import type { ShareGroupView, SharePartitionView } from '../../core/groups/queues/share-views.ts'
+import type { ShareGroupView, SharePartitionView } from '../../core/groups/group-views.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { shareStatusSchema } from '../../formats/protocol/queues/queue-schemas.ts'
 import { describeSharePartitions } from '../../formats/protocol/queues/share-peer-apis.ts'

@@ -1,10 +1,5 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import type {
-  JoinOrSyncReply,
-  JoinResult,
-  RequestId,
-  SyncResult,
-} from '../../core/groups/classic-requests.ts'
+import type { JoinOrSyncReply, JoinResult, RequestId, SyncResult } from '../../core/groups/context.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 /** Pending JoinGroup and SyncGroup requests, at most one per member. */

@@ -3,7 +3,7 @@
 // the job's hash (ADR 107).
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { crc32c } from '../../base/crc32c.ts'
-import { CopyIndex } from '../../core/queues/copy-index.ts'
+import { CopyIndex } from '../../core/queues/job-status.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { findJobCopies } from '../../formats/protocol/queues/queue-jobs.ts'
 import { nextOffsetOf } from '../../formats/record/batch-format.ts'

@@ -2,7 +2,7 @@
 // *view* of the share partition, as *spans*: ranges of offsets whose jobs are in the same state. Its timestamp and a preview of its content
 // come from a scan of the log.
 
-import { type JobSpan, jobAt, jobSpans, outlivesRecord } from '../../core/queues/job-spans.ts'
+import { type JobSpan, jobAt, jobSpans, outlivesRecord } from '../../core/queues/job-status.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { describeQueueJob, listQueueJobs } from '../../formats/protocol/queues/queue-jobs.ts'
 import { VltavaError } from '../../model/errors.ts'

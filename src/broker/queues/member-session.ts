@@ -5,7 +5,7 @@
 //
 // A lock is a member's exclusive right to a job. A *host* is the object that serves one share partition at its leader.
 import type { Clock } from '../../base/clock.ts'
-import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
+import type { ShareAcknowledgement } from '../../core/queues/deliveries.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

@@ -2,10 +2,9 @@
 // be read and decompressed again for every fetch. A member acquires records synchronously; a read from a file only fills the cache.
 
 import { countWhile } from '../../base/count-while.ts'
-import { type ReadBatch, toReadBatches } from '../../core/queues/read-batch.ts'
+import { type ReadBatch, toReadBatches } from '../../core/queues/response-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
-import { partitionKey } from '../../model/ids.ts'
+import { type Offset, partitionKey } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import { retainedBytes } from '../fetch/response-memory-reservation.ts'

@@ -14,17 +14,20 @@ import type { TaskScope } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { type Activity, type RateWait, timeSkipsOf } from '../../base/time-skips.ts'
-import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
-import { withinLog } from '../../core/queues/log-divergence.ts'
-import type { OffsetRange } from '../../core/queues/read-batch.ts'
+import type { ShareAcknowledgement } from '../../core/queues/deliveries.ts'
+import type { OffsetRange } from '../../core/queues/record-ranges.ts'
 import { ResponseBatches, type ResponseBatchesOptions } from '../../core/queues/response-batches.ts'
 import {
   type AcquiredRecords,
   type AcquireRequest,
   SharePartition,
 } from '../../core/queues/share-partition.ts'
-import { decodeShareState, type SnapshotContext } from '../../core/queues/snapshot-format.ts'
-import { SnapshotPatcher } from '../../core/queues/snapshot-patcher.ts'
+import {
+  decodeShareState,
+  type SnapshotContext,
+  SnapshotPatcher,
+  withinLog,
+} from '../../core/queues/snapshot.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'

@@ -2,10 +2,9 @@
 // is loaded, and otherwise the state at the coordinator. It loads nothing, because a load would write to the coordinator, and fix the start
 // offset of a queue that has none yet.
 
-import type { ReadableOffsets } from '../../core/queues/job-spans.ts'
-import { withinLog } from '../../core/queues/log-divergence.ts'
+import type { ReadableOffsets } from '../../core/queues/job-status.ts'
 import type { SharePartitionState } from '../../core/queues/share-partition.ts'
-import { decodeShareState } from '../../core/queues/snapshot-format.ts'
+import { decodeShareState, withinLog } from '../../core/queues/snapshot.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { readShareState } from '../../formats/protocol/queues/share-peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -5,7 +5,7 @@
 // concurrency or rate limit, each delivery also needs a *permit* from the coordinator. A *slot* is a member's capacity to start one more
 // job.
 
-import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
+import type { ShareAcknowledgement } from '../../core/queues/deliveries.ts'
 import type { AcquireMode } from '../../core/queues/response-batches.ts'
 import type { AcquiredRecords, RecordCounts } from '../../core/queues/share-partition.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'

@@ -1,10 +1,6 @@
-// Computes the target assignment: which member of a consumer group should own each partition. Priorities: balance, then rack locality, then
-// stickiness. Given its own result, an assignor returns it unchanged, so a new coordinator moves no partition even though the target is not
-// stored.
-//
-// `uniform` balances across all partitions. `range` balances each topic, and gives one member the same partition index of all topics with
-// equal subscribers and partition counts (co-partitioning). A *unit* is a set of partitions that go to one member, and a *pool* has the
-// units of the topics with the same subscribers.
+// The assignors, which compute the target assignment: `assign` for a consumer group, where each partition has one owner, and `assignShared`
+// for Kafka's members of a share group. Both divide *pools* of the topics that have the same subscribers. A *unit* is a set of partitions
+// that go to one member.
 import type { AssignorName } from '../../model/group-names.ts'
 import type { PartitionKey, TopicName } from '../../model/ids.ts'
 import type { PartitionInfo, TopicCatalog, TopicInfo } from './context.ts'
@@ -41,12 +37,19 @@ interface SameSubscribersTopicPool {
   readonly units: readonly CoAssignedPartitions[]
 }
 
-export interface AssignorInput {
+interface AssignorInput {
   readonly members: readonly Subscriber[]
   readonly catalog: TopicCatalog
   readonly previous: TargetAssignment
 }
 
+/**
+ * Decides which member of a consumer group should own each partition. Priorities: balance, then rack locality, then stickiness. Given its
+ * own result, an assignor returns it unchanged, so a new coordinator moves no partition even though the target is not stored.
+ *
+ * `uniform` balances across all partitions. `range` balances each topic, and gives one member the same partition index of all topics with
+ * equal subscribers and partition counts (co-partitioning).
+ */
 export function assign(assignor: AssignorName, input: AssignorInput): Map<PartitionKey, string> {
   const pools = poolTopicsBySubscribers(assignor, input)
   balanceMemberLoads(pools)
@@ -199,4 +202,89 @@ function nextMemberWithCapacity(stack: CandidateMember[]): CandidateMember | und
 function getOrAdd<K, V>(lists: Map<K, V[]>, key: K): V[] {
   if (!lists.has(key)) lists.set(key, [])
   return lists.get(key)!
+}
+
+interface AssignableMember {
+  readonly topics: readonly TopicName[]
+  readonly previous: readonly PartitionKey[]
+}
+
+interface SharedPool {
+  /** Indexes into the list of members. */
+  readonly subscribers: readonly number[]
+  readonly partitions: PartitionKey[]
+}
+
+/**
+ * Kafka's `simple` assignor for share groups. Topics with the same subscribers form one pool of partitions, each of which goes to
+ * ceil(members / partitions) members. An even spread comes first, and keeping the previous assignment second. Returns the partitions of
+ * each member, in the order of `members`.
+ */
+export function assignShared(members: readonly AssignableMember[], catalog: TopicCatalog): PartitionKey[][] {
+  const assigned = members.map((): PartitionKey[] => [])
+  for (const { subscribers, partitions } of sharedPoolsOf(members, catalog)) {
+    const previous = subscribers.map((index) => members[index]!.previous)
+    for (const [i, keys] of assignSharedPool(partitions, previous).entries())
+      for (const key of keys) assigned[subscribers[i]!]!.push(key)
+  }
+  return assigned
+}
+
+function sharedPoolsOf(members: readonly AssignableMember[], catalog: TopicCatalog): Iterable<SharedPool> {
+  const subscribersByTopic = new Map<TopicName, number[]>()
+  for (const [index, { topics }] of members.entries())
+    for (const name of topics) getOrAdd(subscribersByTopic, name).push(index)
+  const pools = new Map<string, SharedPool>()
+  for (const [name, subscribers] of subscribersByTopic) {
+    const partitions = catalog.byName(name)?.partitions
+    if (partitions === undefined) continue
+    const id = subscribers.join()
+    if (!pools.has(id)) pools.set(id, { subscribers, partitions: [] })
+    for (const { key } of partitions) pools.get(id)!.partitions.push(key)
+  }
+  return pools.values()
+}
+
+/**
+ * Each partition has `sharing` slots. Members first keep what they can of their previous partitions, and then fill up from the open slots.
+ */
+function assignSharedPool(
+  partitions: readonly PartitionKey[],
+  previous: readonly (readonly PartitionKey[])[],
+): Set<PartitionKey>[] {
+  const sharing = Math.ceil(previous.length / partitions.length)
+  const openSlots = new Map(partitions.map((key) => [key, sharing]))
+  // Every member gets `quota` partitions, and `extras` members get one more.
+  const quota = Math.floor((sharing * partitions.length) / previous.length)
+  let extras = (sharing * partitions.length) % previous.length
+  const assigned = previous.map(() => new Set<PartitionKey>())
+  const fill = (keys: Set<PartitionKey>, candidates: Iterable<PartitionKey>, size: number): boolean => {
+    for (const key of candidates) {
+      if (keys.size >= size) break
+      const slots = openSlots.get(key)
+      if (slots === undefined || keys.has(key)) continue
+      keys.add(key)
+      if (slots === 1) openSlots.delete(key)
+      else openSlots.set(key, slots - 1)
+    }
+    return keys.size === size
+  }
+  for (const [i, keys] of assigned.entries()) fill(keys, previous[i]!, quota)
+  for (const [i, keys] of assigned.entries())
+    if (extras > 0 && keys.size === quota && fill(keys, previous[i]!, quota + 1)) extras--
+  for (const keys of assigned) fill(keys, openSlots.keys(), quota)
+  for (const keys of assigned) fill(keys, openSlots.keys(), quota + 1)
+  return assigned
+}
+
+/**
+ * The items of a group are its partitions plus its subscribed topics, and the assignor takes about 1 µs for each. In a group with more
+ * items than this, the assignor pauses between runs, so that it takes about a tenth of the time. Otherwise a thousand simultaneous joins
+ * would stall the broker for seconds.
+ */
+const UNTHROTTLED_ASSIGNOR_ITEMS_MAX = 500
+const ASSIGNOR_PAUSE_PER_ITEM_MS = 0.01
+
+export function assignorPauseMs(items: number): number {
+  return items > UNTHROTTLED_ASSIGNOR_ITEMS_MAX ? items * ASSIGNOR_PAUSE_PER_ITEM_MS : 0
 }

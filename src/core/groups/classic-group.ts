@@ -1,41 +1,78 @@
-// Kafka's classic group protocol: all members join, the leader assigns, and each gets its assignment through SyncGroup.
-// Invariant: a generation is committed before any member receives its assignment. So a new coordinator resumes from the last
-// stored generation, and members that were ahead of it own nothing new and rejoin.
+// Kafka's classic group protocol: all members join, one of them, the group's leader, computes the assignment, and each gets its assignment
+// through SyncGroup. Invariant: a generation is committed before any member receives its assignment. So a new coordinator resumes from the
+// last stored generation, and members that were ahead of it own nothing new and rejoin.
 //
 // The methods do no I/O. They put the records to store and the responses to send into `ctx`. A JoinGroup or SyncGroup stays pending, as the
 // member's `pendingRequestId`, until `respond` is called for it.
+import { equalBytes } from '../../base/bytes.ts'
+import { decodeAssignment, decodeSubscription } from '../../formats/kafka-wire/apis/consumer-protocol.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { GroupState } from '../../model/group-names.ts'
 import type { TopicName } from '../../model/ids.ts'
-import { MEMBERS_PER_GROUP_MAX, RACK_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
 import {
-  areSameProtocols,
-  checkGroupBytes,
-  memberInfoBytes,
-  parseAssignment,
-  parseSubscription,
-  selectProtocol,
-  storedMemberBytes,
-} from './classic-members.ts'
-import type {
-  JoinOrSyncReply,
-  JoinRequest,
-  JoinResult,
-  MemberGeneration,
-  MemberIdentity,
-  Protocol,
-  RemovalResults,
-  RequestId,
-  SyncRequest,
-  SyncResult,
-} from './classic-requests.ts'
-import type { CoordinatorContext, TopicCatalog } from './context.ts'
+  CLASSIC_GROUP_MAX_BYTES,
+  MEMBERS_PER_GROUP_MAX,
+  RACK_MAX_CHARACTERS,
+  TOPIC_NAME_MAX_CHARACTERS,
+  TOPICS_PER_GROUP_MAX,
+} from '../../model/limits.ts'
+import {
+  type CoordinatorContext,
+  type JoinOrSyncReply,
+  type JoinResult,
+  type RequestId,
+  type SyncResult,
+  type TopicCatalog,
+  toAssignedTopics,
+} from './context.ts'
+import { BUFFER_OVERHEAD_BYTES, groupFullError, HEAP_BYTES_PER_MEMBER } from './group-limits.ts'
 import type { ClassicGeneration, ClassicMemberInfo, GenerationMember } from './group-records.ts'
-import { groupFullError } from './group-size.ts'
-import type { MemberView } from './group-view.ts'
-import { BUFFER_OVERHEAD_BYTES, HEAP_BYTES_PER_MEMBER } from './memory-sizes.ts'
+import type { AssignedTopic, MemberView } from './group-views.ts'
 
-export type ClassicPhase = 'empty' | 'joining' | 'syncing' | 'stable'
+/** An assignment strategy and the member's metadata for it. */
+interface Protocol {
+  readonly name: string
+  readonly metadata: Uint8Array
+}
+
+export interface JoinRequest {
+  readonly info: ClassicMemberInfo
+  /** Whether the coordinator just generated the member id, because the request had none. */
+  readonly isMemberIdGenerated: boolean
+  /**
+   * Whether the client can be told its generated id with the error MEMBER_ID_REQUIRED, and then joins again with that id. A lost JoinGroup
+   * response then leaves no unused member in the group (KIP-394).
+   */
+  readonly supportsMemberIdRequired: boolean
+  /**
+   * Whether the client understands `skipAssignment`, which lets a static member return as the leader without computing an assignment
+   * (KIP-814).
+   */
+  readonly canSkipAssignment: boolean
+  readonly protocolType: string
+  readonly protocols: readonly Protocol[]
+}
+
+export interface MemberIdentity {
+  readonly memberId: string
+  readonly instanceId: string | null
+}
+
+/** An error or null for each member that a request removes. */
+export type RemovalResults = readonly (VltavaError | null)[]
+
+export interface MemberGeneration extends MemberIdentity {
+  readonly generation: number
+}
+
+export interface SyncRequest extends MemberGeneration {
+  readonly protocolType: string | null
+  readonly protocol: string | null
+  /** Keyed by member id. Ignored unless the group leader sends it. */
+  readonly assignments: ReadonlyMap<string, Uint8Array>
+}
+
+type ClassicPhase = 'empty' | 'joining' | 'syncing' | 'stable'
 
 interface Member {
   readonly info: ClassicMemberInfo
@@ -51,6 +88,9 @@ interface Member {
   sessionDeadlineMs: number
   syncDeadlineMs: number
 }
+
+export const CONSUMER_PROTOCOL_TYPE = 'consumer'
+const MEMBER_FIXED_BYTES = 24
 
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -320,10 +360,7 @@ export class ClassicGroup {
     const rejoined = others.filter(({ pendingRequestId }) => pendingRequestId !== null)
     const { length } = this.#phase === 'joining' && others.length < MEMBERS_PER_GROUP_MAX ? rejoined : others
     if (previous !== undefined && this.#phase !== 'joining') return null
-    return groupFullError(this.#groupId, length, {
-      name: 'group.max.size',
-      membersMax: settings.classicMembersMax,
-    })
+    return groupFullError(this.#groupId, length, 'group.max.size', settings.classicMembersMax)
   }
 
   /** Throws if the member cannot join this group. Returns the protocol that the group would select with this member. */
@@ -597,4 +634,93 @@ function respond(member: Member, outcome: JoinOrSyncReply['outcome'], ctx: Coord
   ctx.replies.push({ requestId: member.pendingRequestId, outcome })
   member.pendingRequestId = null
   renewSession(member, ctx)
+}
+
+/** Each member votes for its preferred protocol among those that all support; `current` wins a tie. null if none is shared. */
+function selectProtocol(members: readonly Member[], current: string): string | null {
+  const shared = (members[0]?.protocols ?? []).filter(({ name }) =>
+    members.every(({ protocols }) => protocols.some((own) => own.name === name)),
+  )
+  if (shared.length === 0) return null
+  const votes = new Map(shared.map(({ name }) => [name, name === current ? 0.5 : 0]))
+  for (const { protocols } of members) {
+    const { name } = protocols.find((own) => votes.has(own.name))!
+    votes.set(name, votes.get(name)! + 1)
+  }
+  return [...votes].reduce((best, each) => (each[1] > best[1] ? each : best))[0]
+}
+
+function areSameProtocols(a: readonly Protocol[], b: readonly Protocol[]): boolean {
+  return (
+    a.length === b.length &&
+    a.every(({ name, metadata }, i) => name === b[i]!.name && equalBytes(metadata, b[i]!.metadata))
+  )
+}
+
+/** Upper bound of a member's stored size, excluding subscription and assignment. */
+function memberInfoBytes({ memberId, instanceId, clientId, host }: ClassicMemberInfo): number {
+  const text = `${memberId}${instanceId ?? ''}${clientId}${host}`
+  return MEMBER_FIXED_BYTES + text.length * (/^\p{ASCII}*$/u.test(text) ? 1 : 3)
+}
+
+function storedMemberBytes(member: GenerationMember): number {
+  return memberInfoBytes(member) + member.subscription.length + member.assignment.length
+}
+
+/** Limits a group's size: it is stored as one record, and an oversized one would block all groups of its offsets partition. */
+function checkGroupBytes(groupId: string, membersBytes: readonly number[]): void {
+  const bytes = membersBytes.reduce((sum, each) => sum + each, 0)
+  if (bytes <= CLASSIC_GROUP_MAX_BYTES) return
+  throw new VltavaError(
+    'GROUP_MAX_SIZE_REACHED',
+    `The members of group ${groupId} would take ${bytes} bytes; at most ${CLASSIC_GROUP_MAX_BYTES} are allowed. Divide the group, or set group.protocol=consumer.`,
+  )
+}
+
+/**
+ * Metadata and assignments of classic members are opaque client bytes. Only the `consumer` protocol type has a known format, and malformed
+ * bytes must be tolerated.
+ */
+function parseSubscription(
+  protocolType: string,
+  metadata: Uint8Array,
+): { readonly topics: readonly TopicName[]; readonly rack: string | null } | null {
+  const found =
+    tryDecode(protocolType, () => decodeSubscription(metadata)) ??
+    // kafkajs writes its assignor's version in the version field but uses the version 0 layout, so retry as version 0.
+    tryDecode(protocolType, () => decodeSubscription(new Uint8Array(metadata).fill(0, 0, 2)))
+  if (found === null) return null
+  return {
+    topics: found.topics.filter(({ length }) => length <= TOPIC_NAME_MAX_CHARACTERS).toSorted(),
+    rack: found.rackId || null,
+  }
+}
+
+function parseAssignment(
+  protocolType: string,
+  bytes: Uint8Array,
+  catalog: TopicCatalog,
+): readonly AssignedTopic[] {
+  const topics = tryDecode(protocolType, () => decodeAssignment(bytes))?.partitions ?? []
+  const keys = topics.flatMap(({ topic, partitions }) =>
+    partitions.flatMap((index) => catalog.byName(topic)?.partitions[index]?.key ?? []),
+  )
+  return toAssignedTopics(new Set(keys), catalog).slice(0, TOPICS_PER_GROUP_MAX)
+}
+
+/** Unlike `parseAssignment`, it also finds a topic that no longer exists. */
+export function assignsTopic(protocolType: string, bytes: Uint8Array, name: string): boolean {
+  return (
+    tryDecode(protocolType, () => decodeAssignment(bytes))?.partitions.some(({ topic }) => topic === name) ??
+    false
+  )
+}
+
+function tryDecode<T>(protocolType: string, decode: () => T): T | null {
+  try {
+    return protocolType === CONSUMER_PROTOCOL_TYPE ? decode() : null
+  } catch (error) {
+    if (error instanceof VltavaError) return null
+    throw error
+  }
 }

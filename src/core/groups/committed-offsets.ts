@@ -7,23 +7,26 @@
 // - Once the topic is recreated, each partition has a placeholder with offset 0 until its first commit. Kafka clients see that as a
 //   committed offset. Native members see no offset, and start at the log start offset.
 //
-// An offset is pending while the transaction that wrote it is open. A partition with a pending offset is unstable.
-// Methods that take `ctx` add the records for the offsets topic to `ctx.records`, and look topics up in `ctx.catalog`.
-import type { PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
+// An offset is pending while the transaction that wrote it is open. A partition with a pending offset is unstable. Methods that take `ctx`
+// add the records for the offsets topic to `ctx.records`, and look topics up in `ctx.catalog`.
+import type { LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
-import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
+import type { CoordinatorContext, PartitionSet, TopicCatalog, TopicIdentity, TopicInfo } from './context.ts'
+import {
+  committedOffsetBytes,
+  HEAP_BYTES_PER_OFFSETS_TOPIC,
+  HEAP_BYTES_PER_PENDING_OFFSET,
+} from './group-limits.ts'
 import type { CommittedOffset, NamedPartition } from './group-records.ts'
-import type { OffsetView } from './group-view.ts'
-import { committedOffsetBytes, HEAP_BYTES_PER_OFFSETS_TOPIC } from './memory-sizes.ts'
-import type { PartitionSet } from './partition-sets.ts'
-import { type PendingOffset, PendingOffsets } from './pending-offsets.ts'
-import type { StoredGroup } from './stored-group.ts'
+import type { MemberView, OffsetView } from './group-views.ts'
+
+export type OffsetsByTopic = Map<TopicName, Map<PartitionIndex, CommittedOffset>>
 
 const NO_PENDING_OFFSETS: readonly PendingOffset[] = []
 
 export class CommittedOffsets {
   readonly #groupId: string
-  readonly #topics: StoredGroup['offsets']
+  readonly #topics: OffsetsByTopic
   /**
    * Maps the name of a deleted topic that the group consumed to the recreated topic's id; null until it is recreated, which hides its
    * offsets.
@@ -34,10 +37,10 @@ export class CommittedOffsets {
   #size = 0
   #offsetsBytes = 0
 
-  constructor(groupId: string, stored: StoredGroup) {
+  constructor(groupId: string, topics: OffsetsByTopic, pending: PendingOffsets | null) {
     this.#groupId = groupId
-    this.#topics = stored.offsets
-    this.#pending = stored.pendingOffsets?.partitionCount ? stored.pendingOffsets : null
+    this.#topics = topics
+    this.#pending = pending?.partitionCount ? pending : null
     for (const offsets of this.#topics.values()) {
       this.#size += offsets.size
       for (const committed of offsets.values()) this.#offsetsBytes += committedOffsetBytes(committed)
@@ -106,11 +109,8 @@ export class CommittedOffsets {
 
   /** The size if all open transactions commit. */
   sizeWithPending(): number {
-    return (
-      this.#size +
-      this.unstablePartitions().filter(({ topic, partition }) => this.get(topic, partition) === undefined)
-        .length
-    )
+    const isNew = ({ topic, partition }: NamedPartition): boolean => this.get(topic, partition) === undefined
+    return this.#size + this.unstablePartitions().filter(isNew).length
   }
 
   /** Stores a committed offset, or deletes it if `value` is null. Either way, the partition's pending offsets no longer take effect. */
@@ -169,7 +169,7 @@ export class CommittedOffsets {
 
   /** Replaces the placeholders of a topic that a restore is about to create. The offsets stay hidden until it exists. */
   restore(
-    { name: topic, topicId }: Pick<TopicInfo, 'name' | 'topicId'>,
+    { name: topic, topicId }: TopicIdentity,
     restored: ReadonlyMap<PartitionIndex, CommittedOffset>,
     ctx: CoordinatorContext,
   ): void {
@@ -198,7 +198,7 @@ export class CommittedOffsets {
     )
   }
 
-  select(requested: PartitionSet, { catalog }: Pick<CoordinatorContext, 'catalog'>): readonly OffsetView[] {
+  select(requested: PartitionSet, catalog: TopicCatalog): readonly OffsetView[] {
     const found = new Map<CommittedOffset, OffsetView>()
     for (const { topicId, partitions } of requested) {
       const topic = catalog.byId(topicId)?.name ?? ''
@@ -253,4 +253,163 @@ export class CommittedOffsets {
     for (const partition of this.#topics.get(topic)!.keys())
       if (partition >= count) this.put({ topic, partition }, null, ctx)
   }
+}
+
+export interface PendingOffset extends NamedPartition {
+  readonly producerId: number
+  readonly value: CommittedOffset
+}
+
+/**
+ * The offsets that open transactions have written for one group. They are pending: they take effect only if their transaction commits.
+ *
+ * Among the offset records of a partition that are not aborted, the last one in the log wins, in whatever order the transactions end.
+ * Otherwise compaction, which keeps the last record of a key, would change the result (TX-25). A pending offset that can no longer win is
+ * dropped at once, so no log positions need to be kept.
+ */
+export class PendingOffsets {
+  /** Each list is in log order, and has at most one offset of a producer. */
+  readonly #byPartition = new Map<string, PendingOffset[]>()
+  readonly #byProducerId = new Map<number, Set<PendingOffset>>()
+  #memoryBytes = 0
+
+  get partitionCount(): number {
+    return this.#byPartition.size
+  }
+
+  get memoryBytes(): number {
+    return this.#memoryBytes
+  }
+
+  of(topic: TopicName, partition: PartitionIndex): readonly PendingOffset[] {
+    return this.#byPartition.get(keyOf(topic, partition)) ?? []
+  }
+
+  /** The oldest pending offset of each partition. */
+  partitions(): readonly PendingOffset[] {
+    return Array.from(this.#byPartition.values(), ([oldest]) => oldest!)
+  }
+
+  add(offset: PendingOffset): void {
+    const { topic, partition, producerId } = offset
+    this.#drop(offset, (other) => other.producerId === producerId)
+    this.#byPartition.set(keyOf(topic, partition), this.of(topic, partition).concat(offset))
+    this.#byProducerId.set(producerId, (this.#byProducerId.get(producerId) ?? new Set()).add(offset))
+    this.#memoryBytes += bytesOf(offset)
+  }
+
+  /** Drops the partition's pending offsets. Call it for each offset record outside a transaction, including tombstones. */
+  supersede(target: NamedPartition): void {
+    this.#drop(target, () => true)
+  }
+
+  /** Ends a producer's transaction, and returns the offsets that take effect. */
+  end(producerId: number, commit: boolean): readonly PendingOffset[] {
+    const ended = [...(this.#byProducerId.get(producerId) ?? [])]
+    for (const offset of ended) {
+      const position = this.of(offset.topic, offset.partition).indexOf(offset)
+      this.#drop(offset, (_other, i) => (commit ? i <= position : i === position))
+    }
+    return commit ? ended : []
+  }
+
+  #drop({ topic, partition }: NamedPartition, matches: (offset: PendingOffset, i: number) => boolean): void {
+    const kept: PendingOffset[] = []
+    for (const [i, offset] of this.of(topic, partition).entries()) {
+      if (matches(offset, i)) this.#forget(offset)
+      else kept.push(offset)
+    }
+    if (kept.length === 0) this.#byPartition.delete(keyOf(topic, partition))
+    else this.#byPartition.set(keyOf(topic, partition), kept)
+  }
+
+  #forget(offset: PendingOffset): void {
+    const ofProducer = this.#byProducerId.get(offset.producerId)!
+    ofProducer.delete(offset)
+    if (ofProducer.size === 0) this.#byProducerId.delete(offset.producerId)
+    this.#memoryBytes -= bytesOf(offset)
+  }
+}
+
+function keyOf(topic: TopicName, partition: PartitionIndex): string {
+  return `${partition}:${topic}`
+}
+
+function bytesOf({ value }: PendingOffset): number {
+  return HEAP_BYTES_PER_PENDING_OFFSET + committedOffsetBytes(value)
+}
+
+type EpochOffset = Pick<CommittedOffset, 'offset' | 'leaderEpoch' | 'storedInEpoch'>
+
+/** What the coordinator knows of a partition when a commit arrives. */
+export interface CommitEpoch {
+  /** The partition's leader epoch. No record that a consumer has read before the committed offset can have a later one. */
+  readonly leaderEpoch: LeaderEpoch
+  /** Whether the committed offset lies beyond the end of the partition's log. */
+  readonly isBeyondEnd: boolean
+}
+
+/** What a leader reports about the epoch of a committed offset. */
+export interface EpochReport {
+  readonly leaderEpoch: LeaderEpoch
+  readonly highWatermark: Offset
+  readonly logEndOffset: Offset
+  /** Where the records of later epochs than the committed offset's begin. Absent if the offset has no epoch to ask about. */
+  readonly epochEndOffset?: Offset | undefined
+}
+
+/**
+ * What the leader's report says about a committed offset.
+ * - `valid`: the log has lost nothing before the offset.
+ * - `unknown`: the leader's epoch is not later than the offset's, so the report proves nothing.
+ * - `stamp`: the offset has no epoch, and can be stored again with the leader's.
+ * - `beyond-end`: the offset has no epoch, and is above the high watermark.
+ * - `rewind`: the log has lost records, and the group must go back to `offset`.
+ */
+type OffsetVerdict =
+  | { readonly kind: 'valid' | 'unknown' | 'beyond-end' }
+  | { readonly kind: 'stamp' | 'rewind'; readonly offset: Offset }
+
+/**
+ * Detects committed offsets that point past records which the log has lost (ADR 97). After an unclean election, new records take the
+ * offsets of the lost ones, and a group that went on from its committed offset would skip them.
+ *
+ * So a committed offset has a leader epoch: the client's, or else one that the coordinator adds (`storedInEpoch`). An offset that was
+ * stored in epoch E says nothing about the records of later epochs. After a clean election, those records begin at or after the offset. If
+ * they begin before it, the log has lost records, and the group must go back to where they begin.
+ */
+export function judgeOffset(committed: EpochOffset, report: EpochReport): OffsetVerdict {
+  const { offset } = committed
+  const epoch = epochOf(committed)
+  if (epoch < 0) return offset <= report.highWatermark ? { kind: 'stamp', offset } : { kind: 'beyond-end' }
+  if (report.leaderEpoch <= epoch) return { kind: 'unknown' }
+  const validEndOffset = report.epochEndOffset ?? report.logEndOffset
+  return offset <= validEndOffset ? { kind: 'valid' } : { kind: 'rewind', offset: validEndOffset }
+}
+
+/** The latest epoch that a record before the offset can have; -1 if unknown. */
+export function epochOf({ leaderEpoch, storedInEpoch }: EpochOffset): LeaderEpoch {
+  return storedInEpoch ?? leaderEpoch
+}
+
+/**
+ * Chooses the `storedInEpoch` for a commit that came without an epoch. Normally that is the current leader epoch. But an offset beyond the
+ * log's end cannot refer to this leader's log. Two cases matter:
+ * - A consumer has the offset from the log of an earlier leader. The offset keeps the epoch of the previous commit, if that is an older
+ *   one.
+ * - A tool that mirrors groups commits it for records that are yet to come. It gets no epoch, so no election rewinds it.
+ * @param previousOfConsumer the group's previous offset; undefined if it has none, or if neither a member nor a transaction commits
+ */
+export function epochToStore(
+  current: CommitEpoch,
+  previousOfConsumer: EpochOffset | undefined,
+): LeaderEpoch | undefined {
+  if (!current.isBeyondEnd) return current.leaderEpoch
+  const previousEpoch = previousOfConsumer === undefined ? -1 : epochOf(previousOfConsumer)
+  return previousEpoch >= 0 && previousEpoch < current.leaderEpoch ? previousEpoch : undefined
+}
+
+/** Whether the member may be reading the topic. A classic member's subscription can be opaque, so a member without topics may read any. */
+export function mayRead({ topics, assignment }: MemberView, topic: TopicName): boolean {
+  return topics.length === 0 || topics.includes(topic) || assignment.some((one) => one.topic === topic)
 }

@@ -4,7 +4,6 @@
 //
 // Operations do no I/O: they add the records to store to their context, `ctx`. A group's retry topic is the topic through which replayed
 // dead letters reach only that group.
-
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type GroupKind, isProgressGroup } from '../../model/group-names.ts'
@@ -12,20 +11,23 @@ import type { LeaderEpoch, Offset, PartitionKey, TopicName, TopicPartition } fro
 import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
 import { isRetryTopicOf } from '../../model/queues/dead-letter-format.ts'
 import { shareStateAt, shareStateEpoch } from '../../model/queues/share-state.ts'
-import { ClassicGroup, unknownMemberError } from './classic-group.ts'
-import type { JoinRequest, MemberIdentity, RemovalResults, RequestId } from './classic-requests.ts'
-import { CommittedOffsets } from './committed-offsets.ts'
-import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
+import {
+  ClassicGroup,
+  type JoinRequest,
+  type MemberIdentity,
+  type RemovalResults,
+  unknownMemberError,
+} from './classic-group.ts'
+import { CommittedOffsets, epochOf } from './committed-offsets.ts'
+import type { CoordinatorContext, RequestId, TopicCatalog, TopicInfo } from './context.ts'
+import { committedOffsetBytes, HEAP_BYTES_PER_GROUP } from './group-limits.ts'
 import { type CommittedOffset, isKafkaMember, type NamedPartition } from './group-records.ts'
-import type { GroupView } from './group-view.ts'
+import type { GroupView } from './group-views.ts'
 import { type Heartbeat, type HeartbeatResult, Membership } from './membership.ts'
-import { committedOffsetBytes, HEAP_BYTES_PER_GROUP } from './memory-sizes.ts'
-import { epochOf } from './offset-epochs.ts'
-import { StoredShareGroup } from './queues/stored-share-group.ts'
-import { RetryProgress } from './retry-progress.ts'
 import { ShareGroup } from './share-group.ts'
 import type { ShareMembership } from './share-membership.ts'
-import { StoredGroup } from './stored-group.ts'
+import { RetryProgress } from './share-states.ts'
+import { StoredGroup, StoredShareGroup } from './stored-group.ts'
 
 export interface OffsetToCommit extends TopicPartition, Omit<CommittedOffset, 'committedAtMs'> {
   /** Whether the commit may lower the offset. */
@@ -54,7 +56,7 @@ export interface LogEnd {
 
 export type LogEndsByPartition = ReadonlyMap<PartitionKey, LogEnd>
 
-export interface CommitError {
+interface CommitError {
   readonly code: ErrorName
   readonly detail: string
 }
@@ -91,7 +93,7 @@ export class Group {
       this.#dropClassicGroup(ctx)
     else if (stored.classicGeneration !== null) this.#dropConsumerMembers(ctx)
     const isShareNewer = stored.isShareGroup
-    this.offsets = new CommittedOffsets(groupId, stored)
+    this.offsets = new CommittedOffsets(groupId, stored.offsets, stored.pendingOffsets)
     this.offsets.markDeletedTopics(ctx)
     this.#shareGroup = stored.share && new ShareGroup(groupId, stored.share, this.retryProgress, ctx)
     // The log can also hold records of both a share group and a consumer group, if the name was deleted and used again.

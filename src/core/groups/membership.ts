@@ -9,45 +9,47 @@ import { VltavaError } from '../../model/errors.ts'
 import type { AssignorName, GroupState } from '../../model/group-names.ts'
 import type { PartitionKey, TopicName } from '../../model/ids.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
-import { assign } from './assignors.ts'
-import type { MemberIdentity } from './classic-requests.ts'
-import type { CoordinatorContext, TopicCatalog } from './context.ts'
+import { assign, assignorPauseMs } from './assignors.ts'
+import type { MemberIdentity } from './classic-group.ts'
+import {
+  type CoordinatorContext,
+  type PartitionSet,
+  type TopicCatalog,
+  toAssignedTopics,
+  toKeys,
+} from './context.ts'
+import {
+  checkSubscription,
+  groupFullError,
+  HEAP_BYTES_PER_MEMBER,
+  HEAP_BYTES_PER_PARTITION,
+  subscriptionBytes,
+} from './group-limits.ts'
 import {
   type CurrentAssignment,
   isKafkaMember,
+  type MemberEpochByPartition,
   type MemberMetadata,
   STATIC_LEAVE_EPOCH,
 } from './group-records.ts'
-import { groupFullError } from './group-size.ts'
-import type { AssignedTopic, MemberView } from './group-view.ts'
-import { HEAP_BYTES_PER_MEMBER, HEAP_BYTES_PER_PARTITION, subscriptionBytes } from './memory-sizes.ts'
-import { toAssignedTopics } from './partition-sets.ts'
+import type { AssignedTopic, MemberView } from './group-views.ts'
+import type { StoredGroup } from './stored-group.ts'
 import {
+  isSameTopicList,
   type PatternMatches,
   type PatternState,
   type ResolvedPattern,
   resolvePattern,
   restorePatterns,
   shareMatches,
-  topicsOfPattern,
-} from './pattern-subscriptions.ts'
-import {
-  filterPartitionEpochs,
-  isAcceptableEpoch,
-  type MemberReportedState,
-  ownedPartitionKeys,
-  reconcile,
-} from './reconcile.ts'
-import type { StoredGroup } from './stored-group.ts'
-import {
-  assignorPauseMs,
-  checkSubscription,
-  distinctTopicLists,
-  isSameSubscription,
-  selectAssignor,
-  subscribedTopics,
   topicsFingerprint,
+  topicsOfPattern,
 } from './subscriptions.ts'
+
+export interface MemberReportedState {
+  readonly memberEpoch: number
+  readonly owned: PartitionSet
+}
 
 export interface Heartbeat extends MemberReportedState {
   readonly memberId: string
@@ -163,8 +165,11 @@ export class Membership {
     return this.#subscribedTopics
   }
 
+  /** The assignor that more members ask for; `uniform` in a tie. */
   get assignor(): AssignorName {
-    return selectAssignor(this.#memberList)
+    const votes = (name: AssignorName): number =>
+      this.#memberList.filter(({ metadata }) => metadata.assignor === name).length
+    return votes('range') > votes('uniform') ? 'range' : 'uniform'
   }
 
   get state(): GroupState {
@@ -323,10 +328,11 @@ export class Membership {
     const duplicate = this.#findOtherWithInstanceId(memberId, metadata.instanceId)
     if (duplicate?.isConnected) throw this.#instanceInUseError('UNRELEASED_INSTANCE_ID', duplicate)
     const existing = this.#members.get(memberId)
-    const setting = { name: 'group.consumer.max.size', membersMax: ctx.settings.consumerMembersMax } as const
-    const full =
-      (existing ?? duplicate) === undefined ? groupFullError(this.#groupId, this.size, setting) : null
-    if (full !== null) throw full
+    if ((existing ?? duplicate) === undefined) {
+      const { consumerMembersMax } = ctx.settings
+      const full = groupFullError(this.#groupId, this.size, 'group.consumer.max.size', consumerMembersMax)
+      if (full !== null) throw full
+    }
     this.#checkSubscription(subscription, existing ?? duplicate, ctx)
     if (duplicate !== undefined) {
       this.#remove(duplicate, `member ${memberId} took over its instance id`, ctx)
@@ -538,6 +544,77 @@ export class Membership {
       `Member ${memberId} at ${metadata.host} has the instance id ${metadata.instanceId} in group ${this.#groupId}. Give each process its own.`,
     )
   }
+}
+
+interface ReconcileTarget {
+  readonly groupEpoch: number
+  readonly isInTarget: (key: PartitionKey) => boolean
+  readonly unownedTargetPartitions: readonly PartitionKey[]
+}
+
+/**
+ * Moves one member towards its target assignment on each heartbeat (KIP-848). The member first revokes partitions in its old epoch, then
+ * advances to the group epoch and receives the partitions that no other member owns. Returns `current` itself if nothing changes, so that
+ * unaffected members write no record.
+ */
+function reconcile(
+  current: CurrentAssignment,
+  reported: MemberReportedState,
+  { groupEpoch, isInTarget, unownedTargetPartitions }: ReconcileTarget,
+): CurrentAssignment {
+  const toRevoke = filterPartitionEpochs(current.assigned, (key) => !isInTarget(key))
+  if (toRevoke.size + current.revoking.size + unownedTargetPartitions.length === 0) return current
+  const owned = toKeys(reported.owned)
+  const pending = filterPartitionEpochs(current.revoking, (key) => owned.has(key))
+  // Free the partitions that the member has given up. Revoke no further ones until it has given up all that are being revoked, so
+  // that each revocation gets a full timeout.
+  if (pending.size > 0)
+    return pending.size === current.revoking.size ? current : { ...current, revoking: pending }
+  const assigned = filterPartitionEpochs(current.assigned, isInTarget)
+  const revoking = filterPartitionEpochs(toRevoke, (key) => owned.has(key))
+  if (revoking.size > 0) return { ...current, assigned, revoking }
+  // A partition that the member has just given up may be in its target again. It is not among the unowned ones, so add it here.
+  const returning = [...current.revoking.keys()].filter(isInTarget)
+  for (const key of [...returning, ...unownedTargetPartitions]) assigned.set(key, groupEpoch)
+  return { epoch: groupEpoch, previousEpoch: reported.memberEpoch, assigned, revoking: new Map() }
+}
+
+/** Accepts an older member epoch only if the member may just have missed heartbeat responses. */
+function isAcceptableEpoch(current: CurrentAssignment, { memberEpoch, owned }: MemberReportedState): boolean {
+  if (memberEpoch === current.epoch) return true
+  if (memberEpoch > current.epoch || memberEpoch < current.previousEpoch) return false
+  return [...toKeys(owned)].every((key) => current.assigned.has(key) || current.revoking.has(key))
+}
+
+function filterPartitionEpochs(
+  epochs: MemberEpochByPartition,
+  test: (key: PartitionKey) => boolean,
+): Map<PartitionKey, number> {
+  const kept = new Map<PartitionKey, number>()
+  for (const [key, epoch] of epochs) if (test(key)) kept.set(key, epoch)
+  return kept
+}
+
+export function ownedPartitionKeys({ assigned, revoking }: CurrentAssignment): readonly PartitionKey[] {
+  return [...assigned.keys(), ...revoking.keys()]
+}
+
+/** Members with the same pattern share one array, which is returned once. */
+function distinctTopicLists(members: readonly Member[]): readonly (readonly TopicName[])[] {
+  return [...new Set(members.map(({ metadata }) => metadata.topics))]
+}
+
+function subscribedTopics(members: readonly Member[]): Set<TopicName> {
+  const topics = new Set<TopicName>()
+  for (const list of distinctTopicLists(members)) for (const name of list) topics.add(name)
+  return topics
+}
+
+/** Ignores the member's host, which may change on reconnect. */
+function isSameSubscription(a: MemberMetadata, b: MemberMetadata): boolean {
+  if (a.rack !== b.rack || a.assignor !== b.assignor || a.rebalanceTimeoutMs !== b.rebalanceTimeoutMs)
+    return false
+  return a.pattern === b.pattern && isSameTopicList(a.topics, b.topics)
 }
 
 /** Whether the session survives a disconnect: a static member may be restarting, and a Kafka client keeps consuming. */

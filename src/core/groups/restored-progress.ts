@@ -3,24 +3,18 @@
 // When a whole cluster is restored, its groups come back without their members. When a single topic is restored, its groups get their
 // progress before the topic is created. So nobody can have read the topic yet, and there is no newer progress to overwrite.
 import { VltavaError } from '../../model/errors.ts'
-import { type Offset, partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
+import { type Offset, partitionKey, type TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
-import { assignsTopic } from './classic-members.ts'
-import type { CoordinatorContext } from './context.ts'
+import { assignsTopic } from './classic-group.ts'
+import { epochOf } from './committed-offsets.ts'
+import type { CoordinatorContext, TopicIdentity } from './context.ts'
 import type { Group } from './group.ts'
+import { committedOffsetBytes, requireMemory } from './group-limits.ts'
 import type { CommittedOffset, GroupRecord } from './group-records.ts'
-import { committedOffsetBytes } from './memory-sizes.ts'
-import { epochOf } from './offset-epochs.ts'
-import { requireMemory } from './share-states.ts'
 import type { ShareCaller } from './share-topics.ts'
 import type { StoredGroup } from './stored-group.ts'
 
-export interface TopicIdentity {
-  readonly name: TopicName
-  readonly topicId: TopicId
-}
-
-export interface BackedUpTopic extends TopicIdentity {
+interface BackedUpTopic extends TopicIdentity {
   /** By partition, the offsets that the backup has. */
   readonly ranges: readonly { readonly startOffset: Offset; readonly endOffset: Offset }[]
 }
@@ -110,20 +104,15 @@ export function restoreProgress(
     restoreOffsets(group, { name, topicId }, records, ctx)
     return
   }
-  const states = records.flatMap((record) =>
-    record.type === 'share-partition' && record.value?.state
-      ? [
-          {
-            topicId,
-            partition: record.partition,
-            startOffset: record.value.state.startOffset,
-            state: record.value.state,
-          },
-        ]
-      : [],
+  const topic = first.value
+  const states = records.flatMap((record) => {
+    if (record.type !== 'share-partition' || !record.value?.state) return []
+    const { state } = record.value
+    return [{ topicId, partition: record.partition, startOffset: state.startOffset, state }]
+  })
+  group.applyToShareGroup('INCONSISTENT_GROUP_PROTOCOL', ctx, (share) =>
+    share.restore(name, topic, states, caller, ctx),
   )
-  const restored = { name, topic: first.value, states }
-  group.applyToShareGroup('INCONSISTENT_GROUP_PROTOCOL', ctx, (share) => share.restore(restored, caller, ctx))
 }
 
 function restoreOffsets(

@@ -6,16 +6,9 @@
 //
 // A topic's *policy* is the settings in effect for it, from the workers' options and the group's configs. A *retry topic* is the topic
 // through which replayed dead letters reach only this group.
-
 import { operand } from '../../base/printable.ts'
 import { VltavaError } from '../../model/errors.ts'
-import {
-  type LeaderEpoch,
-  partitionKey,
-  type TopicId,
-  type TopicName,
-  type TopicPartition,
-} from '../../model/ids.ts'
+import { partitionKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { isRetryTopicOf, retryTopicName } from '../../model/queues/dead-letter-format.ts'
 import { type QueueConfig, resolveQueuePolicy } from '../../model/queues/queue-config.ts'
@@ -29,23 +22,29 @@ import type {
 import { type ShareState, shareStateEpoch } from '../../model/queues/share-state.ts'
 import { checkTopicName, topicNameValidationError } from '../../model/topic-name.ts'
 import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
-import { findPolicyConflicts } from './queues/policy-conflicts.ts'
-import type { ShareMemberMetadata, ShareTopic } from './queues/share-records.ts'
-import type { ShareGroupView, SharePartitionView, ShareTopicView } from './queues/share-views.ts'
-import type { StoredShareGroup } from './queues/stored-share-group.ts'
-import type { RetryProgress } from './retry-progress.ts'
+import { checkSubscription } from './group-limits.ts'
+import type { ShareMemberMetadata, ShareTopic } from './group-records.ts'
+import type { ShareGroupView, SharePartitionView, ShareTopicView } from './group-views.ts'
 import { type ShareHeartbeatResult, ShareMembership } from './share-membership.ts'
 import {
   fencedStateError,
   type GrantedPermits,
+  type RetryProgress,
   type ShareReset,
   type ShareStateLoad,
   ShareStates,
   type ShareStateWrite,
-  type UnstampedReset,
 } from './share-states.ts'
-import { type ShareCaller, ShareTopics, startOf, type TopicSubscription, withLimits } from './share-topics.ts'
-import { checkSubscription, isSameTopicList } from './subscriptions.ts'
+import {
+  findPolicyConflicts,
+  type ShareCaller,
+  ShareTopics,
+  startOf,
+  type TopicSubscription,
+  withLimits,
+} from './share-topics.ts'
+import type { StoredShareGroup } from './stored-group.ts'
+import { isSameTopicList } from './subscriptions.ts'
 
 interface MemberRequest {
   readonly memberId: string
@@ -102,8 +101,8 @@ export type ReadShareState = Omit<LoadedShareState, 'stateEpoch'> &
 export class ShareGroup {
   readonly groupId: string
   readonly members: ShareMembership
+  readonly states: ShareStates
   readonly #topics: ShareTopics
-  readonly #states: ShareStates
   /** How far an earlier group of this name had come in its retry topics. */
   readonly #retryProgress: RetryProgress
 
@@ -118,13 +117,13 @@ export class ShareGroup {
     this.#retryProgress = retryProgress
     this.members = new ShareMembership(groupId, stored, ctx)
     this.#topics = new ShareTopics(groupId, stored.topics)
-    this.#states = new ShareStates(groupId, stored, ctx)
+    this.states = new ShareStates(groupId, stored, ctx)
     this.#dropStatesOfDeletedTopics(ctx)
   }
 
   /** Excludes the members. */
   get memoryBytes(): number {
-    return this.#topics.memoryBytes + this.#states.memoryBytes
+    return this.#topics.memoryBytes + this.states.memoryBytes
   }
 
   /** Includes the topics that do not exist. */
@@ -133,7 +132,7 @@ export class ShareGroup {
   }
 
   storedState({ topicId, partition }: TopicPartition): ShareState | null {
-    return this.#states.get(partitionKey(topicId, partition))?.state ?? null
+    return this.states.get(partitionKey(topicId, partition))?.state ?? null
   }
 
   heartbeat(request: ShareHeartbeat, caller: ShareCaller, ctx: CoordinatorContext): ShareHeartbeatResult {
@@ -150,7 +149,7 @@ export class ShareGroup {
       const subscriptions = addedTopics(known, topics)
         .filter((topic) => topicNameValidationError(topic) === null)
         .map((topic) => ({ topic, from: null, options: null }))
-      this.#subscribe({ memberId, topics }, subscriptions, caller, ctx)
+      this.#subscribe(memberId, topics, subscriptions, caller, ctx)
     }
     this.members.put(memberId, metadata, ctx)
     return this.members.reconcile(request, request.topics !== null, ctx)
@@ -184,7 +183,7 @@ export class ShareGroup {
         source: sources.get(topic),
         isUndone: request.isUndone,
       }))
-      this.#subscribe({ memberId, topics }, subscriptions, caller, ctx)
+      this.#subscribe(memberId, topics, subscriptions, caller, ctx)
     }
     this.members.put(memberId, { protocol: 'native', clientId, host, rack: null, topics }, ctx)
     const ownTopics = topics.filter((topic) => !isRetryTopicOf(topic, this.groupId, topics))
@@ -206,7 +205,7 @@ export class ShareGroup {
     ctx: CoordinatorContext,
   ): LoadedShareState {
     const { state: initialState, start, startsByRecovery, policy } = this.read(request, config, ctx)
-    const { stateEpoch, state } = this.#states.load({ ...request, initialState }, newStateEpoch, ctx)
+    const { stateEpoch, state } = this.states.load({ ...request, initialState }, newStateEpoch, ctx)
     this.#retryProgress.put(request, null, ctx)
     return { stateEpoch, state, start, startsByRecovery, policy }
   }
@@ -229,7 +228,7 @@ export class ShareGroup {
       stateEpoch = null,
       leaderEpoch = -1,
       state,
-    } = this.#states.get(partitionKey(request.topicId, request.partition)) ?? {}
+    } = this.states.get(partitionKey(request.topicId, request.partition)) ?? {}
     const policy = resolveQueuePolicy(name, topic, config)
     return {
       stateEpoch,
@@ -249,12 +248,8 @@ export class ShareGroup {
     const topic = this.#topics.all.get(name)
     if (topic === undefined) throw fencedStateError(this.groupId, request)
     const policy = resolveQueuePolicy(name, topic, config)
-    const { grant, offered } = this.#states.write(request, policy, ctx)
+    const { grant, offered } = this.states.write(request, policy, ctx)
     return { policy, grant, offered }
-  }
-
-  skipTime(skippedMs: number): void {
-    this.#states.permitPool.skipTime(skippedMs)
   }
 
   /** Resets all of the partitions or none. */
@@ -265,43 +260,30 @@ export class ShareGroup {
   ): void {
     this.requireEmpty('reset it')
     this.#addTopics(resets, caller, ctx)
-    if (resets.length > 0) this.#states.reset(resets, caller.newStateEpoch(), ctx)
+    if (resets.length > 0) this.states.reset(resets, caller.newStateEpoch(), ctx)
   }
 
   #addTopics(partitions: readonly TopicPartition[], caller: ShareCaller, ctx: CoordinatorContext): void {
     const names = new Set(partitions.map((one) => requirePartition(one, ctx.catalog).name))
     for (const name of names) checkTopicName(name)
-    this.#states.requireSpaceFor(partitions, ctx)
+    this.states.requireSpaceFor(partitions, ctx)
     const changes = this.#topics.additionChanges(names, caller.protocol)
-    this.#topics.validate(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
-    this.#topics.apply(changes, ctx)
-  }
-
-  /** The resets whose start offset is not yet stored with a leader epoch of its log. `stampReset` adds that epoch. */
-  resetsWithoutEpoch(): UnstampedReset[] {
-    return this.#states.resetsWithoutEpoch()
-  }
-
-  stampReset(reset: UnstampedReset, leaderEpoch: LeaderEpoch, ctx: CoordinatorContext): void {
-    this.#states.stampReset(reset, leaderEpoch, ctx)
+    this.#topics.validateAndApply(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
   }
 
   /** Stores the progress in a topic that a restore is about to create. The options of the group's current workers stay. */
   restore(
-    {
-      name,
-      topic,
-      states,
-    }: { readonly name: TopicName; readonly topic: ShareTopic; readonly states: readonly ShareReset[] },
+    name: TopicName,
+    topic: ShareTopic,
+    states: readonly ShareReset[],
     caller: ShareCaller & { readonly newStateEpoch: () => number },
     ctx: CoordinatorContext,
   ): void {
-    this.#states.requireSpaceFor(states, ctx)
+    this.states.requireSpaceFor(states, ctx)
     const kept = this.#topics.all.get(name) ?? withLimits(topic, this.#topics.limits)
     const changes = new Map([[name, { ...kept, startRule: topic.startRule }]])
-    this.#topics.validate(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
-    this.#topics.apply(changes, ctx)
-    if (states.length > 0) this.#states.reset(states, caller.newStateEpoch(), ctx)
+    this.#topics.validateAndApply(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
+    if (states.length > 0) this.states.reset(states, caller.newStateEpoch(), ctx)
   }
 
   /** Deletes the group's state and options for these topics. Returns the names of those that the group had. */
@@ -309,7 +291,7 @@ export class ShareGroup {
     this.requireEmpty('delete its state')
     const deleted = new Set(names.filter((name) => this.#topics.all.has(name)))
     this.keepRetryProgress([...deleted], ctx)
-    this.#states.dropTopics((topicId) => deleted.has(ctx.catalog.byId(topicId)?.name ?? ''), ctx)
+    this.states.dropTopics((topicId) => deleted.has(ctx.catalog.byId(topicId)?.name ?? ''), ctx)
     this.#topics.apply(new Map(Array.from(deleted, (name) => [name, null])), ctx)
     return deleted
   }
@@ -323,7 +305,7 @@ export class ShareGroup {
       const info = ctx.catalog.byName(name)
       if (info === null || !isRetryTopicOf(name, this.groupId, this.topicNames)) continue
       for (const [partition, { key }] of info.partitions.entries()) {
-        const state = this.#states.get(key)?.state
+        const state = this.states.get(key)?.state
         if (state) this.#retryProgress.put({ topicId: info.topicId, partition }, state, ctx)
       }
     }
@@ -331,7 +313,7 @@ export class ShareGroup {
 
   /** Writes the tombstones of all records. The group must not be used afterwards. */
   delete(ctx: CoordinatorContext): void {
-    this.#states.dropTopics(() => true, ctx)
+    this.states.dropTopics(() => true, ctx)
     this.#topics.apply(new Map(this.topicNames.map((name) => [name, null])), ctx)
     this.members.delete(ctx)
   }
@@ -381,7 +363,7 @@ export class ShareGroup {
       discardsFailedJobs:
         (config.pinned?.deadLetterTopic ?? topic.options.deadLetterTopic) === '' || undefined,
       partitions: partitions.map(({ key }, partition) => {
-        const { stateEpoch = null, leaderEpoch = -1, state = null } = this.#states.get(key) ?? {}
+        const { stateEpoch = null, leaderEpoch = -1, state = null } = this.states.get(key) ?? {}
         const start = startOf(topic, { topicId, partition })
         if (state === null) return { partition, stateEpoch, leaderEpoch, summary: null, start }
         const { snapshot: _snapshot, ...summary } = state
@@ -391,7 +373,8 @@ export class ShareGroup {
   }
 
   #subscribe(
-    { memberId, topics }: { readonly memberId: string; readonly topics: readonly TopicName[] },
+    memberId: string,
+    topics: readonly TopicName[],
     subscriptions: readonly TopicSubscription[],
     caller: ShareCaller,
     ctx: CoordinatorContext,
@@ -401,12 +384,11 @@ export class ShareGroup {
     const changes = this.#topics.subscriptionChanges(subscriptions, caller, ctx)
     const subscribed = (): ReadonlySet<TopicName> =>
       new Set([...this.members.subscribedTopics((id) => id !== memberId), ...topics])
-    this.#topics.validate(changes, caller, subscribed, ctx)
-    this.#topics.apply(changes, ctx)
+    this.#topics.validateAndApply(changes, caller, subscribed, ctx)
   }
 
   #dropStatesOfDeletedTopics(ctx: CoordinatorContext): void {
-    this.#states.dropTopics(
+    this.states.dropTopics(
       (topicId) => ctx.catalog.byId(topicId) === null && !ctx.catalog.restoring.has(topicId),
       ctx,
     )

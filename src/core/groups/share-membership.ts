@@ -5,16 +5,19 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionKey, TopicName } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { CoordinatorContext, TopicCatalog } from './context.ts'
-import { groupFullError } from './group-size.ts'
-import { HEAP_BYTES_PER_MEMBER, HEAP_BYTES_PER_PARTITION, subscriptionBytes } from './memory-sizes.ts'
-import { toAssignedTopics } from './partition-sets.ts'
-import type { RequestedOptions } from './queues/policy-conflicts.ts'
-import type { ShareMemberMetadata } from './queues/share-records.ts'
-import type { ShareAssignment, ShareMemberView } from './queues/share-views.ts'
-import { assignShared } from './queues/simple-assignor.ts'
-import type { StoredShareGroup } from './queues/stored-share-group.ts'
-import { assignorPauseMs, isSameTopicList, topicsFingerprint } from './subscriptions.ts'
+import { assignorPauseMs, assignShared } from './assignors.ts'
+import { type CoordinatorContext, type TopicCatalog, toAssignedTopics } from './context.ts'
+import {
+  groupFullError,
+  HEAP_BYTES_PER_MEMBER,
+  HEAP_BYTES_PER_PARTITION,
+  subscriptionBytes,
+} from './group-limits.ts'
+import type { ShareMemberMetadata } from './group-records.ts'
+import type { AssignedTopic, ShareMemberView } from './group-views.ts'
+import type { RequestedOptions } from './share-topics.ts'
+import type { StoredShareGroup } from './stored-group.ts'
+import { isSameTopicList, topicsFingerprint } from './subscriptions.ts'
 
 interface Member {
   metadata: ShareMemberMetadata
@@ -32,7 +35,7 @@ interface Member {
 export interface ShareHeartbeatResult {
   readonly memberEpoch: number
   /** null if the member has it already. */
-  readonly assignment: readonly ShareAssignment[] | null
+  readonly assignment: readonly AssignedTopic[] | null
   /** Whether a new assignment is needed, and waits only because the assignor may not run again yet. */
   readonly isAssignmentPending: boolean
 }
@@ -49,9 +52,15 @@ export class ShareMembership {
   constructor(groupId: string, stored: StoredShareGroup, ctx: CoordinatorContext) {
     this.#groupId = groupId
     this.#epoch = stored.epoch ?? 0
-    const { sessionTimeoutMs, failoverGraceMs } = timeoutsOf(ctx)
+    const {
+      shareSessionTimeoutMs: sessionTimeoutMs,
+      shareHeartbeatIntervalMs,
+      failoverGraceMs,
+    } = ctx.settings
+    // A native member notices a new coordinator only with its next heartbeat.
+    const graceMs = Math.min(sessionTimeoutMs, shareHeartbeatIntervalMs + failoverGraceMs)
     for (const [memberId, metadata] of stored.members) {
-      const sessionEndMs = ctx.nowMs + (metadata.protocol === 'kafka' ? sessionTimeoutMs : failoverGraceMs)
+      const sessionEndMs = ctx.nowMs + (metadata.protocol === 'kafka' ? sessionTimeoutMs : graceMs)
       this.#members.set(memberId, { ...newMember(metadata), epoch: this.#epoch, sessionEndMs })
     }
     if (stored.epoch === null || this.#kafkaMembers.length > 0) this.#raiseEpoch(ctx)
@@ -104,15 +113,17 @@ export class ShareMembership {
 
   requireSpaceFor(memberId: string, { settings }: CoordinatorContext): void {
     if (this.#members.has(memberId)) return
-    const setting = { name: 'group.share.max.size', membersMax: settings.shareMembersMax } as const
-    const error = groupFullError(this.#groupId, this.size, setting)
+    const error = groupFullError(this.#groupId, this.size, 'group.share.max.size', settings.shareMembersMax)
     if (error !== null) throw error
   }
 
   /** Returns the metadata of a Kafka member that has joined, or throws if it must join again. */
   validateMember(memberId: string, memberEpoch: number): ShareMemberMetadata {
     const member = this.#members.get(memberId)
-    if (member?.metadata.protocol !== 'kafka') throw unknownShareMemberError(this.#groupId, memberId)
+    if (member?.metadata.protocol !== 'kafka') {
+      const detail = `Group ${this.#groupId} has no member ${memberId}: it left or was removed. Join again.`
+      throw new VltavaError('UNKNOWN_MEMBER_ID', detail)
+    }
     if (memberEpoch >= member.reportedEpoch && memberEpoch <= member.epoch) return member.metadata
     throw new VltavaError(
       'FENCED_MEMBER_EPOCH',
@@ -125,7 +136,7 @@ export class ShareMembership {
     const before = this.#members.get(memberId)
     const member = before ?? newMember(metadata)
     member.isConnected = true
-    member.sessionEndMs = ctx.nowMs + timeoutsOf(ctx).sessionTimeoutMs
+    member.sessionEndMs = ctx.nowMs + ctx.settings.shareSessionTimeoutMs
     if (before !== undefined && isSameMember(before.metadata, metadata)) return
     const affectsAssignment = metadata.protocol === 'kafka' || member.metadata.protocol === 'kafka'
     member.metadata = metadata
@@ -207,7 +218,7 @@ export class ShareMembership {
     return [...this.#members.values()].filter(({ metadata }) => metadata.protocol === 'kafka')
   }
 
-  #assignmentOf({ metadata, assigned }: Member, catalog: TopicCatalog): readonly ShareAssignment[] {
+  #assignmentOf({ metadata, assigned }: Member, catalog: TopicCatalog): readonly AssignedTopic[] {
     if (metadata.protocol === 'kafka')
       return toAssignedTopics(assigned, catalog).filter(({ topic }) => metadata.topics.includes(topic))
     return metadata.topics.flatMap((topic) => {
@@ -255,29 +266,12 @@ export class ShareMembership {
       topics: metadata.topics.filter((name) => !isInternalTopicName(name)),
       previous: assigned,
     }))
-    const partitionsOf = (name: TopicName) => catalog.byName(name)?.partitions ?? null
     let items = 0
-    for (const [i, assigned] of assignShared(assignable, partitionsOf).entries()) {
+    for (const [i, assigned] of assignShared(assignable, catalog).entries()) {
       members[i]!.assigned = assigned
       items += assigned.length + assignable[i]!.topics.length
     }
     this.#nextAssignorRunAtMs = nowMs + Math.max(assignorPauseMs(items), settings.shareAssignmentIntervalMs)
-  }
-}
-
-function unknownShareMemberError(groupId: string, memberId: string): VltavaError {
-  const detail = `Group ${groupId} has no member ${memberId}: it left or was removed. Join again.`
-  return new VltavaError('UNKNOWN_MEMBER_ID', detail)
-}
-
-function timeoutsOf({
-  settings,
-}: CoordinatorContext): Record<'sessionTimeoutMs' | 'failoverGraceMs', number> {
-  const { shareSessionTimeoutMs: sessionTimeoutMs, shareHeartbeatIntervalMs, failoverGraceMs } = settings
-  // A native member notices a new coordinator only with its next heartbeat.
-  return {
-    sessionTimeoutMs,
-    failoverGraceMs: Math.min(sessionTimeoutMs, shareHeartbeatIntervalMs + failoverGraceMs),
   }
 }
 

@@ -27,10 +27,10 @@ import {
 } from '../../model/queues/permits.ts'
 import { type ShareState, type ShareStateChange, shareStateAt } from '../../model/queues/share-state.ts'
 import type { CoordinatorContext } from './context.ts'
-import { HEAP_BYTES_PER_SHARE_PARTITION } from './memory-sizes.ts'
-import { PermitPool } from './queues/permit-pool.ts'
-import type { StoredSharePartition } from './queues/share-records.ts'
-import { type StoredShareGroup, setOrDelete } from './queues/stored-share-group.ts'
+import { HEAP_BYTES_PER_SHARE_PARTITION, requireMemory } from './group-limits.ts'
+import type { StoredSharePartition } from './group-records.ts'
+import { PermitPool } from './permit-pool.ts'
+import { type StoredShareGroup, setOrDelete } from './stored-group.ts'
 
 export interface ShareStateLoad extends TopicPartition {
   readonly leaderEpoch: LeaderEpoch
@@ -59,7 +59,7 @@ export interface ShareReset extends TopicPartition {
 }
 
 /** A partition that was reset to `offset`, and whose state does not have the leader epoch of that offset yet. */
-export interface UnstampedReset extends TopicPartition {
+interface UnstampedReset extends TopicPartition {
   readonly offset: Offset
 }
 
@@ -266,14 +266,69 @@ export function fencedStateError(groupId: string, { partition, stateEpoch }: Sha
   )
 }
 
-export function requireMemory(groupId: string, addedBytes: number, ctx: CoordinatorContext): void {
-  if (addedBytes === 0 || addedBytes <= (ctx.freeOffsetBytes ?? Number.POSITIVE_INFINITY)) return
-  throw new VltavaError(
-    'GROUP_MAX_SIZE_REACHED',
-    `The coordinator has no memory for more topics or partitions of group ${groupId}. Delete unused groups and queues, or give the brokers more memory.`,
-  )
-}
-
 function partitionBytes(value: StoredSharePartition | null): number {
   return value === null ? 0 : HEAP_BYTES_PER_SHARE_PARTITION + (value.state?.snapshot.length ?? 0)
+}
+
+/**
+ * Remembers how far a deleted or expired group had come in its retry topics. A retry topic is the topic through which replayed dead letters
+ * reach only the group that failed them.
+ *
+ * A new group reads its retry topic from the beginning, so that it misses no replay. Without these entries, the next group or queue of the
+ * same name would run the finished replays again.
+ *
+ * There is one entry for each partition of a retry topic, in the form of a share partition's state. An entry lasts until the next group of
+ * the same name takes it over, or its topic is deleted.
+ */
+export class RetryProgress {
+  readonly #groupId: string
+  /** Created lazily, because few groups have any. */
+  #states: Map<PartitionKey, ShareState> | null
+
+  constructor(groupId: string, stored: Map<PartitionKey, ShareState> | null) {
+    this.#groupId = groupId
+    this.#states = stored
+  }
+
+  get isEmpty(): boolean {
+    return !this.#states?.size
+  }
+
+  get memoryBytes(): number {
+    let bytes = 0
+    if (this.#states !== null)
+      for (const { snapshot } of this.#states.values())
+        bytes += HEAP_BYTES_PER_SHARE_PARTITION + snapshot.length
+    return bytes
+  }
+
+  get partitions(): readonly TopicPartition[] {
+    return Array.from(this.#states?.keys() ?? [], partitionOfKey)
+  }
+
+  get({ topicId, partition }: TopicPartition): ShareState | null {
+    return this.#states?.get(partitionKey(topicId, partition)) ?? null
+  }
+
+  /**
+   * Stores an entry, or deletes it if `state` is null. Store it before the old group's progress is deleted, and delete it after the new
+   * group's is stored, so that the log has the progress wherever it ends.
+   */
+  put(
+    { topicId, partition }: TopicPartition,
+    state: ShareState | null,
+    { records }: CoordinatorContext,
+  ): void {
+    // A state that ends at offset 0 has no progress to remember.
+    const value = state?.endOffset === 0 ? null : state
+    if (value === this.get({ topicId, partition })) return
+    this.#states ??= new Map()
+    setOrDelete(this.#states, partitionKey(topicId, partition), value)
+    records.push({ type: 'retry-progress', groupId: this.#groupId, topicId, partition, value })
+  }
+
+  dropDeletedTopics(ctx: CoordinatorContext): void {
+    for (const target of this.partitions)
+      if (ctx.catalog.byId(target.topicId) === null) this.put(target, null, ctx)
+  }
 }

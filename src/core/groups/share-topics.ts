@@ -1,10 +1,10 @@
 // The topics of a share group: their options, where they begin, and which dead-letter topics they may have. A group must not read its own
 // dead-letter topic, because failed records would circle forever (Q-23).
 //
-// A change takes three steps, so that a refused one has no effect: compute the `TopicChanges`, `validate` them, and `apply` them.
+// A refused change has no effect, because the `TopicChanges` are first computed, and `validateAndApply` checks all before it applies any.
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicName, TopicPartition } from '../../model/ids.ts'
-import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
+import { SHARE_POLICY_CONFLICTS_MAX, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
 import type { QueueLimits } from '../../model/queues/permits.ts'
 import {
   configuredQueueStart,
@@ -13,14 +13,20 @@ import {
   overrideLimits,
   type QueueConfig,
   type QueueProtocol,
+  resolveQueuePolicy,
 } from '../../model/queues/queue-config.ts'
-import type { QueueOptions, QueueStart, ResettableOption } from '../../model/queues/queue-policy.ts'
+import type {
+  QueueOptions,
+  QueuePolicy,
+  QueuePolicyConflict,
+  QueueStart,
+  ResettableOption,
+} from '../../model/queues/queue-policy.ts'
+import { burstSuffix } from '../../model/queues/rate-limit.ts'
 import type { CoordinatorContext } from './context.ts'
-import { HEAP_BYTES_PER_SHARE_TOPIC } from './memory-sizes.ts'
-import type { ShareTopic } from './queues/share-records.ts'
-import { setOrDelete } from './queues/stored-share-group.ts'
-import { requireMemory } from './share-states.ts'
-import { checkSubscription } from './subscriptions.ts'
+import { checkSubscription, HEAP_BYTES_PER_SHARE_TOPIC, requireMemory } from './group-limits.ts'
+import type { ShareTopic } from './group-records.ts'
+import { setOrDelete } from './stored-group.ts'
 
 /** Who subscribes or resets. */
 export interface ShareCaller {
@@ -51,7 +57,7 @@ export interface TopicSubscription {
 }
 
 /** A null value forgets the topic. */
-export type TopicChanges = Map<TopicName, ShareTopic | null>
+type TopicChanges = Map<TopicName, ShareTopic | null>
 
 const BEGINNING: QueueStart = { type: 'beginning' }
 const OPTION_NAMES = [
@@ -137,7 +143,7 @@ export class ShareTopics {
    * Throws if the changes are not allowed. A group with too many topics first forgets those that neither exist nor have a
    * subscriber, which adds to the changes.
    */
-  validate(
+  validateAndApply(
     changes: TopicChanges,
     caller: ShareCaller,
     subscribed: () => ReadonlySet<TopicName>,
@@ -156,6 +162,7 @@ export class ShareTopics {
     if (addedCount > 0) checkSubscription(this.#groupId, new Set(after.keys()), ctx.catalog)
     requireMemory(this.#groupId, addedCount * HEAP_BYTES_PER_SHARE_TOPIC, ctx)
     for (const [name, value] of changes) if (value !== null) this.#validateDeadLetters(name, after, caller)
+    this.apply(changes, ctx)
   }
 
   apply(changes: TopicChanges, { records }: CoordinatorContext): void {
@@ -245,4 +252,66 @@ function isSameTopic(a: ShareTopic, b: ShareTopic): boolean {
   return (
     isSameLimits(a.options, b.options) && OPTION_NAMES.every((name) => a.options[name] === b.options[name])
   )
+}
+
+export interface RequestedOptions {
+  readonly clientId: string
+  readonly topic: TopicName
+  readonly options: QueueOptions
+  readonly leftOut: readonly ResettableOption[]
+}
+
+/** Formats each option of a policy as text, for the comparison and for the report. The keys are the names of the options in `work()`. */
+const OPTION_TEXTS: Readonly<Record<string, (policy: QueuePolicy) => string>> = {
+  'retry.attempts': ({ deliveryCountLimit }) => `${deliveryCountLimit}`,
+  'retry.backoff': ({ backoffMs }) => `${backoffMs}ms`,
+  'retry.maxBackoff': ({ backoffMaxMs }) => `${backoffMaxMs}ms`,
+  'retry.jitter': ({ backoffJitterPercent = 0 }) => `${backoffJitterPercent / 100}`,
+  deadLetter: ({ deadLetterTopic }) => deadLetterTopic ?? 'false',
+  lockDuration: ({ lockDurationMs }) => `${lockDurationMs}ms`,
+  isolation: ({ isolation }) => isolation,
+  orderByKey: ({ ordersByKey = false }) => `${ordersByKey}`,
+  globalConcurrency: ({ concurrencyLimit }) => `${concurrencyLimit ?? false}`,
+  rateLimit: ({ rateLimit }) =>
+    rateLimit === undefined ? 'false' : `${rateLimit.max}/${rateLimit.perMs}ms${burstSuffix(rateLimit)}`,
+}
+
+/**
+ * Finds the workers whose options are not the ones that their queue uses. Each worker requests options when it joins, such as its retries,
+ * but a queue has one *policy* for each topic: the options that are in effect. An operator can *pin* the policy, so that the queue's
+ * configs override its workers. A *conflict* is one option for which some workers have requested another value than the policy has.
+ *
+ * This compares the current policy with the one that each worker's options would give without a pin. A worker that leaves out an option
+ * agrees with its current value. Workers with the same topic, option and value count as one conflict.
+ */
+export function findPolicyConflicts(
+  requests: Iterable<RequestedOptions>,
+  topics: ReadonlyMap<TopicName, ShareTopic>,
+  config: QueueConfig,
+): QueuePolicyConflict[] {
+  const conflicts = new Map<string, QueuePolicyConflict>()
+  const unpinned = { ...config, pinned: undefined }
+  for (const { clientId, topic, options, leftOut } of requests) {
+    const stored = topics.get(topic)
+    if (stored === undefined) continue
+    const current = resolveQueuePolicy(topic, stored, config)
+    const leftOutOf = (values: QueueOptions | QueuePolicy) =>
+      Object.fromEntries(leftOut.map((name) => [name, values[name]]))
+    const stated = { ...options, ...leftOutOf(NO_QUEUE_OPTIONS) }
+    const wanted = {
+      ...resolveQueuePolicy(topic, { options: stated, protocol: 'native' }, unpinned),
+      ...leftOutOf(current),
+      ordersByKey: options.ordersByKey ?? current.ordersByKey,
+      ...overrideLimits(current, options),
+    }
+    for (const [option, toText] of Object.entries(OPTION_TEXTS)) {
+      const [requested, effective] = [toText(wanted), toText(current)]
+      if (requested === effective) continue
+      const key = `${topic} ${option} ${requested}`
+      const workerCount = (conflicts.get(key)?.workerCount ?? 0) + 1
+      if (workerCount > 1 || conflicts.size < SHARE_POLICY_CONFLICTS_MAX)
+        conflicts.set(key, { topic, option, requested, effective, workerCount, clientId })
+    }
+  }
+  return [...conflicts.values()]
 }

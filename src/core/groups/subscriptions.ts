@@ -1,50 +1,6 @@
-// Helpers for the subscriptions of a group's members, which name the topics that each member wants. They tell the coordinator which topics
-// the group reads, whether a subscription or a topic has changed, which assignor to use, and how long it must pause between runs.
-import { VltavaError } from '../../model/errors.ts'
-import type { AssignorName } from '../../model/group-names.ts'
-import type { TopicName } from '../../model/ids.ts'
-import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
-import type { TopicCatalog } from './context.ts'
+import type { PartitionKey, TopicName } from '../../model/ids.ts'
+import { type TopicCatalog, toAssignedTopics } from './context.ts'
 import type { MemberMetadata } from './group-records.ts'
-
-/**
- * The items of a group are its partitions plus its subscribed topics, and the assignor takes about 1 µs for each. In a group with more
- * items than this, the assignor pauses between runs, so that it takes about a tenth of the time. Otherwise a thousand simultaneous joins
- * would stall the broker for seconds.
- */
-const UNTHROTTLED_ASSIGNOR_ITEMS_MAX = 500
-const ASSIGNOR_PAUSE_PER_ITEM_MS = 0.01
-
-type Members = readonly { readonly metadata: MemberMetadata }[]
-
-/** Members with the same pattern share one array, which is returned once. */
-export function distinctTopicLists(members: Members): readonly (readonly TopicName[])[] {
-  return [...new Set(members.map(({ metadata }) => metadata.topics))]
-}
-
-export function subscribedTopics(members: Members): Set<TopicName> {
-  const topics = new Set<TopicName>()
-  for (const list of distinctTopicLists(members)) for (const name of list) topics.add(name)
-  return topics
-}
-
-/** The assignor that more members ask for; `uniform` in a tie. */
-export function selectAssignor(members: Members): AssignorName {
-  const votes = (name: AssignorName): number =>
-    members.filter(({ metadata }) => metadata.assignor === name).length
-  return votes('range') > votes('uniform') ? 'range' : 'uniform'
-}
-
-export function assignorPauseMs(items: number): number {
-  return items > UNTHROTTLED_ASSIGNOR_ITEMS_MAX ? items * ASSIGNOR_PAUSE_PER_ITEM_MS : 0
-}
-
-/** Ignores the member's host, which may change on reconnect. */
-export function isSameSubscription(a: MemberMetadata, b: MemberMetadata): boolean {
-  if (a.rack !== b.rack || a.assignor !== b.assignor || a.rebalanceTimeoutMs !== b.rebalanceTimeoutMs)
-    return false
-  return a.pattern === b.pattern && isSameTopicList(a.topics, b.topics)
-}
 
 export function isSameTopicList(a: readonly TopicName[], b: readonly TopicName[]): boolean {
   return a === b || (a.length === b.length && a.every((name, i) => name === b[i]))
@@ -58,17 +14,91 @@ export function topicsFingerprint(topics: Iterable<TopicName>, catalog: TopicCat
   }).join()
 }
 
-export function checkSubscription(
-  groupId: string,
-  topics: ReadonlySet<TopicName>,
+/** What a heartbeat reports about the member's pattern. */
+export interface PatternMatches {
+  /** The topics that match now, sorted. */
+  readonly topics: readonly TopicName[]
+  /** The matches that this member may not describe. */
+  readonly hidden: readonly TopicName[]
+  readonly isMatch: (name: TopicName) => boolean
+}
+
+export interface PatternState extends Pick<PatternMatches, 'hidden'> {
+  /** The topics subscribed by name. While `matched` is null, these are the stored topics, which include former matches. */
+  readonly named: readonly TopicName[]
+  /** One array, shared by the members with this pattern; null from loading the group until the first of them sends a heartbeat. */
+  readonly matched: readonly TopicName[] | null
+}
+
+export interface ResolvedPattern extends PatternState {
+  readonly matched: readonly TopicName[]
+}
+
+interface PatternSubscriber {
+  metadata: MemberMetadata
+  /** null for a member without a pattern. */
+  patternState: PatternState | null
+}
+
+/** The matches that neither this member nor a peer is forbidden to describe. `peers` are the other members with the same pattern. */
+export function resolvePattern(
+  named: readonly TopicName[],
+  { topics, hidden }: PatternMatches,
+  peers: readonly PatternSubscriber[],
+): ResolvedPattern {
+  const excluded = new Set(hidden)
+  for (const { patternState } of peers) for (const name of patternState!.hidden) excluded.add(name)
+  const visible = excluded.size === 0 ? topics : topics.filter((name) => !excluded.has(name))
+  const shared = peers[0]?.patternState?.matched ?? null
+  return { named, hidden, matched: shared !== null && isSameTopicList(shared, visible) ? shared : visible }
+}
+
+/** Members that name no topic share one array, which lets the assignor treat them as one subscription. */
+export function topicsOfPattern({ named, matched }: ResolvedPattern): readonly TopicName[] {
+  return named.length === 0 ? matched : [...new Set([...named, ...matched])].toSorted()
+}
+
+/** Gives the peers the matches of a heartbeat. Returns those whose topics changed. */
+export function shareMatches<Peer extends PatternSubscriber>(
+  peers: readonly Peer[],
+  { matched }: ResolvedPattern,
+  { isMatch }: PatternMatches,
+): readonly Peer[] {
+  return peers.filter((peer) => {
+    const before = peer.patternState!
+    if (before.matched === matched) return false
+    const named = before.matched === null ? before.named.filter((name) => !isMatch(name)) : before.named
+    const state = { ...before, named, matched }
+    const topics = topicsOfPattern(state)
+    const hasChanged = !isSameTopicList(peer.metadata.topics, topics)
+    peer.patternState = state
+    peer.metadata = { ...peer.metadata, topics }
+    return hasChanged
+  })
+}
+
+/**
+ * Prepares the members of a loaded group for the time until their pattern is resolved again. If a member owns a topic that its record does
+ * not list, the topic was matched after the record was written. All members with that pattern keep such a topic, so that the new
+ * coordinator moves no partition.
+ */
+export function restorePatterns(
+  members: readonly (PatternSubscriber & {
+    readonly current: { readonly assigned: ReadonlyMap<PartitionKey, unknown> }
+  })[],
   catalog: TopicCatalog,
 ): void {
-  let partitions = 0
-  for (const name of topics) partitions += catalog.byName(name)?.partitions.length ?? 0
-  if (topics.size <= TOPICS_PER_GROUP_MAX && partitions <= PARTITIONS_PER_GROUP_MAX) return
-  throw new VltavaError(
-    'GROUP_MAX_SIZE_REACHED',
-    `Group ${groupId} would read ${topics.size} topics with ${partitions} partitions; at most ${TOPICS_PER_GROUP_MAX} with ` +
-      `${PARTITIONS_PER_GROUP_MAX} are allowed. Divide the topics among several groups.`,
-  )
+  const subscribers = members.filter(({ metadata }) => Boolean(metadata.pattern))
+  const laterMatches = new Map(subscribers.map(({ metadata }) => [metadata.pattern, new Set<TopicName>()]))
+  for (const { metadata, current } of subscribers) {
+    const stored = new Set(metadata.topics)
+    for (const { topic } of toAssignedTopics(current.assigned.keys(), catalog))
+      if (!stored.has(topic)) laterMatches.get(metadata.pattern)!.add(topic)
+  }
+  for (const member of subscribers) {
+    const { pattern, topics: named } = member.metadata
+    const topics = topicsOfPattern({ named, matched: [...laterMatches.get(pattern)!].toSorted(), hidden: [] })
+    member.patternState = { named, matched: null, hidden: [] }
+    member.metadata = { ...member.metadata, topics }
+  }
 }

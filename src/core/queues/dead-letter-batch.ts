@@ -16,7 +16,7 @@ import type { RecordRange } from './record-ranges.ts'
 /** A batch of several letters stays below this size. */
 const BATCH_TARGET_BYTES = 256 * 1024
 
-export interface DeadLetterBatchOptions {
+interface DeadLetterBatchOptions {
   readonly cpu: ChecksumsAndCodecs
   readonly groupId: string
   readonly topic: TopicName
@@ -53,7 +53,7 @@ export class DeadLetterBatch {
   tryAdd(offset: Offset, range: RecordRange, record: RecordView | null): boolean {
     const { copiesRecord, maxBytes } = this.#options
     const tryAppend = (omitted: string | null, key: Uint8Array | null): boolean =>
-      this.#builder.tryAppend({ ...this.#letter({ offset, range, record }, omitted), key })
+      this.#builder.tryAppend({ ...this.#letter(offset, range, record, omitted), key })
     if (record === null) return tryAppend('The record was deleted before its dead letter was written.', null)
     if (!copiesRecord) return tryAppend('errors.deadletterqueue.copy.record.enable is false.', null)
     const tooLarge = `The letter would exceed max.message.bytes of the dead-letter topic, which is ${maxBytes}.`
@@ -73,11 +73,9 @@ export class DeadLetterBatch {
   }
 
   #letter(
-    {
-      offset,
-      range,
-      record,
-    }: { readonly offset: Offset; readonly range: RecordRange; readonly record: RecordView | null },
+    offset: Offset,
+    range: RecordRange,
+    record: RecordView | null,
     omitted: string | null,
   ): Omit<RecordInput, 'key'> {
     const { cpu, groupId: group, topic, partition, deadLetterTopic, wallMs } = this.#options

@@ -4,18 +4,14 @@
 // evicts its oldest entry, so each list knows the offset from which it is complete. From that offset on, a finished job without an entry
 // has succeeded. Below it, successes get entries too, and the outcome of a job without an entry is unknown.
 import type { Offset } from '../../model/ids.ts'
+import type { FailureReason } from '../../model/queues/dead-letter-format.ts'
 import { JOB_ERROR_MAX_CHARACTERS, JOB_HISTORY_ENTRIES } from '../../model/queues/jobs.ts'
-import type { RecordRange } from './record-ranges.ts'
+import type { OffsetRange, RecordRange } from './record-ranges.ts'
 
 export const JOB_OUTCOMES = ['succeeded', 'failed', 'cancelled'] as const
 type JobOutcome = (typeof JOB_OUTCOMES)[number]
 
-type OffsetRange = Pick<RecordRange, 'firstOffset' | 'lastOffset'>
-
-export interface HistoryEntry {
-  readonly firstOffset: Offset
-  /** Inclusive. */
-  readonly lastOffset: Offset
+export interface HistoryEntry extends OffsetRange {
   readonly outcome: JobOutcome
   readonly attempt: number
   readonly error: string | null
@@ -166,4 +162,28 @@ function entriesAt(list: HistoryList | undefined, offset: Offset): HistoryEntry[
 
 function copyOf({ completeFrom, entries }: HistoryList): MutableList {
   return { completeFrom, entries: [...entries] }
+}
+
+export const REASON_FORGOTTEN: FailureReason = {
+  error: 'The error was removed, because the record is gone and keys of its partition were erased.',
+  cause: null,
+}
+
+/**
+ * The ranges of offsets for which a share partition keeps an error text, either for a pending dead letter or in its history. Such a text
+ * may quote the job's record, so it must be removed when that record is erased. The jobs of a range share one text. Ranges may overlap, and
+ * are in no order.
+ */
+export function offsetsWithErrors({
+  ranges,
+  history,
+}: {
+  readonly ranges: readonly RecordRange[]
+  readonly history?: JobHistoryState | undefined
+}): OffsetRange[] {
+  const entries = [...(history?.outcomes.entries ?? []), ...(history?.attempts.entries ?? [])]
+  return [
+    ...entries.filter(({ error }) => error !== null),
+    ...ranges.filter(({ reason }) => reason !== null && reason.error !== REASON_FORGOTTEN.error),
+  ].map(({ firstOffset, lastOffset }) => ({ firstOffset, lastOffset }))
 }

@@ -4,9 +4,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
 import { hasEnded } from './job-status.ts'
-import { type LogShape, withinLog } from './log-divergence.ts'
 import type { SharePartitionState } from './share-partition.ts'
-import { decodeShareState, type SnapshotContext } from './snapshot-format.ts'
+import { decodeShareState, type LogShape, type SnapshotContext, withinLog } from './snapshot.ts'
 
 export interface QueueProgress {
   readonly groupId: string

@@ -6,23 +6,26 @@
 import type { Offset } from '../../model/ids.ts'
 import type { FailureReason } from '../../model/queues/dead-letter-format.ts'
 
+export interface OffsetRange {
+  readonly firstOffset: Offset
+  /** Inclusive. */
+  readonly lastOffset: Offset
+}
+
 export type RecordState = 'available' | 'acquired' | 'backoff' | 'archiving'
 
-export interface RecordLock {
+interface RecordLock {
   readonly memberId: string
   readonly lockId: number
   /** As reported to the member, which plans its renewals by it. */
   readonly durationMs: number
-  /** What each record counts against the member's limit of abandoned records, which may have crashed a worker (poison-isolation.ts). */
+  /** What each record counts against the member's limit of abandoned records, which may have crashed a worker (`weightOf`). */
   readonly weight: number
   /** Set if the jobs were cancelled while they ran. The records are already stored as finished, and are dropped when this lock ends. */
   readonly isCancelled?: true
 }
 
-export interface RecordRange {
-  readonly firstOffset: Offset
-  /** Inclusive. */
-  readonly lastOffset: Offset
+export interface RecordRange extends OffsetRange {
   readonly state: RecordState
   /** Includes the delivery in progress. */
   readonly deliveryCount: number
@@ -38,10 +41,7 @@ export interface RecordRange {
 /** Returns the range with the same offsets in its next state, or null once its records are finished. */
 export type RangeChange = (range: RecordRange) => RecordRange | null
 
-export function lengthOf({
-  firstOffset,
-  lastOffset,
-}: Pick<RecordRange, 'firstOffset' | 'lastOffset'>): number {
+export function lengthOf({ firstOffset, lastOffset }: OffsetRange): number {
   return lastOffset - firstOffset + 1
 }
 
@@ -132,6 +132,20 @@ export class RecordRanges {
     const weight = this.weightHeldBy(lock.memberId) + sign * lock.weight * lengthOf(range)
     if (weight === 0) this.#weightByMember.delete(lock.memberId)
     else this.#weightByMember.set(lock.memberId, weight)
+  }
+}
+
+/** The records from the offset on, which have never been delivered. */
+export function newRecords(firstOffset: Offset): RecordRange {
+  return {
+    firstOffset,
+    lastOffset: Number.MAX_SAFE_INTEGER,
+    state: 'available',
+    deliveryCount: 0,
+    wasAbandoned: false,
+    dueMs: 0,
+    lock: null,
+    reason: null,
   }
 }
 

@@ -1,8 +1,26 @@
 // Collects the record batches for the response to a queue's fetch, in one partition. The share partition chooses the offsets to deliver,
-// and calls `take` for each *run*, which is a series of consecutive offsets within one batch. `build` then returns the batches.
+// and calls `take` for each *run*: a range of consecutive offsets within one batch that either all have a record to deliver, or all have
+// none. `build` then returns the batches.
+import { countWhile } from '../../base/count-while.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { decompressRecords } from '../../formats/record/batch-compression.ts'
+import { withRecords } from '../../formats/record/batch-cut.ts'
+import {
+  baseOffsetOf,
+  compressionOf,
+  HEADER_BYTES,
+  nextOffsetOf,
+  recordsCountOf,
+  updateCrc,
+} from '../../formats/record/batch-format.ts'
+import { forEachBatch } from '../../formats/record/batch-reader.ts'
 import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
+import { murmur2 } from '../../formats/record/key-partition.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { OffsetRange, ReadBatch } from './read-batch.ts'
+import { AbortedBatches, type AbortedTransaction } from '../log/aborted-transactions.ts'
+import { NO_KEY } from './key-order.ts'
+import type { OffsetRange } from './record-ranges.ts'
 import type { KeyRun, OffsetRun, RecordSource } from './share-partition.ts'
 
 /**
@@ -72,5 +90,155 @@ export class ResponseBatches implements RecordSource {
     return this.#taken.map(({ batch, runs }) =>
       this.#options.mode === 'cut' ? batch.cut(runs) : batch.stored,
     )
+  }
+}
+
+interface OpenedBatch {
+  /** The batch, or its decompressed records. */
+  readonly bytes: Uint8Array
+  /** Where each record begins in `bytes`, and where the last one ends. */
+  readonly positions: Uint32Array
+  readonly offsetDeltas: Uint32Array
+}
+
+interface BatchOpener {
+  readonly cpu: ChecksumsAndCodecs
+  /** Reports the memory that opening a batch has added. */
+  onOpened(sizeBytes: number): void
+}
+
+export function toReadBatches(
+  read: { readonly batches: readonly Uint8Array[]; readonly aborted?: readonly AbortedTransaction[] },
+  opener: BatchOpener,
+): ReadBatch[] {
+  const aborted = new AbortedBatches(read.aborted)
+  const batches: ReadBatch[] = []
+  for (const part of read.batches)
+    forEachBatch(part, (at, sizeBytes) => {
+      batches.push(new ReadBatch(part.subarray(at, at + sizeBytes), aborted.isHidden(part, at), opener))
+    })
+  return batches
+}
+
+/**
+ * A record batch that the leader has read for a share partition, whose members may each get a part of it. Opening a batch means
+ * decompressing it and finding its records. That is done only if the records are needed one by one, and then only once, however many
+ * members get a part (Q-16).
+ */
+export class ReadBatch {
+  readonly stored: Uint8Array
+  readonly baseOffset: Offset
+  readonly lastOffset: Offset
+  /** Whether the batch has nothing to deliver: it is a marker, aborted or empty. */
+  readonly #isHidden: boolean
+  /** Whether compaction has removed some of the records. */
+  readonly #hasGaps: boolean
+  readonly #opener: BatchOpener
+  #opened: OpenedBatch | null = null
+  #keyHashes: Int32Array | null = null
+
+  constructor(stored: Uint8Array, isHidden: boolean, opener: BatchOpener) {
+    this.stored = stored
+    this.baseOffset = baseOffsetOf(stored, 0)
+    this.lastOffset = nextOffsetOf(stored, 0) - 1
+    this.#isHidden = isHidden
+    this.#hasGaps = recordsCountOf(stored, 0) <= this.lastOffset - this.baseOffset
+    this.#opener = opener
+  }
+
+  /** The run that begins at the offset and ends within this batch. One with records has `maxRecords` at most. */
+  runAt(offset: Offset, maxRecords: number): OffsetRun {
+    if (this.#isHidden) return { lastOffset: this.lastOffset, hasRecords: false }
+    if (!this.#hasGaps)
+      return { lastOffset: Math.min(this.lastOffset, offset + maxRecords - 1), hasRecords: true }
+    const { offsetDeltas } = this.#open()
+    const index = this.#indexAt(offset)
+    const delta = offset - this.baseOffset
+    if (index === offsetDeltas.length) return { lastOffset: this.lastOffset, hasRecords: false }
+    if (offsetDeltas[index] !== delta)
+      return { lastOffset: this.baseOffset + offsetDeltas[index]! - 1, hasRecords: false }
+    let count = 1
+    while (count < maxRecords && offsetDeltas[index + count] === delta + count) count++
+    return { lastOffset: offset + count - 1, hasRecords: true }
+  }
+
+  /** Like `runAt`, with the hashes of the keys. */
+  keysAt(offset: Offset, maxRecords: number): KeyRun {
+    const { lastOffset, hasRecords } = this.runAt(offset, maxRecords)
+    if (!hasRecords) return { lastOffset, keyHashes: null }
+    this.#keyHashes ??= this.#hashKeys()
+    const index = this.#indexAt(offset)
+    return { lastOffset, keyHashes: this.#keyHashes.subarray(index, index + lastOffset - offset + 1) }
+  }
+
+  /** How many records of a run fit into `maxBytes` uncompressed, and their size. */
+  fit(run: OffsetRange, maxBytes: number): { readonly count: number; readonly sizeBytes: number } {
+    const total = run.lastOffset - run.firstOffset + 1
+    if (this.#isStoredForm([run]) && this.stored.length <= maxBytes)
+      return { count: total, sizeBytes: this.stored.length }
+    const { positions } = this.#open()
+    const index = this.#indexAt(run.firstOffset)
+    const sizeOf = (count: number): number => HEADER_BYTES + positions[index + count]! - positions[index]!
+    let count = sizeOf(total) <= maxBytes ? total : 0
+    while (count < total && sizeOf(count + 1) <= maxBytes) count++
+    return { count, sizeBytes: sizeOf(Math.max(count, 1)) }
+  }
+
+  /** An uncompressed batch with only the records of these ascending runs. Like a compacted one, it keeps its range of offsets. */
+  cut(runs: readonly OffsetRange[]): Uint8Array {
+    if (this.#isStoredForm(runs)) return this.stored
+    const { bytes, positions } = this.#open()
+    let recordsCount = 0
+    const parts = runs.map(({ firstOffset, lastOffset }) => {
+      const index = this.#indexAt(firstOffset)
+      const count = lastOffset - firstOffset + 1
+      recordsCount += count
+      return bytes.subarray(positions[index], positions[index + count])
+    })
+    return updateCrc(withRecords(this.stored, parts, recordsCount), this.#opener.cpu)
+  }
+
+  #hashKeys(): Int32Array {
+    const cursor = new RecordCursor(this.stored, this.#open().bytes)
+    const hashes = new Int32Array(cursor.recordsCount)
+    for (let index = 0; cursor.next(); index++) {
+      const key = cursor.key()
+      // The keys of one partition tend to agree in their lowest bits. Dropping two also keeps the hash a small integer.
+      hashes[index] = key === null ? NO_KEY : murmur2(key) >>> 2
+    }
+    this.#opener.onOpened(hashes.byteLength)
+    return hashes
+  }
+
+  /** Whether the runs are the whole batch, and it is uncompressed, so that it can be sent as it is stored. */
+  #isStoredForm([first]: readonly OffsetRange[]): boolean {
+    const isWhole = first?.firstOffset === this.baseOffset && first.lastOffset === this.lastOffset
+    return isWhole && compressionOf(this.stored, 0) === 'none'
+  }
+
+  /** The index of the first record at or after the offset. */
+  #indexAt(offset: Offset): number {
+    const delta = offset - this.baseOffset
+    if (!this.#hasGaps) return delta
+    const { offsetDeltas } = this.#open()
+    return countWhile(offsetDeltas.length, (i) => offsetDeltas[i]! < delta)
+  }
+
+  #open(): OpenedBatch {
+    if (this.#opened !== null) return this.#opened
+    const decompressed = decompressRecords(this.stored, this.#opener.cpu)
+    const cursor = new RecordCursor(this.stored, decompressed)
+    const positions = new Uint32Array(cursor.recordsCount + 1)
+    const offsetDeltas = new Uint32Array(this.#hasGaps ? cursor.recordsCount : 0)
+    for (let index = 0; cursor.next(); index++) {
+      positions[index] = cursor.recordPosition
+      positions[index + 1] = cursor.recordEnd
+      if (this.#hasGaps) offsetDeltas[index] = cursor.offset - this.baseOffset
+    }
+    this.#opened = { bytes: cursor.bytes, positions, offsetDeltas }
+    this.#opener.onOpened(
+      (decompressed?.buffer.byteLength ?? 0) + positions.byteLength + offsetDeltas.byteLength,
+    )
+    return this.#opened
   }
 }

@@ -8,7 +8,6 @@
 // The shell stores snapshots of this state at the group's coordinator. The state runs ahead of what is stored, and is never rolled back. An
 // acknowledgement is confirmed once a snapshot of its `revision` or a later one is stored. Deliveries are stored only with
 // `persistsDeliveries`, which counts an attempt even if the job crashes the broker's own process (ADR 104).
-
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -27,24 +26,32 @@ import type {
   SharePauseReason,
   ShareSummary,
 } from '../../model/queues/share-state.ts'
-import { checkAcknowledgements, type ShareAcknowledgement } from './acknowledgements.ts'
-import { REASON_FORGOTTEN } from './job-errors.ts'
-import { JobHistory, type JobHistoryState } from './job-history.ts'
+import {
+  abandoned,
+  checkAcknowledgements,
+  failed,
+  MEMBER_WEIGHT_MAX,
+  passesFilter,
+  postponed,
+  released,
+  returned,
+  type ShareAcknowledgement,
+  unlocked,
+  weightOf,
+} from './deliveries.ts'
+import { JobHistory, type JobHistoryState, REASON_FORGOTTEN } from './job-history.ts'
 import { KeyOrder, NO_KEY } from './key-order.ts'
-import { MEMBER_WEIGHT_MAX, passesFilter, weightOf } from './poison-isolation.ts'
 import {
   lengthOf,
+  newRecords,
+  type OffsetRange,
   type RangeChange,
   type RecordRange,
   RecordRanges,
   type RecordState,
 } from './record-ranges.ts'
-import { abandoned, failed, postponed, released, returned, unlocked } from './record-transitions.ts'
 
-export interface AcquiredRecords {
-  readonly firstOffset: Offset
-  /** Inclusive. */
-  readonly lastOffset: Offset
+export interface AcquiredRecords extends OffsetRange {
   readonly deliveryCount: number
 }
 
@@ -182,10 +189,7 @@ export class SharePartition {
    * keys ahead of the deliveries. Ready records go out by offset, except in a turn, when the one that has waited longest goes first. The
    * shell reports each write of the state to this object. null unless the policy orders by key.
    */
-  get order(): Pick<
-    KeyOrder,
-    'size' | 'readyCount' | 'turns' | 'onWriteStarted' | 'onWriteConfirmed'
-  > | null {
+  get order(): KeyOrder | null {
     return this.#order
   }
 
@@ -295,8 +299,7 @@ export class SharePartition {
     const freeCount = this.#freeCountFor(filter)
     if (freeCount === 0) return null
     const range =
-      this.#nextCandidate({ memberId, abandoned: filter }, 0, { freeCount, wanted: 1 })?.range ??
-      this.#nextToScan()
+      this.#nextCandidate({ memberId, abandoned: filter }, 0, freeCount, 1)?.range ?? this.#nextToScan()
     return range === null ? null : range.firstOffset
   }
 
@@ -308,7 +311,7 @@ export class SharePartition {
     let offset = this.#firstOffsetFor(request)
     let freeCount = this.#freeCountFor(request.abandoned)
     for (let wanted = maxRecords; wanted > 0 && freeCount > 0; ) {
-      const candidate = this.#nextCandidate(request, offset, { freeCount, wanted })
+      const candidate = this.#nextCandidate(request, offset, freeCount, wanted)
       if (candidate === null) {
         if (this.#scanKeys(source, wanted)) continue
         break
@@ -393,7 +396,7 @@ export class SharePartition {
         renewal.lockId === undefined ? 'INVALID_RECORD_STATE' : 'INVALID_REQUEST',
         'The group does not allow renewing locks. Set its config share.renew.acknowledge.enable to true.',
       )
-    const error = checkAcknowledgements(this.#ranges, this.#startOffset, { memberId, acknowledgements })
+    const error = checkAcknowledgements(this.#ranges, this.#startOffset, memberId, acknowledgements)
     if (error !== null) return error
     for (const acknowledgement of acknowledgements) {
       const change = this.#changeFor(acknowledgement, nowMs)
@@ -553,16 +556,15 @@ export class SharePartition {
    */
   #firstOffsetFor(request: AcquireRequest): Offset {
     const offset = this.#order?.beginTurn(request.nowMs) ?? null
-    return offset !== null && this.#nextCandidate(request, offset, { freeCount: 1, wanted: 1 }) !== null
-      ? offset
-      : 0
+    return offset !== null && this.#nextCandidate(request, offset, 1, 1) !== null ? offset : 0
   }
 
   /** The first records at or after the offset that the member may get. */
   #nextCandidate(
     { memberId, abandoned: filter = 'all' }: Pick<AcquireRequest, 'memberId' | 'abandoned'>,
     offset: Offset,
-    { freeCount, wanted }: { readonly freeCount: number; readonly wanted: number },
+    freeCount: number,
+    wanted: number,
   ): Candidate | null {
     const { all, recordCounts, rangeCounts } = this.#ranges
     // Each acquired record may end up as a range of its own, and a snapshot must hold them all (Q-08). A range of one record cannot
@@ -731,19 +733,6 @@ export class SharePartition {
   #scheduled(range: RecordRange | null): RecordRange | null {
     if (range !== null && range.dueMs > 0) this.#nextDueMs = Math.min(this.#nextDueMs, range.dueMs)
     return range
-  }
-}
-
-function newRecords(firstOffset: Offset): RecordRange {
-  return {
-    firstOffset,
-    lastOffset: Number.MAX_SAFE_INTEGER,
-    state: 'available',
-    deliveryCount: 0,
-    wasAbandoned: false,
-    dueMs: 0,
-    lock: null,
-    reason: null,
   }
 }
 

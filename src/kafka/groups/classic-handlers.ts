@@ -3,7 +3,7 @@
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { JoinRequest, MemberGeneration } from '../../core/groups/classic-requests.ts'
+import type { JoinRequest, MemberGeneration } from '../../core/groups/classic-group.ts'
 import type {
   heartbeatApi,
   joinGroupApi,

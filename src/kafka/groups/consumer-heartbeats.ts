@@ -2,11 +2,10 @@
 // coordinator works with complete ones. So the handler fills in the request from the member's stored state, and leaves an unchanged
 // assignment out of the response.
 import type { BrokerNode } from '../../broker/broker-node.ts'
+import { toKeys, toPartitionSet } from '../../core/groups/context.ts'
 import { type MemberMetadata, STATIC_LEAVE_EPOCH } from '../../core/groups/group-records.ts'
-import type { HeartbeatResult, MemberState } from '../../core/groups/membership.ts'
-import { toKeys, toPartitionSet } from '../../core/groups/partition-sets.ts'
-import type { PatternMatches } from '../../core/groups/pattern-subscriptions.ts'
-import { ownedPartitionKeys } from '../../core/groups/reconcile.ts'
+import { type HeartbeatResult, type MemberState, ownedPartitionKeys } from '../../core/groups/membership.ts'
+import type { PatternMatches } from '../../core/groups/subscriptions.ts'
 import type { consumerGroupHeartbeatApi } from '../../formats/kafka-wire/apis/consumer-groups.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'

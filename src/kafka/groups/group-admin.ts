@@ -1,12 +1,10 @@
 // Serves Kafka's ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups. The groups of Vltava's own clients appear to Kafka's
 // clients as groups of the consumer protocol (KIP-848).
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { ClassicGroup } from '../../core/groups/classic-group.ts'
-import { CONSUMER_PROTOCOL_TYPE } from '../../core/groups/classic-members.ts'
-import type { TopicCatalog } from '../../core/groups/context.ts'
+import { type ClassicGroup, CONSUMER_PROTOCOL_TYPE } from '../../core/groups/classic-group.ts'
+import { type TopicCatalog, toAssignedTopics } from '../../core/groups/context.ts'
 import type { Group } from '../../core/groups/group.ts'
-import type { AssignedTopic } from '../../core/groups/group-view.ts'
-import { toAssignedTopics } from '../../core/groups/partition-sets.ts'
+import type { AssignedTopic } from '../../core/groups/group-views.ts'
 import type { consumerGroupDescribeApi } from '../../formats/kafka-wire/apis/consumer-groups.ts'
 import { encodeAssignment, encodeSubscription } from '../../formats/kafka-wire/apis/consumer-protocol.ts'
 import type {

@@ -1,9 +1,8 @@
 // Serves Kafka's requests about committed offsets at the group coordinator: OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { CommittedOffsets } from '../../core/groups/committed-offsets.ts'
-import type { TopicCatalog } from '../../core/groups/context.ts'
+import type { PartitionSet, TopicCatalog } from '../../core/groups/context.ts'
 import type { CommitResults, OffsetToCommit } from '../../core/groups/group.ts'
-import type { PartitionSet } from '../../core/groups/partition-sets.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {
   OFFSET_TOPIC_IDS_VERSION,

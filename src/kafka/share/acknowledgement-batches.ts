@@ -1,5 +1,5 @@
 // Validates the acknowledgements in Kafka's ShareFetch and ShareAcknowledge, and converts them to the broker's ranges of offsets.
-import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
+import type { ShareAcknowledgement } from '../../core/queues/deliveries.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { SHARE_LOCKS_MAX } from '../../model/limits.ts'
 import { ACKNOWLEDGE_TYPES, type AcknowledgeType } from '../../model/queues/share-state.ts'

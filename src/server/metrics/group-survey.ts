@@ -2,7 +2,7 @@
 // number of pairs is limited. `isTruncated` says that some groups were left out. A `GroupView` is a description of one group in memory.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { buildGroupDescription, type GroupDescription } from '../../client/admin/group-description.ts'
-import type { GroupView } from '../../core/groups/group-view.ts'
+import type { GroupView } from '../../core/groups/group-views.ts'
 import { groupOffsets, topicsOfGroup } from '../../model/group-lag.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { LAG_METRIC_PARTITIONS_MAX, LAG_SCAN_PARTITIONS_MAX } from '../../model/limits.ts'

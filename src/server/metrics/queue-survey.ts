@@ -1,6 +1,6 @@
 // Measures the queues that this broker coordinates for the metrics, whether or not they have members.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { ShareGroupView, SharePartitionView } from '../../core/groups/queues/share-views.ts'
+import type { ShareGroupView, SharePartitionView } from '../../core/groups/group-views.ts'
 import { largestLag, sumOfLags } from '../../model/group-lag.ts'
 import type { TopicName } from '../../model/ids.ts'
 import { selectWithinPartitionLimit } from './group-survey.ts'

@@ -11,7 +11,7 @@ import { losingQueueFinding } from '../../broker/queues/retention-losses.ts'
 import { queueCommand, stuckQueueRemedy } from '../../client/admin/health/conditions.ts'
 import { describeConflict, describeHold } from '../../client/admin/queues/policy-text.ts'
 import { describePauseReason } from '../../client/admin/queues/queue-description.ts'
-import type { ShareGroupView, ShareTopicView } from '../../core/groups/queues/share-views.ts'
+import type { ShareGroupView, ShareTopicView } from '../../core/groups/group-views.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { SharePauseReason } from '../../model/queues/share-state.ts'
 

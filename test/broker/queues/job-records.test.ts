@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { ReadRequest, Replica } from '../../../src/broker/partition/replica-read.ts'
 import { scanJobRecords } from '../../../src/broker/queues/job-records.ts'
-import { type OffsetRange, toReadBatches } from '../../../src/core/queues/read-batch.ts'
+import type { OffsetRange } from '../../../src/core/queues/record-ranges.ts'
+import { toReadBatches } from '../../../src/core/queues/response-batches.ts'
 import { compressBatch } from '../../../src/formats/record/batch-compression.ts'
 import { batchOf, cpu, record } from '../../formats/record/batches.ts'
 

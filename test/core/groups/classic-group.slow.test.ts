@@ -1,14 +1,12 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { ClassicGroup } from '../../../src/core/groups/classic-group.ts'
 import type {
+  ClassicGroup,
   JoinRequest,
-  JoinResult,
   MemberGeneration,
   SyncRequest,
-  SyncResult,
-} from '../../../src/core/groups/classic-requests.ts'
-import type { CoordinatorContext } from '../../../src/core/groups/context.ts'
+} from '../../../src/core/groups/classic-group.ts'
+import type { CoordinatorContext, JoinResult, SyncResult } from '../../../src/core/groups/context.ts'
 import type { ClassicMemberInfo } from '../../../src/core/groups/group-records.ts'
 import { encodeRecord } from '../../../src/core/groups/record-format.ts'
 import {

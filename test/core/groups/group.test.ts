@@ -240,7 +240,9 @@ describe('positions', () => {
       )
       test.commit(as('a', 1), { 0: 2 })
       test.failOver()
-      const ofMember = test.run((ctx) => test.group.offsets.select([{ topicId, partitions: [0, 1, 2] }], ctx))
+      const ofMember = test.run((ctx) =>
+        test.group.offsets.select([{ topicId, partitions: [0, 1, 2] }], ctx.catalog),
+      )
       expect([test.offsets, ofMember.map(({ offset }) => offset)]).toEqual([[2, 0, 0], [2]])
     },
   )

@@ -1,8 +1,8 @@
 // Members, topics and coordinators come and go in any order.
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { toKeys } from '../../../src/core/groups/context.ts'
 import type { MemberMetadata } from '../../../src/core/groups/group-records.ts'
-import { toKeys } from '../../../src/core/groups/partition-sets.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { JOIN, TestGroup } from './test-group.ts'
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { assignShared } from '../../../src/core/groups/queues/simple-assignor.ts'
+import { assignShared } from '../../../src/core/groups/assignors.ts'
 import type { PartitionKey } from '../../../src/model/ids.ts'
 import { TestCatalog } from './test-group.ts'
 
@@ -13,7 +13,7 @@ function assign(
   previous: readonly (readonly PartitionKey[])[] = [],
 ): PartitionKey[][] {
   const members = subscriptions.map((topics, i) => ({ topics, previous: previous[i] ?? [] }))
-  return assignShared(members, (name) => catalog.byName(name)?.partitions ?? null)
+  return assignShared(members, catalog)
 }
 
 const equals = (count: number): string[][] => Array.from({ length: count }, () => NAMES)

@@ -1,20 +1,19 @@
 // The core of one group with a log in memory.
 import { toBase64Url } from '../../../src/base/bytes.ts'
-import type { JoinOrSyncReply } from '../../../src/core/groups/classic-requests.ts'
 import {
   type CoordinatorContext,
   type EffectiveGroupSettings,
+  type JoinOrSyncReply,
   newCoordinatorContext,
   type TopicCatalog,
   type TopicInfo,
 } from '../../../src/core/groups/context.ts'
 import { Group, type LogEndsByPartition, type OffsetCommitRequest } from '../../../src/core/groups/group.ts'
 import type { GroupRecord, MemberMetadata } from '../../../src/core/groups/group-records.ts'
-import type { HeartbeatResult } from '../../../src/core/groups/membership.ts'
-import type { PatternMatches } from '../../../src/core/groups/pattern-subscriptions.ts'
-import type { MemberReportedState } from '../../../src/core/groups/reconcile.ts'
+import type { HeartbeatResult, MemberReportedState } from '../../../src/core/groups/membership.ts'
 import { decodeRecord, encodeRecord } from '../../../src/core/groups/record-format.ts'
 import { StoredGroup } from '../../../src/core/groups/stored-group.ts'
+import type { PatternMatches } from '../../../src/core/groups/subscriptions.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 
 const SETTINGS: EffectiveGroupSettings = {

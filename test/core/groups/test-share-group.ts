@@ -1,5 +1,5 @@
 import type { CoordinatorContext } from '../../../src/core/groups/context.ts'
-import type { ShareGroupView } from '../../../src/core/groups/queues/share-views.ts'
+import type { ShareGroupView } from '../../../src/core/groups/group-views.ts'
 import type { LoadedShareState, ShareGroup } from '../../../src/core/groups/share-group.ts'
 import type { ShareStateWrite } from '../../../src/core/groups/share-states.ts'
 import type { ShareCaller } from '../../../src/core/groups/share-topics.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { CopyIndex } from '../../../src/core/queues/copy-index.ts'
+import { CopyIndex } from '../../../src/core/queues/job-status.ts'
 
 function filled(): CopyIndex {
   const index = new CopyIndex()

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { jobAt, jobSpans } from '../../../src/core/queues/job-spans.ts'
+import { jobAt, jobSpans } from '../../../src/core/queues/job-status.ts'
 import type { RecordRange, RecordState } from '../../../src/core/queues/record-ranges.ts'
 
 function range(offset: number, state: RecordState, deliveryCount: number): RecordRange {

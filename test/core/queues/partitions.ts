@@ -7,7 +7,7 @@ import {
   SharePartition,
   type SharePartitionState,
 } from '../../../src/core/queues/share-partition.ts'
-import { decodeShareState, encodeShareState } from '../../../src/core/queues/snapshot-format.ts'
+import { decodeShareState, encodeShareState } from '../../../src/core/queues/snapshot.ts'
 import type { QueuePolicy } from '../../../src/model/queues/queue-policy.ts'
 import type { AcknowledgeType } from '../../../src/model/queues/share-state.ts'
 import { cpu } from '../../formats/record/batches.ts'

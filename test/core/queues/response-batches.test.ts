@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { toReadBatches } from '../../../src/core/queues/read-batch.ts'
-import { type AcquireMode, ResponseBatches } from '../../../src/core/queues/response-batches.ts'
+import {
+  type AcquireMode,
+  ResponseBatches,
+  toReadBatches,
+} from '../../../src/core/queues/response-batches.ts'
 import { filterRecords } from '../../../src/formats/record/batch-compaction.ts'
 import { compressBatch, decompressRecords } from '../../../src/formats/record/batch-compression.ts'
 import { writeBaseOffsetAndEpoch } from '../../../src/formats/record/batch-format.ts'

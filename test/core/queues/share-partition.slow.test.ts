@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { backoffMsAfter } from '../../../src/core/queues/record-transitions.ts'
+import { backoffMsAfter } from '../../../src/core/queues/deliveries.ts'
 import {
   SHARE_DEAD_LETTER_RANGES_MAX,
   SHARE_LOCKS_MAX,

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { withinLog } from '../../../src/core/queues/log-divergence.ts'
 import type { RecordRange } from '../../../src/core/queues/record-ranges.ts'
-import { decodeShareState, encodeShareState } from '../../../src/core/queues/snapshot-format.ts'
+import { decodeShareState, encodeShareState, withinLog } from '../../../src/core/queues/snapshot.ts'
 import {
   SHARE_LOCKS_MAX,
   SHARE_SNAPSHOT_MAX_BYTES,

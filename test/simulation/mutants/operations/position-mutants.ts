@@ -7,7 +7,7 @@ export const POSITION_MUTANTS: readonly Mutant[] = [
     name: 'a queue ignores the leader epoch of its reset',
     item: 'POSITION',
     edit: {
-      file: 'src/core/queues/log-divergence.ts',
+      file: 'src/core/queues/snapshot.ts',
       text: 'startOfLaterEpochs(log.epochs, snapshot.leaderEpoch)',
       replacement: 'startOfLaterEpochs(log.epochs, -1)',
     },
@@ -18,7 +18,7 @@ export const POSITION_MUTANTS: readonly Mutant[] = [
     name: 'the coordinator takes every committed offset for valid',
     item: 'POSITION',
     edit: {
-      file: 'src/core/groups/offset-epochs.ts',
+      file: 'src/core/groups/committed-offsets.ts',
       text: 'report.epochEndOffset ?? report.logEndOffset',
       replacement: 'offset',
     },

@@ -7,7 +7,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'the stored state leaves out the records that members hold',
     item: 'Q-11',
     edit: {
-      file: 'src/core/queues/snapshot-format.ts',
+      file: 'src/core/queues/snapshot.ts',
       text: "appendMerged(ranges, range.state === 'acquired' ? returned(range) : range)",
       replacement: "if (range.state !== 'acquired') appendMerged(ranges, range)",
     },
@@ -29,7 +29,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'a queue delivers the records of aborted transactions',
     item: 'Q-14',
     edit: {
-      file: 'src/core/queues/read-batch.ts',
+      file: 'src/core/queues/response-batches.ts',
       text: 'new AbortedBatches(read.aborted)',
       replacement: 'new AbortedBatches([])',
     },
@@ -62,7 +62,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'a new leader forgets the backoffs',
     item: 'EARLY',
     edit: {
-      file: 'src/core/queues/snapshot-format.ts',
+      file: 'src/core/queues/snapshot.ts',
       text: 'reader.integer() - elapsedMs',
       replacement: 'Math.min(0, reader.integer())',
     },
@@ -128,7 +128,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'a new coordinator forgets the permits that are in use',
     item: 'JOB-21',
     edit: {
-      file: 'src/core/groups/queues/permit-pool.ts',
+      file: 'src/core/groups/permit-pool.ts',
       text: 'if (permits === undefined) continue',
       replacement: 'if (permits === undefined || nowMs >= 0) continue',
     },
@@ -139,7 +139,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'used permits return to the rate limit',
     item: 'JOB-21',
     edit: {
-      file: 'src/core/groups/queues/permit-pool.ts',
+      file: 'src/core/groups/permit-pool.ts',
       text: 'before.unusedCount - unusedCount - usedCount',
       replacement: 'before.unusedCount - unusedCount - Math.min(usedCount, 1)',
     },

@@ -1,13 +1,39 @@
-// What a coordinator reports about a share group (a queue) when it is described. The leader of each partition *loads* the partition's state
-// from the coordinator, and then *writes* it back as it changes. Each load, and each reset by an operator, raises the *state epoch*.
-import type { LeaderEpoch, PartitionIndex, TopicId, TopicName } from '../../../model/ids.ts'
-import type { QueuePolicy, QueuePolicyConflict, QueueStart } from '../../../model/queues/queue-policy.ts'
-import type { ShareSummary } from '../../../model/queues/share-state.ts'
+// What a coordinator reports about a consumer group or a share group (a queue) when it is described.
+import type { GroupKind, GroupState } from '../../model/group-names.ts'
+import type { LeaderEpoch, PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
+import type { QueuePolicy, QueuePolicyConflict, QueueStart } from '../../model/queues/queue-policy.ts'
+import type { ShareSummary } from '../../model/queues/share-state.ts'
+import type { CommittedOffset, NamedPartition } from './group-records.ts'
 
-export interface ShareAssignment {
+export type OffsetView = NamedPartition & CommittedOffset
+
+export interface AssignedTopic {
   readonly topic: TopicName
   readonly topicId: TopicId
   readonly partitions: readonly PartitionIndex[]
+}
+
+export interface MemberView {
+  readonly memberId: string
+  readonly memberEpoch: number
+  readonly instanceId: string | null
+  readonly clientId: string
+  readonly host: string
+  readonly rack: string | null
+  readonly topics: readonly TopicName[]
+  readonly isConnected: boolean
+  readonly assignedAtMs: number
+  readonly assignment: readonly AssignedTopic[]
+}
+
+export interface GroupView {
+  readonly groupId: string
+  readonly kind: GroupKind
+  readonly state: GroupState
+  readonly groupEpoch: number
+  readonly assignor: string
+  readonly members: readonly MemberView[]
+  readonly positions: readonly OffsetView[]
 }
 
 export interface ShareMemberView {
@@ -18,9 +44,13 @@ export interface ShareMemberView {
   readonly rack: string | null
   readonly topics: readonly TopicName[]
   /** For a native member, every partition of its topics. */
-  readonly assignment: readonly ShareAssignment[]
+  readonly assignment: readonly AssignedTopic[]
 }
 
+/**
+ * The partition's leader *loads* this state from the coordinator, and then *writes* it back as it changes. Each load, and each reset by an
+ * operator, raises the *state epoch*.
+ */
 export interface SharePartitionView {
   readonly partition: PartitionIndex
   /** null before the first load or reset. */

@@ -5,17 +5,24 @@
 //
 // Locks are not stored: a record that a member has acquired is written as it was before its delivery.
 import { assert } from '../../base/assert.ts'
+import { createPatch } from '../../base/byte-patch.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { readVarlong, VARLONG_MAX_BYTES, writeVarlong } from '../../formats/record/varint.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch } from '../../model/ids.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { SHARE_SNAPSHOT_MAX_BYTES } from '../../model/limits.ts'
 import type { FailureReason } from '../../model/queues/dead-letter-format.ts'
-import type { ShareState } from '../../model/queues/share-state.ts'
-import type { EpochEntry } from '../log/epoch-history.ts'
-import { type HistoryEntry, type HistoryList, JOB_OUTCOMES, type JobHistoryState } from './job-history.ts'
+import type { ShareState, ShareStateChange } from '../../model/queues/share-state.ts'
+import { type EpochEntry, startOfLaterEpochs } from '../log/epoch-history.ts'
+import { returned } from './deliveries.ts'
+import {
+  type HistoryEntry,
+  type HistoryList,
+  historyBelow,
+  JOB_OUTCOMES,
+  type JobHistoryState,
+} from './job-history.ts'
 import { appendMerged, lengthOf, type RecordRange } from './record-ranges.ts'
-import { returned } from './record-transitions.ts'
 import type { SharePartitionState } from './share-partition.ts'
 
 const VERSION = 0
@@ -42,7 +49,7 @@ const HISTORY_ERRORS_MAX_BYTES = 1024
 /** In place of an entry's index into the errors of its list. */
 const NO_ERROR = -1
 
-export interface ShareSnapshot extends SharePartitionState {
+interface ShareSnapshot extends SharePartitionState {
   /** The partition's leader epoch when the snapshot was written; -1 if unknown. */
   readonly leaderEpoch: LeaderEpoch
   /** The leader epochs of the log from which the records were delivered. */
@@ -208,6 +215,115 @@ function decodeHistory(bytes: Uint8Array, cpu: SnapshotContext['cpu']): JobHisto
     return { completeFrom, entries: entries.reverse() }
   }
   return { outcomes: readList(), attempts: readList() }
+}
+
+/** A snapshot below this size is written whole. That costs less than the second record that a patch needs later: its tombstone. */
+const SNAPSHOT_MIN_BYTES = 256
+/** The most edits in a patch. It is enough for dozens of cancellations in one write, and bounds the search to a few milliseconds. */
+const EDITS_MAX = 1_024
+/**
+ * A snapshot stores each backoff as the wait from a base time. The base time is kept for this long, so that those bytes do not change with
+ * every write. The price is that a leader whose clock is behind can prolong a backoff by as much.
+ */
+const TIME_BASE_MAX_AGE_MS = 10_000
+
+interface Written {
+  readonly snapshot: Uint8Array
+  /** The ranges and history entries that have an error text. They are immutable, so their identity stands for their content. */
+  readonly failures: readonly object[]
+  /** Monotonic clock. */
+  readonly timeBaseMs: number
+}
+
+/**
+ * Encodes the state of a share partition for its next write to the coordinator, either as a whole snapshot or as a patch: the difference in
+ * bytes from the last confirmed snapshot (ADR 118). Each job that is cancelled inside a backlog adds a range to the snapshot, so with whole
+ * snapshots, the bytes written would grow with the square of the cancellations. Only a partition with cancellations writes patches.
+ *
+ * A patch never adds or removes an error text. When a text goes, the state is written whole, and so replaces every stored record that had
+ * the text. Compaction can then remove it from the disks, as an erasure requires.
+ */
+export class SnapshotPatcher {
+  #sent: Written | null = null
+  #isConfirmed = false
+
+  /** The size of the snapshot that is kept as the base of the next patch. */
+  get sizeBytes(): number {
+    return this.#sent?.snapshot.length ?? 0
+  }
+
+  next(snapshot: ShareSnapshot, context: SnapshotContext): ShareStateChange {
+    // After a write without a confirmation, it is unknown which snapshot the coordinator has.
+    const base = this.#isConfirmed ? this.#sent : null
+    this.#sent = null
+    this.#isConfirmed = false
+    if (!snapshot.history?.outcomes.entries.some(({ outcome }) => outcome === 'cancelled'))
+      return encodeShareState(snapshot, context)
+    const { cpu, nowMs, wallMs } = context
+    const timeBaseMs =
+      base !== null && nowMs - base.timeBaseMs < TIME_BASE_MAX_AGE_MS ? base.timeBaseMs : nowMs
+    const atTimeBase = { cpu, nowMs: timeBaseMs, wallMs: wallMs - Math.floor(nowMs - timeBaseMs) }
+    const state = encodeShareState(snapshot, atTimeBase)
+    const { length } = state.snapshot
+    if (length < SNAPSHOT_MIN_BYTES) return state
+    const failures = failuresOf(snapshot)
+    this.#sent = { snapshot: state.snapshot, failures, timeBaseMs }
+    if (base?.failures.length !== failures.length || failures.some((one, i) => one !== base.failures[i]))
+      return state
+    const patch = createPatch(base.snapshot, state.snapshot, Math.min(EDITS_MAX, length / 2))
+    return patch === null || patch.length >= length ? state : { ...state, snapshot: patch, isPatch: true }
+  }
+
+  /** The coordinator has stored the last result of `next`. */
+  onConfirmed(): void {
+    this.#isConfirmed = true
+  }
+}
+
+function failuresOf({ ranges, history }: ShareSnapshot): object[] {
+  const entries = [...(history?.outcomes.entries ?? []), ...(history?.attempts.entries ?? [])]
+  return [...ranges.filter(({ reason }) => reason !== null), ...entries.filter(({ error }) => error !== null)]
+}
+
+export interface LogShape {
+  readonly logStartOffset: Offset
+  readonly logEndOffset: Offset
+  readonly epochs: readonly EpochEntry[]
+}
+
+/**
+ * Fits the stored state of a share partition to the log of the leader that loads it. After an unclean election, the log may have other
+ * records at offsets that the queue has finished, and those must be delivered (Q-25). The state has the leader epochs of the log that it
+ * was written for, so comparing the epochs shows where the two logs diverge. The part of a stored state that is about records of this log.
+ */
+export function withinLog(snapshot: ShareSnapshot, log: LogShape): SharePartitionState {
+  // Records of later epochs than the state's are new to it. This also covers a state without a list of epochs, as after a reset, and a log
+  // that has lost more epochs than the state lists.
+  const newRecordsOffset = startOfLaterEpochs(log.epochs, snapshot.leaderEpoch) ?? log.logEndOffset
+  const endOffset = Math.min(snapshot.endOffset, newRecordsOffset, commonEndOffset(snapshot, log))
+  const ranges = snapshot.ranges
+    .filter(({ firstOffset }) => firstOffset < endOffset)
+    .map((range) => ({ ...range, lastOffset: Math.min(range.lastOffset, endOffset - 1) }))
+  return {
+    endOffset,
+    ranges,
+    ...(snapshot.history && { history: historyBelow(snapshot.history, endOffset) }),
+  }
+}
+
+/** Two logs agree up to where the newest epoch that both have ends in either of them. */
+function commonEndOffset({ epochs, endOffset }: ShareSnapshot, log: LogShape): Offset {
+  for (let i = epochs.length - 1; i >= 0; i--) {
+    const at = log.epochs.findLastIndex(({ epoch }) => epoch === epochs[i]!.epoch)
+    if (at < 0) continue
+    return Math.min(
+      epochs[i + 1]?.startOffset ?? endOffset,
+      log.epochs[at + 1]?.startOffset ?? log.logEndOffset,
+    )
+  }
+  // The two have no epoch in common. Offsets below the state's first epoch cannot be compared, and those below the log start offset were
+  // deleted together with their epochs. Neither is a divergence, so the logs count as equal up to the higher of the two.
+  return Math.max(epochs[0]?.startOffset ?? endOffset, log.logStartOffset)
 }
 
 class SnapshotWriter {

@@ -8,17 +8,17 @@
 //
 // A permit takes one place within the concurrency limit, and one token from the rate limit's token bucket. Until it is reported as used, it
 // also counts against the size of the bucket. So the burst is bounded however late a leader uses its permits.
-import type { PartitionKey } from '../../../model/ids.ts'
+import type { PartitionKey } from '../../model/ids.ts'
+import { SHARE_PRIORITY_RATIO } from '../../model/limits.ts'
 import {
   burstOf,
   type PermitGrant,
   type PermitReport,
   permitExpiryMs,
   type QueueLimits,
-} from '../../../model/queues/permits.ts'
-import type { QueueRateLimit } from '../../../model/queues/queue-policy.ts'
-import { PermitPriorities } from './permit-priorities.ts'
-import type { StoredPermits, StoredSharePartition } from './share-records.ts'
+} from '../../model/queues/permits.ts'
+import type { QueueRateLimit } from '../../model/queues/queue-policy.ts'
+import type { StoredPermits, StoredSharePartition } from './group-records.ts'
 
 /**
  * How long an offer lasts before the partition is passed over. It doubles with each missed offer, so that a slow leader gets a turn too.
@@ -63,7 +63,7 @@ interface Times {
   readonly wallMs: number
 }
 
-export interface PermitDecision {
+interface PermitDecision {
   readonly grant: PermitGrant
   /** The permits to store for the partition, which must be committed before the grant is sent; null if the stored value still holds. */
   readonly stored: StoredPermits | null
@@ -227,7 +227,7 @@ export class PermitPool {
     const grantMin = rateLimit === undefined ? 1 : Math.ceil(steadyBurstOf(rateLimit) / GRANTS_PER_BURST)
     const turns = { count: 0, offered: [] as PartitionKey[], missingTokens: 0 }
     let freeTokens = tokens + ROUNDING_ERROR
-    for (const peers of this.#priorities.rank(waiting, ([, { priority }]) => priority)) {
+    for (const peers of this.#priorities.rank(waiting)) {
       // A partition whose members are slow must not collect the permits of the others.
       const unusedMax = Math.ceil(Math.min(concurrencyLimit, burst) / peers.length)
       for (const [index, [key, account]] of peers.entries()) {
@@ -277,4 +277,44 @@ function newAccount(reportedAtMs: number): Account {
 
 function hasMissedOffer({ offerEndMs }: Account, nowMs: number): boolean {
   return offerEndMs !== null && nowMs >= offerEndMs
+}
+
+type Waiting = readonly (readonly [PartitionKey, Account])[]
+
+/**
+ * Decides which partitions get permits first when a queue is at its concurrency limit or rate limit.
+ *
+ * Workers can give their topics priorities; a lower number is more urgent. At a limit, the workers have free slots and take any job that
+ * they get, so the coordinator has to apply the priorities. As in a worker, the most urgent partitions go first, and the others together
+ * get a tenth of the permits, so that they do not starve (JOB-23).
+ */
+class PermitPriorities {
+  /**
+   * How many permits the most urgent partitions got while others waited. At SHARE_PRIORITY_RATIO (9), it is the others' turn. Each permit
+   * that they get then subtracts 9, so the count is negative if they have had more than their part.
+   */
+  #overtakenCount = 0
+  /** The most urgent priority among the waiting partitions; null unless they have several priorities. */
+  #first: number | null = null
+
+  /** Splits the waiting partitions into those whose turn it is, and those that get what is left. */
+  rank(waiting: Waiting): readonly Waiting[] {
+    const first = waiting.reduce((min, [, { priority }]) => Math.min(min, priority), Number.POSITIVE_INFINITY)
+    const others = waiting.filter(([, { priority }]) => priority > first)
+    this.#first = others.length === 0 ? null : first
+    if (others.length === 0) return [waiting]
+    const urgent = waiting.filter(([, { priority }]) => priority === first)
+    return this.#owesOthers ? [others, urgent] : [urgent, others]
+  }
+
+  /** Counts a grant; call it after `rank`. Permits that a partition got out of turn, as leftovers, do not count, which bounds the count. */
+  onGranted(priority: number, count: number): void {
+    if (this.#first === null) return
+    if (priority === this.#first && !this.#owesOthers) this.#overtakenCount += count
+    else if (priority > this.#first && this.#owesOthers) this.#overtakenCount -= count * SHARE_PRIORITY_RATIO
+  }
+
+  get #owesOthers(): boolean {
+    return this.#overtakenCount >= SHARE_PRIORITY_RATIO
+  }
 }
