@@ -44,7 +44,7 @@ await build({
         // Most commands need these few lines each.
         {
           name: 'help',
-          test: /[\\/]dist[\\/]cli[\\/]terminal[\\/](help-text|option-alias|common-spellings|output|flag-names|progress-line|blocked-producer-reporter)\./,
+          test: /[\\/]dist[\\/]cli[\\/]terminal[\\/](help|spellings|output|progress)\./,
         },
         // Every command that connects needs these to find its brokers.
         { name: 'discovery', test: /[\\/]dist[\\/](cli[\\/]launch[\\/]|io[\\/]net[\\/]server-address)/ },

@@ -7,6 +7,8 @@ import type { BrokerListing, Drained, DrainOptions as Wanted } from '../client/a
 import { followMoves, type MoveRound, movesOff } from '../client/admin/follow-moves.ts'
 import { partitionName } from '../client/admin/reassign-calls.ts'
 import type { Client } from '../client/client.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { examples } from './terminal/help.ts'
 import {
   AT_ONCE_OPTION,
   noteBrokerThrottle,
@@ -18,12 +20,9 @@ import {
   stayingText,
   THROTTLE_OPTION,
   waitingText,
-} from './moves/move-options.ts'
-import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { painter } from './terminal/colors.ts'
-import { examples } from './terminal/help-text.ts'
-import { formatColumns, plural } from './terminal/output.ts'
-import { ProgressLine, progressBar } from './terminal/progress-line.ts'
+} from './terminal/move-options.ts'
+import { formatColumns, painter, plural } from './terminal/output.ts'
+import { ProgressLine, progressBar } from './terminal/progress.ts'
 import {
   EXIT,
   isOutputTty,

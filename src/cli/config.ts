@@ -10,7 +10,7 @@ import {
   withPlainNumbers,
 } from '../client/common/config-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { examples } from './terminal/help-text.ts'
+import { examples } from './terminal/help.ts'
 import { formatColumns } from './terminal/output.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import {

@@ -26,10 +26,9 @@ import { CONSUME_SPELLINGS, RECORD_SPELLINGS } from './records/record-spellings.
 import { parseTokenOption, whenTokenOffsetsCommitted } from './records/tokens.ts'
 import { readTopics } from './records/topic-reader.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { CONNECTION_SPELLINGS } from './terminal/common-spellings.ts'
-import { describeArguments, examples } from './terminal/help-text.ts'
-import { withSpellings } from './terminal/option-alias.ts'
+import { describeArguments, examples } from './terminal/help.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
+import { CONNECTION_SPELLINGS, withSpellings } from './terminal/spellings.ts'
 import {
   EXIT,
   isOutputTty,

@@ -14,7 +14,7 @@ import { RecordSplitter } from './records/record-splitter.ts'
 import { DEMO_SCENARIOS, findScenarioByName, formatScenarioList } from './stories/catalog.ts'
 import type { DemoScenario } from './stories/stage.ts'
 import { stripBom } from './terminal/bom-text.ts'
-import { examples } from './terminal/help-text.ts'
+import { examples } from './terminal/help.ts'
 import { formatByteSize, formatCount, formatSeconds, plural } from './terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 

@@ -11,10 +11,9 @@ import { describeExpired, describeHeldBack, describeReplay } from '../client/dea
 import { type DeadLetterInfo, deadLetterTopicName } from '../model/queues/dead-letter-format.ts'
 import { encodeBytes, recordToJson } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { painter } from './terminal/colors.ts'
-import { examples } from './terminal/help-text.ts'
-import { confirmNothingHidden } from './terminal/hidden-note.ts'
-import { formatCount, jsonLine, plural, table } from './terminal/output.ts'
+import { examples } from './terminal/help.ts'
+import { confirmNothingHidden } from './terminal/incomplete-lists.ts'
+import { formatCount, jsonLine, painter, plural, table } from './terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError, write } from './terminal/terminal.ts'
 import { parseOptionalInteger } from './terminal/text-options.ts'
 

@@ -4,8 +4,8 @@ import type { Command } from 'commander'
 import type { ErasureStatus, PendingErasure } from '../client/keys/erasures.ts'
 import { bytes } from '../client/typed/codecs/codec.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { type Paint, painter } from './terminal/colors.ts'
-import { describeArguments, examples } from './terminal/help-text.ts'
+import { describeArguments, examples } from './terminal/help.ts'
+import { type Paint, painter } from './terminal/output.ts'
 import { EXIT, printJson, type RunAction, type Terminal, UsageError, write } from './terminal/terminal.ts'
 
 interface EraseOptions extends CommonOptions {

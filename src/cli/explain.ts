@@ -16,8 +16,7 @@ import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { isAliveAmong, offlineReason } from '../model/offline-cause.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { describeArguments, examples } from './terminal/help-text.ts'
-import { parsePartitionName } from './terminal/partition-name.ts'
+import { describeArguments, examples } from './terminal/help.ts'
 import {
   EXIT,
   printJson,
@@ -27,7 +26,7 @@ import {
   UsageError,
   wallMs,
 } from './terminal/terminal.ts'
-import { parseTime, TIME_FORMATS_HELP } from './terminal/time-text.ts'
+import { parsePartitionName, parseTime, TIME_FORMATS_HELP } from './terminal/text-options.ts'
 
 interface ExplainOptions extends CommonOptions {
   readonly since?: string

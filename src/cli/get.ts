@@ -4,7 +4,7 @@ import { printableBytes } from './records/record-format.ts'
 import { recordToJson } from './records/record-json.ts'
 import { parseTokenOption } from './records/tokens.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { describeArguments, examples } from './terminal/help-text.ts'
+import { describeArguments, examples } from './terminal/help.ts'
 import {
   EXIT,
   isOutputTty,

@@ -3,8 +3,7 @@
 import type { OptionValues } from 'commander'
 import type { GroupAdmin } from '../client/admin/group-admin.ts'
 import type { PositionReset, ResetGroupOptions } from '../client/admin/group-reset.ts'
-import { NO_PATTERNS } from './terminal/common-spellings.ts'
-import type { OwnOptions, Spellings, Translate } from './terminal/option-alias.ts'
+import { NO_PATTERNS, type OwnOptions, type Spellings, type Translate } from './terminal/spellings.ts'
 import { UsageError } from './terminal/terminal.ts'
 
 const GROUP_ARGUMENT = '-g, --group <name>'

@@ -24,15 +24,11 @@ import {
   withClient,
   withConnectionOptions,
 } from './terminal/client-options.ts'
-import { NO_PAINT, type Paint, painter } from './terminal/colors.ts'
-import { ADMIN_SPELLINGS, OUTPUT_SPELLINGS } from './terminal/common-spellings.ts'
-import { examples } from './terminal/help-text.ts'
-import { confirmNothingHidden } from './terminal/hidden-note.ts'
-import { withSpellings } from './terminal/option-alias.ts'
-import { jsonLine, plural, table } from './terminal/output.ts'
-import { parsePartitionName } from './terminal/partition-name.ts'
+import { examples } from './terminal/help.ts'
+import { confirmNothingHidden, gapsNote, type Survey, surveyWithGaps } from './terminal/incomplete-lists.ts'
+import { jsonLine, NO_PAINT, type Paint, painter, plural, table } from './terminal/output.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
-import { gapsNote, type Survey, surveyWithGaps } from './terminal/survey-gaps.ts'
+import { ADMIN_SPELLINGS, OUTPUT_SPELLINGS, withSpellings } from './terminal/spellings.ts'
 import {
   EXIT,
   isOutputTty,
@@ -42,7 +38,7 @@ import {
   UsageError,
   wallMs,
 } from './terminal/terminal.ts'
-import { parseFrom, parseInteger } from './terminal/text-options.ts'
+import { parseFrom, parseInteger, parsePartitionName } from './terminal/text-options.ts'
 
 interface ResetOptions extends CommonOptions {
   readonly to?: string

@@ -8,10 +8,11 @@ import { readConfigFile } from '../server/config-file.ts'
 import type { ConfigSource } from '../server/config-sources.ts'
 import { interBrokerEndpoint } from '../server/listeners/listener-plan.ts'
 import { environmentVariable } from '../server/setting-names.ts'
-import { findLocalCluster, otherClusterNotice } from './launch/find-cluster.ts'
+import { findLocalCluster, otherClusterNotice } from './launch/cluster-json.ts'
 import { type ReadyzRequest, type ReadyzResponse, requestReadyz } from './launch/readyz-request.ts'
-import { painter } from './terminal/colors.ts'
-import { examples } from './terminal/help-text.ts'
+import { examples } from './terminal/help.ts'
+import { painter } from './terminal/output.ts'
+import { DEFAULT_DATA_DIR } from './terminal/security-options.ts'
 import {
   EXIT,
   printJson,
@@ -21,7 +22,6 @@ import {
   UsageError,
 } from './terminal/terminal.ts'
 import { parseDuration, parseInteger } from './terminal/text-options.ts'
-import { DEFAULT_DATA_DIR } from './terminal/tls-options.ts'
 
 const RESPONSE_TIMEOUT_MS = 4_000
 const POLL_INTERVAL_MS = 250

@@ -6,9 +6,8 @@ import { VERSION } from '../base/version.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { COMMAND_GROUPS, COMMANDS } from './commands.ts'
 import { commandName } from './terminal/command-entry.ts'
-import { COMMAND_HELP } from './terminal/command-help.ts'
-import { withFlagNames } from './terminal/flag-names.ts'
-import { configureProgramHelp } from './terminal/program-help.ts'
+import { COMMAND_HELP, configureProgramHelp } from './terminal/help.ts'
+import { withFlagNames } from './terminal/output.ts'
 import { checkRepeatedOptions } from './terminal/repeated-options.ts'
 import {
   EXIT,

@@ -5,8 +5,7 @@ import type { Command } from 'commander'
 import type { LeaderElection } from '../client/admin/admin.ts'
 import { addReassignCommand } from './reassign.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { examples } from './terminal/help-text.ts'
-import { parsePartitionName } from './terminal/partition-name.ts'
+import { examples } from './terminal/help.ts'
 import {
   EXIT,
   printJson,
@@ -15,7 +14,7 @@ import {
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
-import { parseId } from './terminal/text-options.ts'
+import { parseId, parsePartitionName } from './terminal/text-options.ts'
 import { addAcceptLossCommand } from './topics/accept-loss.ts'
 import { electUncleanly } from './topics/unclean-election.ts'
 

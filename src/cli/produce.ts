@@ -31,9 +31,8 @@ import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
 import { hasNewHistory, historyOf } from './records/topic-history.ts'
 import { UnknownRecords } from './records/unknown-records.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { CONNECTION_SPELLINGS } from './terminal/common-spellings.ts'
-import { describeArguments, examples } from './terminal/help-text.ts'
-import { withSpellings } from './terminal/option-alias.ts'
+import { describeArguments, examples } from './terminal/help.ts'
+import { CONNECTION_SPELLINGS, withSpellings } from './terminal/spellings.ts'
 import { printToStderr, type RunAction, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,

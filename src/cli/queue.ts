@@ -15,10 +15,9 @@ import {
   withClient,
   withConnectionOptions,
 } from './terminal/client-options.ts'
-import { examples } from './terminal/help-text.ts'
-import { confirmNothingHidden } from './terminal/hidden-note.ts'
+import { examples } from './terminal/help.ts'
+import { confirmNothingHidden } from './terminal/incomplete-lists.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
-import { parsePartitionName } from './terminal/partition-name.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import {
   EXIT,
@@ -29,7 +28,7 @@ import {
   UsageError,
   wallMs,
 } from './terminal/terminal.ts'
-import { parseFrom } from './terminal/text-options.ts'
+import { parseFrom, parsePartitionName } from './terminal/text-options.ts'
 
 interface ResetOptions extends CommonOptions {
   readonly to?: string

@@ -8,11 +8,10 @@ import { parseBoundedJson } from '../model/bounded-json.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
 import { readBoundedFile } from '../server/security/bounded-file.ts'
-import { noteBrokerThrottle, parseThrottle, THROTTLE_OPTION, waitingText } from './moves/move-options.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { examples } from './terminal/help-text.ts'
+import { examples } from './terminal/help.ts'
+import { noteBrokerThrottle, parseThrottle, THROTTLE_OPTION, waitingText } from './terminal/move-options.ts'
 import { formatByteSize, table } from './terminal/output.ts'
-import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
   printJson,
@@ -21,7 +20,7 @@ import {
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
-import { parseId } from './terminal/text-options.ts'
+import { parseId, parsePartitionName } from './terminal/text-options.ts'
 
 interface ReassignOptions extends CommonOptions {
   readonly replicas?: string

@@ -6,7 +6,7 @@ import type { StandbyDescription } from '../client/admin/standby-admin.ts'
 import type { NodeId } from '../model/ids.ts'
 import { nodesText, recoveryLossText } from '../model/standby/standby-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { examples } from './terminal/help-text.ts'
+import { examples } from './terminal/help.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
 import { parseId, parseNodeIds } from './terminal/text-options.ts'
 

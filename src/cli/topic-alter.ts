@@ -4,10 +4,15 @@ import { splitList } from '../base/text-list.ts'
 import type { Admin } from '../client/admin/admin.ts'
 import type { ReplicationFactorProgress } from '../client/admin/replication-factor.ts'
 import { REPLICAS_MAX } from '../model/limits.ts'
-import { noteBrokerThrottle, obstaclePrinter, parseThrottle, THROTTLE_OPTION } from './moves/move-options.ts'
 import { type CommonOptions, withClient } from './terminal/client-options.ts'
+import {
+  noteBrokerThrottle,
+  obstaclePrinter,
+  parseThrottle,
+  THROTTLE_OPTION,
+} from './terminal/move-options.ts'
 import { plural } from './terminal/output.ts'
-import { ProgressLine, progressBar } from './terminal/progress-line.ts'
+import { ProgressLine, progressBar } from './terminal/progress.ts'
 import { EXIT, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseOptionalInteger } from './terminal/text-options.ts'
 import { noteIneffectiveConfigs } from './topics/config-notes.ts'

@@ -13,11 +13,10 @@ import {
   withConnectionOptions,
 } from './terminal/client-options.ts'
 import type { ConfigureCommand } from './terminal/command-entry.ts'
-import { ADMIN_SPELLINGS } from './terminal/common-spellings.ts'
-import { examples } from './terminal/help-text.ts'
-import { withSpellings } from './terminal/option-alias.ts'
+import { examples } from './terminal/help.ts'
 import { formatByteSize, formatSeconds, plural, table } from './terminal/output.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
+import { ADMIN_SPELLINGS, withSpellings } from './terminal/spellings.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
 import { parseConfigs, parseId, parseInteger, parseOptionalInteger } from './terminal/text-options.ts'
 import { type AlterOptions, alter, REPLICATION_FACTOR_OPTIONS } from './topic-alter.ts'

@@ -13,12 +13,11 @@ import {
   withClient,
   withConnectionOptions,
 } from './terminal/client-options.ts'
-import { examples } from './terminal/help-text.ts'
-import { confirmNothingHidden } from './terminal/hidden-note.ts'
+import { examples } from './terminal/help.ts'
+import { confirmNothingHidden } from './terminal/incomplete-lists.ts'
 import { formatColumns, jsonLine, plural, table } from './terminal/output.ts'
-import { parsePartitionName } from './terminal/partition-name.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
-import { parseInteger, parseOptionalInteger } from './terminal/text-options.ts'
+import { parseInteger, parseOptionalInteger, parsePartitionName } from './terminal/text-options.ts'
 
 interface ListOptions extends CommonOptions {
   readonly all?: boolean

@@ -20,9 +20,8 @@ import {
 import { type HistoryFile, HistoryParser } from '../core/history-checker/history-file.ts'
 import { VltavaError } from '../model/errors.ts'
 import { stripBom } from './terminal/bom-text.ts'
-import { type Paint, painter } from './terminal/colors.ts'
-import { describeArguments, examples } from './terminal/help-text.ts'
-import { formatColumns, formatCount, formatSeconds, plural } from './terminal/output.ts'
+import { describeArguments, examples } from './terminal/help.ts'
+import { formatColumns, formatCount, formatSeconds, type Paint, painter, plural } from './terminal/output.ts'
 import {
   EXIT,
   jsonForOutput,

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { VERSION } from '../base/version.ts'
-import { examples } from './terminal/help-text.ts'
+import { examples } from './terminal/help.ts'
 import { EXIT, printJson, type RunAction, type Terminal } from './terminal/terminal.ts'
 
 export function addVersionCommand(command: Command, terminal: Terminal, run: RunAction): void {

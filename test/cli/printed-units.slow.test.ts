@@ -3,11 +3,10 @@ import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { byteSize, count, duration, fixedByteSize } from '../../src/base/number-text.ts'
 import { parseDurationMs, plainRate } from '../../src/base/units.ts'
-import { parseThrottle } from '../../src/cli/moves/move-options.ts'
 import { readQuotaValue } from '../../src/cli/security/quota-value.ts'
+import { parseThrottle } from '../../src/cli/terminal/move-options.ts'
 import { formatSeconds } from '../../src/cli/terminal/output.ts'
-import { parseDuration, parseQuantity } from '../../src/cli/terminal/text-options.ts'
-import { parseTime } from '../../src/cli/terminal/time-text.ts'
+import { parseDuration, parseQuantity, parseTime } from '../../src/cli/terminal/text-options.ts'
 import { configText, withPlainNumbers } from '../../src/client/common/config-text.ts'
 
 const MAX = Number.MAX_SAFE_INTEGER

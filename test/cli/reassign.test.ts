@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { noteOtherThrottles, obstaclePrinter, parseThrottle } from '../../src/cli/moves/move-options.ts'
 import { parseReassignments, parseThrottleOption, reassignmentRow } from '../../src/cli/reassign.ts'
+import { noteOtherThrottles, obstaclePrinter, parseThrottle } from '../../src/cli/terminal/move-options.ts'
 
 describe('the moves that partition reassign asks for', () => {
   it('one partition -> its replicas in the order given', () => {

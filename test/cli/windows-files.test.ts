@@ -5,9 +5,13 @@ import { pathToFileURL } from 'node:url'
 import { afterAll, describe, expect, it } from 'vitest'
 import { ensureLocalTls } from '../../src/cli/local/local-tls.ts'
 import { runCommand } from '../../src/cli/main.ts'
-import { resolveAuth } from '../../src/cli/terminal/login-options.ts'
+import {
+  localCaFileOf,
+  readClientTls,
+  resolveAuth,
+  resolveTls,
+} from '../../src/cli/terminal/security-options.ts'
 import { type Terminal, wallMs } from '../../src/cli/terminal/terminal.ts'
-import { localCaFileOf, readClientTls, resolveTls } from '../../src/cli/terminal/tls-options.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { readLoginConfig } from '../../src/server/security/login-config.ts'
 import { formatHistory } from '../core/history-checker/history-text.ts'

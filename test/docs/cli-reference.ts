@@ -2,8 +2,7 @@
 
 import { Command, type Option } from 'commander'
 import { COMMANDS } from '../../src/cli/commands.ts'
-import { addedParagraphs, isExamples } from '../../src/cli/terminal/command-help.ts'
-import { CONNECTION_HEADING } from '../../src/cli/terminal/help-text.ts'
+import { addedParagraphs, CONNECTION_HEADING, isExamples } from '../../src/cli/terminal/help.ts'
 import type { Terminal } from '../../src/cli/terminal/terminal.ts'
 import { code, table } from './markdown.ts'
 

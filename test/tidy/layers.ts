@@ -215,7 +215,6 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'launch',
       'terminal',
       'local',
-      'moves',
       'cluster',
       'security',
       'apply',

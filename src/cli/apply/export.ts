@@ -20,7 +20,7 @@ import { QUOTA_ENTITY_FIELDS, type Quota, quotaKey, toQuotaValueList } from '../
 import { THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import { formatByteSize } from '../terminal/output.ts'
 import { expandHome } from '../terminal/secret-file.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, wallMs } from '../terminal/terminal.ts'

@@ -11,11 +11,10 @@ import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import { BlockedProducerReporter } from '../terminal/blocked-producer-reporter.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import { formatByteSize, formatCount, plural } from '../terminal/output.ts'
-import { ProgressLine } from '../terminal/progress-line.ts'
+import { BlockedProducerReporter, ProgressLine } from '../terminal/progress.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import {
   EXIT,

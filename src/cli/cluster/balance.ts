@@ -4,6 +4,8 @@ import { copiedReplicas } from '../../client/admin/balance/balance-plan.ts'
 import type { BalancePlan, BalanceProgress, BalanceResult } from '../../client/admin/balance/balance-types.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
 import type { Client } from '../../client/client.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { examples } from '../terminal/help.ts'
 import {
   AT_ONCE_OPTION,
   noteBrokerThrottle,
@@ -14,11 +16,9 @@ import {
   reportUnmovablePartitions,
   THROTTLE_OPTION,
   waitingText,
-} from '../moves/move-options.ts'
-import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
-import { examples } from '../terminal/help-text.ts'
+} from '../terminal/move-options.ts'
 import { formatByteSize, formatColumns, formatCount, plural } from '../terminal/output.ts'
-import { ProgressLine, progressBar } from '../terminal/progress-line.ts'
+import { ProgressLine, progressBar } from '../terminal/progress.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
 
 /** A broker that is down can hold back thousands of partitions; --json lists them all. */

@@ -1,5 +1,5 @@
 import { expandTilde } from '../../server/config.ts'
-import { DEFAULT_DATA_DIR } from '../terminal/tls-options.ts'
+import { DEFAULT_DATA_DIR } from '../terminal/security-options.ts'
 
 /** Expands ~, which shells do not do in --data-dir=~/cluster. An empty path means the default. */
 const parseDataDir = (path: string): string =>

@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { VERSION } from '../../base/version.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
 
 export function addFinalizeCommand(cluster: Command, terminal: Terminal, run: RunAction): void {

@@ -16,10 +16,15 @@ import {
   withClient,
   withConnectionOptions,
 } from '../terminal/client-options.ts'
-import { painter } from '../terminal/colors.ts'
-import { withFlagNames } from '../terminal/flag-names.ts'
-import { examples } from '../terminal/help-text.ts'
-import { formatByteSize, formatColumns, formatCount, table } from '../terminal/output.ts'
+import { examples } from '../terminal/help.ts'
+import {
+  formatByteSize,
+  formatColumns,
+  formatCount,
+  painter,
+  table,
+  withFlagNames,
+} from '../terminal/output.ts'
 import {
   EXIT,
   isOutputTty,

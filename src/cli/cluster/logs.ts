@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { printLogs } from '../local/cluster-logs.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import { EXIT, type RunAction, type Terminal } from '../terminal/terminal.ts'
 import { parseId, parseInteger } from '../terminal/text-options.ts'
 import { DATA_DIR_OPTION } from './data-dir-option.ts'

@@ -5,9 +5,8 @@ import { ClientLogin } from '../../client/cluster/client-login.ts'
 import { resolveTls as resolveClientTls } from '../../client/common/client-options.ts'
 import type { Environment } from '../../server/node-environment.ts'
 import type { Asker } from '../../server/recovery/running-nodes.ts'
-import { type AuthOptions, resolveAuth } from '../terminal/login-options.ts'
+import { type AuthOptions, resolveAuth, resolveTls, type TlsOptions } from '../terminal/security-options.ts'
 import type { Terminal } from '../terminal/terminal.ts'
-import { resolveTls, type TlsOptions } from '../terminal/tls-options.ts'
 
 const LOGIN_TIMEOUT_MS = 3_000
 /**

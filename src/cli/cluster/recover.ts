@@ -11,11 +11,15 @@ import { expandTilde } from '../../server/config.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { objectionError } from '../../server/recovery/objections.ts'
 import type { FindRunningNodes } from '../../server/recovery/other-nodes.ts'
-import { examples } from '../terminal/help-text.ts'
-import { type AuthOptions, addAuthOptions } from '../terminal/login-options.ts'
+import { examples } from '../terminal/help.ts'
+import {
+  type AuthOptions,
+  addAuthOptions,
+  addTlsOptions,
+  type TlsOptions,
+} from '../terminal/security-options.ts'
 import { EXIT, printJson, type RunAction, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 import { parseId } from '../terminal/text-options.ts'
-import { addTlsOptions, type TlsOptions } from '../terminal/tls-options.ts'
 import { joinPlanText, recoveredText, recoveryPlanText } from './recover-text.ts'
 
 interface RecoverCommandOptions extends AuthOptions, TlsOptions {

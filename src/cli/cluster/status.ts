@@ -10,13 +10,12 @@ import { fetchReadyz } from '../local/ports.ts'
 import {
   type CommonOptions,
   namesCluster,
+  warnOfStaleMetadata,
   withClient,
   withConnectionOptions,
 } from '../terminal/client-options.ts'
-import { painter } from '../terminal/colors.ts'
-import { examples } from '../terminal/help-text.ts'
-import { formatColumns } from '../terminal/output.ts'
-import { warnOfStaleMetadata } from '../terminal/stale-warning.ts'
+import { examples } from '../terminal/help.ts'
+import { formatColumns, painter } from '../terminal/output.ts'
 import { EXIT, printJson, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { DATA_DIR_OPTION } from './data-dir-option.ts'
 

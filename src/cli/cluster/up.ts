@@ -28,7 +28,7 @@ import {
   STREAMS_TOPIC,
   startGateway,
 } from '../local/up-options.ts'
-import { examples, gatewayGreeting } from '../terminal/help-text.ts'
+import { examples, gatewayGreeting } from '../terminal/help.ts'
 import { plural } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import {

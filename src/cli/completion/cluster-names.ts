@@ -5,11 +5,11 @@ import type { Admin } from '../../client/admin/admin.ts'
 import { hasDeadLetterPrefix } from '../../client/dead-letters/dead-letter-names.ts'
 import { createClient } from '../../client/node.ts'
 import { type CommonOptions, connectionTo, resolveTarget } from '../terminal/client-options.ts'
-import { PATH_FIELDS } from '../terminal/profile-choice.ts'
+import { PATH_FIELDS } from '../terminal/profiles.ts'
 import { expandHome } from '../terminal/secret-file.ts'
 import type { Terminal } from '../terminal/terminal.ts'
+import type { NameKind } from './cursor-position.ts'
 import { UNKNOWN_TEXT } from './shell-words.ts'
-import type { NameKind } from './value-kinds.ts'
 
 /** If no broker can be reached, retries would only hold up the shell. A connection attempt that has begun may take longer than this. */
 const BOOTSTRAP_TIMEOUT_MS = 100

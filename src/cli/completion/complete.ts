@@ -1,4 +1,4 @@
-// Shell completion. The scripts of shell-scripts.ts call the hidden command `vltava __complete` at each Tab, and this file answers with the
+// Shell completion. The scripts of `vltava completion` call the hidden command `vltava __complete` at each Tab, and this file answers with the
 // candidates for the word at the cursor. Users save those scripts in files, so the arguments and the response must stay compatible with a
 // script that was saved before an upgrade.
 //

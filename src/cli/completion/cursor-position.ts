@@ -1,10 +1,9 @@
 // For shell completion: finds out what a half-typed command expects at the cursor, such as a subcommand, a flag or the name of a topic. It
 // walks the Commander definitions of the commands. Commander's own parser cannot be used, because it refuses an unfinished line.
-import type { Command, Option } from 'commander'
-import { connectionOptionOf, parseProperties } from '../terminal/common-spellings.ts'
-import { argumentKind, optionKind, type ValueKind } from './value-kinds.ts'
+import type { Argument, Command, Option } from 'commander'
+import { connectionOptionOf, parseProperties } from '../terminal/spellings.ts'
 
-export interface Expected {
+interface Expected {
   /** The subcommands, flags or choices that may stand at the cursor. */
   readonly words: readonly string[]
   /** What the value at the cursor names, such as a topic or a file; null if there is nothing to look up. */
@@ -27,7 +26,7 @@ interface Parsed {
   readonly options: Record<string, string>
 }
 
-export interface CursorLine {
+interface CursorLine {
   /** The words between the name of the program and the word at the cursor. */
   readonly before: readonly string[]
   readonly current: string
@@ -125,4 +124,54 @@ function optionWithValue(
     if (takesValue(option)) return { option, value: word.slice(at + 1) || null }
   }
   return null
+}
+
+export type NameKind =
+  | 'topic'
+  | 'partition'
+  | 'topic-or-partition'
+  | 'dead-letter-topic'
+  | 'group'
+  | 'queue'
+  | 'group-or-queue'
+
+export type ValueKind = NameKind | 'file' | 'directory'
+
+/** What a value names follows from the placeholder in the command's definition, so `--results <topic>` completes to topics. */
+const KIND_BY_PLACEHOLDER: ReadonlyMap<string, ValueKind> = new Map([
+  ['topic', 'topic'],
+  ['topics', 'topic'],
+  ['topic/partition', 'partition'],
+  ['topic[/partition]', 'topic-or-partition'],
+  ['dead-letter-topic', 'dead-letter-topic'],
+  ['group', 'group'],
+  ['queue', 'queue'],
+  ['file', 'file'],
+  ['path', 'file'],
+  ['plan.json', 'file'],
+  ['history', 'file'],
+  ['directory', 'directory'],
+])
+
+/** In these commands, a "group" may also be a queue. */
+const COMMANDS_OF_ANY_GROUP: ReadonlySet<string> = new Set(['acl', 'config', 'dlq', 'token'])
+
+export function argumentKind(command: Command, argument: Argument): ValueKind | null {
+  return kindOf(command, argument.name())
+}
+
+/** An alias has the kind of the option that it stands for. With the placeholder `<name>`, the last word of the flag decides. */
+export function optionKind(command: Command, spelling: Option): ValueKind | null {
+  const option = command.options.find((one) => one.attributeName() === spelling.attributeName())!
+  const placeholder = /[<[](.*?)(?:\.\.\.)?[>\]]$/.exec(option.flags)?.[1] ?? ''
+  return kindOf(command, placeholder === 'name' ? option.name().split('-').at(-1)! : placeholder)
+}
+
+function kindOf(command: Command, placeholder: string): ValueKind | null {
+  const kind = KIND_BY_PLACEHOLDER.get(placeholder) ?? null
+  const parent = command.parent?.name() ?? ''
+  if (kind === 'group' && COMMANDS_OF_ANY_GROUP.has(parent)) return 'group-or-queue'
+  // The topic of `topic create` does not exist yet, and those of `migrate` belong to a Kafka cluster.
+  const isElsewhere = parent === 'migrate' || (parent === 'topic' && command.name() === 'create')
+  return kind === 'topic' && isElsewhere ? null : kind
 }

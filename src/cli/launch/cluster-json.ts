@@ -1,13 +1,15 @@
-// Reads cluster.json, in which `vltava cluster up` records the ports and processes of a local cluster's nodes. The file may have come with
-// a cloned repository, so its ids, ports and pids are validated, and its URLs are never used.
+// Reads cluster.json, in which `vltava cluster up` records the ports and processes of a local cluster's nodes. A command that names no
+// cluster finds the local one through it. The file may have come with a cloned repository, so its ids, ports and pids are validated, and
+// its URLs are never used.
 import { existsSync, readFileSync, statSync } from 'node:fs'
-import { dirname, join, parse } from 'node:path'
-import type { BrokerProcess } from './process-state.ts'
+import { dirname, join, parse, resolve } from 'node:path'
+import { type BrokerProcess, processState } from './broker-identity.ts'
+import { requestReadyz } from './readyz-request.ts'
 
 const PORT_MAX = 65_535
 const ID_MAX = 2 ** 31 - 1
 
-export interface RecordedNode {
+interface RecordedNode {
   readonly id: number
   readonly port: number
   /** null if the listener is off. It is absent until `cluster up` has chosen, and in a file of release 0.1.0. */
@@ -82,4 +84,49 @@ function isCopyOf({ directory, nodes }: ClusterJson, dataDir: string): boolean {
   // A rename stays on its volume. Do not look at another one: Windows logs in to the host of a UNC path.
   if (parse(written).root.toLowerCase() !== parse(dataDir).root.toLowerCase()) return true
   return existsSync(written) && directoryIdentity(written) !== here
+}
+
+/** Every command waits this long if a program at the default port accepts the connection and stays silent. */
+const PROBE_TIMEOUT_MS = 500
+
+export interface FoundCluster {
+  readonly firstPort: number
+  /** The loopback ports of the brokers that are proven to run. Any program may have taken the port of another broker. */
+  readonly runningPorts: readonly number[]
+}
+
+/** Null if the directory has no readable cluster of this user. */
+export function findLocalCluster(directory: string): FoundCluster | null {
+  try {
+    const dataDir = resolve(directory)
+    // In a shared directory such as /tmp, another user must not choose where this user's credentials go.
+    const { uid } = statSync(clusterFilePath(dataDir))
+    if (uid !== (process.geteuid?.() ?? uid)) return null
+    const { nodes, isCopy } = readClusterJson(dataDir)
+    const running = nodes.filter(
+      ({ process: broker }) => !isCopy && broker !== null && processState(broker) === 'running',
+    )
+    return { firstPort: nodes[0]!.port, runningPorts: running.map(({ port }) => port) }
+  } catch {
+    // The command may be meant for the default address, and `cluster status` reports a damaged file.
+    return null
+  }
+}
+
+/** The notice for a command that uses the local cluster, if a node of another one responds at the default port. */
+export async function otherClusterNotice(
+  { runningPorts }: FoundCluster,
+  defaultPort: number,
+  remedy: string,
+): Promise<string | null> {
+  if (runningPorts.includes(defaultPort)) return null
+  const host = '127.0.0.1'
+  const response = await requestReadyz({
+    host,
+    port: defaultPort,
+    path: '/readyz',
+    timeoutMs: PROBE_TIMEOUT_MS,
+  })
+  if (typeof response === 'string') return null
+  return `Using the local cluster of this directory (${host}:${runningPorts[0]}). Another cluster responds at ${host}:${defaultPort}; to use that one, pass ${remedy}.`
 }

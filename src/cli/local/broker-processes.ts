@@ -6,9 +6,14 @@ import { parseLockOwner } from '../../io/storage/directory/lock-owner.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { processIdentity } from '../../server/node-environment.ts'
 import { packageFile } from '../../server/package-files.ts'
-import { holdLaunchPipe } from '../launch/launch-pipe.ts'
-import { type BrokerProcess, hasStartTime, type ProcessState, processState } from '../launch/process-state.ts'
-import { requestStop } from '../launch/stop-file.ts'
+import {
+  type BrokerProcess,
+  hasStartTime,
+  holdLaunchPipe,
+  type ProcessState,
+  processState,
+  requestStop,
+} from '../launch/broker-identity.ts'
 import { type LocalNode, nameOf } from './cluster-directory.ts'
 import { fetchReadyz, isInUse } from './ports.ts'
 

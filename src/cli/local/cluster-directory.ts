@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path'
 import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../../io/storage/directory/git-ignore.ts'
 import { retryWhileBusySync } from '../../io/storage/files/node-busy-files.ts'
 import { mayExist } from '../../server/security/file-access.ts'
+import { type BrokerProcess, stopFilePath } from '../launch/broker-identity.ts'
 import {
   type ClusterJson,
   clusterFilePath,
@@ -15,10 +16,8 @@ import {
   type RecordedGateway,
   readClusterJson,
 } from '../launch/cluster-json.ts'
-import type { BrokerProcess } from '../launch/process-state.ts'
-import { stopFilePath } from '../launch/stop-file.ts'
+import { localCaFileOf } from '../terminal/security-options.ts'
 import { UsageError } from '../terminal/terminal.ts'
-import { localCaFileOf } from '../terminal/tls-options.ts'
 import { hasLocalTls } from './local-tls.ts'
 
 /** The gateway is started, verified and stopped as a node with this id, which no broker has. */

@@ -13,7 +13,7 @@ import { isIPv4 } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { ClientTls } from '../../client/node.ts'
 import { mayExist } from '../../server/security/file-access.ts'
-import { localCaFileOf, readClientTls } from '../terminal/tls-options.ts'
+import { localCaFileOf, readClientTls } from '../terminal/security-options.ts'
 
 const DAY_MS = 86_400_000
 /** Apple platforms reject server certificates that are valid for more than 825 days. */

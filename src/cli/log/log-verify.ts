@@ -10,9 +10,8 @@ import {
 } from '../../io/storage/inspect/directory-verifier.ts'
 import type { Severity, VerificationIssue } from '../../io/storage/inspect/verification-issues.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
-import { type Paint, painter } from '../terminal/colors.ts'
-import { formatByteSize, plural } from '../terminal/output.ts'
-import { ProgressLine } from '../terminal/progress-line.ts'
+import { formatByteSize, type Paint, painter, plural } from '../terminal/output.ts'
+import { ProgressLine } from '../terminal/progress.ts'
 import { EXIT, jsonForOutput, type Terminal, write } from '../terminal/terminal.ts'
 import { withFileErrors } from './log-access.ts'
 

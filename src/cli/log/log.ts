@@ -1,6 +1,6 @@
 // vltava log dump | verify: read-only inspection of a node's files. Safe while the node is running.
 import type { Command } from 'commander'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import type { RunAction, Terminal } from '../terminal/terminal.ts'
 import { dumpLog, type LogDumpOptions } from './log-dump.ts'
 import { type LogVerifyOptions, verifyLogs } from './log-verify.ts'

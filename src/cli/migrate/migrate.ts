@@ -2,7 +2,7 @@
 // MirrorMaker's properties, `verify` compares the two clusters, and `switch` finishes the copy so that clients can move. The "way back" is
 // a second MirrorMaker that copies new records from Vltava to Kafka after the switch.
 import type { Command } from 'commander'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import type { RunAction, Terminal } from '../terminal/terminal.ts'
 import { DEFAULT_DIRECTORY } from './migration-files.ts'

@@ -20,11 +20,10 @@ import {
   withClient,
   withConnectionOptions,
 } from '../terminal/client-options.ts'
-import { resolveAuth } from '../terminal/login-options.ts'
-import { applyProfile } from '../terminal/profile-choice.ts'
+import { applyProfile } from '../terminal/profiles.ts'
 import { expandHome, readPassword, readToken } from '../terminal/secret-file.ts'
+import { readClientTls, resolveAuth, resolveTls } from '../terminal/security-options.ts'
 import { envVar, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { readClientTls, resolveTls } from '../terminal/tls-options.ts'
 
 export interface SideOptions extends CommonOptions {
   readonly from?: string

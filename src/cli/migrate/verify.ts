@@ -14,9 +14,8 @@ import {
   type TopicPartition,
 } from '../kafka-client/partition-logs.ts'
 import { splitCommas } from '../security/acl-options.ts'
-import { type Paint, painter } from '../terminal/colors.ts'
-import { formatByteSize, formatCount, plural, table } from '../terminal/output.ts'
-import { ProgressLine } from '../terminal/progress-line.ts'
+import { formatByteSize, formatCount, type Paint, painter, plural, table } from '../terminal/output.ts'
+import { ProgressLine } from '../terminal/progress.ts'
 import { EXIT, printJson, type Terminal, wallMs } from '../terminal/terminal.ts'
 import { parseDuration } from '../terminal/text-options.ts'
 import { compareByKey } from './compare-by-key.ts'

@@ -8,10 +8,9 @@ import {
   withClient,
   withConnectionOptions,
 } from '../terminal/client-options.ts'
-import { painter, printStateToStderr } from '../terminal/colors.ts'
-import { examples } from '../terminal/help-text.ts'
-import { formatByteSize, jsonLine, plural, table } from '../terminal/output.ts'
-import { ProgressLine } from '../terminal/progress-line.ts'
+import { examples } from '../terminal/help.ts'
+import { formatByteSize, jsonLine, painter, plural, printStateToStderr, table } from '../terminal/output.ts'
+import { ProgressLine } from '../terminal/progress.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
 
 const FROM_HELP =

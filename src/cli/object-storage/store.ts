@@ -9,7 +9,7 @@ import {
   withClient,
   withConnectionOptions,
 } from '../terminal/client-options.ts'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import { formatByteSize, jsonLine, plural, table } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
 

@@ -21,10 +21,8 @@ import {
 import { type JobState, LISTED_JOB_STATES } from '../../model/queues/job-states.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { type CommonOptions, requireYes, withClient } from '../terminal/client-options.ts'
-import { type Paint, painter } from '../terminal/colors.ts'
-import { examples } from '../terminal/help-text.ts'
-import { jsonLine, plural, table } from '../terminal/output.ts'
-import { parsePartitionName } from '../terminal/partition-name.ts'
+import { examples } from '../terminal/help.ts'
+import { jsonLine, type Paint, painter, plural, table } from '../terminal/output.ts'
 import {
   EXIT,
   printToStderr,
@@ -34,7 +32,7 @@ import {
   wallMs,
   write,
 } from '../terminal/terminal.ts'
-import { parseChoice, parseInteger } from '../terminal/text-options.ts'
+import { parseChoice, parseInteger, parsePartitionName } from '../terminal/text-options.ts'
 import { JOB_HELP, type JobFlags, resolveJob, withJobArgument } from './job-argument.ts'
 
 const CELL_MAX_CHARACTERS = 40

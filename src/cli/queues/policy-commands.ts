@@ -12,7 +12,7 @@ import {
 import { parseRate } from '../../model/queues/rate-limit.ts'
 import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
 import { type CommonOptions, withClient } from '../terminal/client-options.ts'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import { jsonLine } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseChoice, parseDuration, parseInteger } from '../terminal/text-options.ts'

@@ -6,7 +6,7 @@ import { bytes } from '../../client/typed/codecs/codec.ts'
 import { printableBytes } from '../records/record-format.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { withClient } from '../terminal/client-options.ts'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import { jsonLine } from '../terminal/output.ts'
 import {
   EXIT,

@@ -6,7 +6,7 @@ import type { Delayed } from '../../client/producer/timer-record.ts'
 import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
 import { timerIdValidationError } from '../../model/timers/timer-headers.ts'
 import { UsageError } from '../terminal/terminal.ts'
-import { ABSOLUTE_TIME_FORMATS_HELP, parseTime } from '../terminal/time-text.ts'
+import { ABSOLUTE_TIME_FORMATS_HELP, parseTime } from '../terminal/text-options.ts'
 
 export interface DelayFlags {
   readonly delay?: string

@@ -6,10 +6,15 @@ import { Producer } from '../../client/producer/producer.ts'
 import type { Delayed } from '../../client/producer/timer-record.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { BlockedProducerReporter } from '../terminal/blocked-producer-reporter.ts'
-import { withFlagNames } from '../terminal/flag-names.ts'
-import { formatByteSize, formatCount, formatSeconds, jsonLine, plural } from '../terminal/output.ts'
-import { ProgressLine, progressBar } from '../terminal/progress-line.ts'
+import {
+  formatByteSize,
+  formatCount,
+  formatSeconds,
+  jsonLine,
+  plural,
+  withFlagNames,
+} from '../terminal/output.ts'
+import { BlockedProducerReporter, ProgressLine, progressBar } from '../terminal/progress.ts'
 import { EXIT, printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import type { IdKeepingSender } from './indexed-copy.ts'
 import type { InputBytes } from './input-bytes.ts'

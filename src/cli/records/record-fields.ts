@@ -3,7 +3,7 @@ import { isWellFormed } from '../../base/unicode.ts'
 import { showValue } from '../../client/common/options.ts'
 import { parseBoundedJson } from '../../model/bounded-json.ts'
 import { UsageError } from '../terminal/terminal.ts'
-import { parseTime } from '../terminal/time-text.ts'
+import { parseTime } from '../terminal/text-options.ts'
 
 export interface FieldOptions {
   readonly keyField?: string | undefined

@@ -3,7 +3,7 @@ import * as json from '../../client/common/record-json.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
-import { parseTime } from '../terminal/time-text.ts'
+import { parseTime } from '../terminal/text-options.ts'
 
 const BYTE_ENCODINGS = {
   toBase64: (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64'),

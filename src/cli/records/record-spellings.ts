@@ -6,8 +6,9 @@ import {
   NO_PATTERNS,
   PROPERTY_FLAGS,
   parseProperties,
-} from '../terminal/common-spellings.ts'
-import type { Spellings, Translate } from '../terminal/option-alias.ts'
+  type Spellings,
+  type Translate,
+} from '../terminal/spellings.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
 const CONSUMER_PROPERTIES = clientProperties({

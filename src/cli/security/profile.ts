@@ -9,22 +9,24 @@ import {
   type CommonOptions,
   resolveTarget,
 } from '../terminal/client-options.ts'
-import { examples } from '../terminal/help-text.ts'
-import { resolveAuth } from '../terminal/login-options.ts'
+import { examples } from '../terminal/help.ts'
 import { table } from '../terminal/output.ts'
-import { requireProfile, withAbsolutePaths } from '../terminal/profile-choice.ts'
-import { changeProfiles, readProfiles } from '../terminal/profile-file.ts'
 import {
+  changeProfiles,
   NO_PROFILE,
   type Profile,
   type ProfileFields,
   parseProfiles,
   profileNameProblem,
+  readProfiles,
+  requireProfile,
+  withAbsolutePaths,
   withCurrentProfile,
   withoutProfile,
   withProfile,
-} from '../terminal/profile-format.ts'
+} from '../terminal/profiles.ts'
 import { expandHome, readPassword } from '../terminal/secret-file.ts'
+import { resolveAuth, resolveTls } from '../terminal/security-options.ts'
 import {
   EXIT,
   envVar,
@@ -34,7 +36,6 @@ import {
   type Terminal,
   UsageError,
 } from '../terminal/terminal.ts'
-import { resolveTls } from '../terminal/tls-options.ts'
 
 interface AddOptions extends CommonOptions {
   readonly passwordStdin?: boolean

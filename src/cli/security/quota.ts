@@ -11,7 +11,7 @@ import {
   toQuotaValueList,
 } from '../../model/quotas.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import { jsonLine, table } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'

@@ -2,20 +2,30 @@
 // command uses. It can come from --bootstrap, a saved profile, the environment, or the local cluster of the current directory, so commands
 // say on stderr which one they use where the user could be mistaken.
 import type { Command } from 'commander'
+import { type Log, silentLog } from '../../base/log.ts'
 import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
 import { type ClientTls, createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type FoundCluster, findLocalCluster, otherClusterNotice } from '../launch/find-cluster.ts'
-import { clientLog } from './client-log.ts'
-import { CONNECTION_HEADING } from './help-text.ts'
-import { type AuthOptions, addAuthOptions, resolveAuth } from './login-options.ts'
-import { applyProfile, type ChosenProfile, chooseProfile } from './profile-choice.ts'
-import { NO_PROFILE } from './profile-format.ts'
-import { warnOfStaleMetadata } from './stale-warning.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { KEY_RETRY_EVENT } from '../../model/keys.ts'
+import { QUEUE_ORDER_EVENT } from '../../model/queues/jobs.ts'
+import { RECOVERY_LAST_RESORT } from '../../model/recovery.ts'
+import { STALE_METADATA_CAUSE, STALE_METADATA_EFFECT } from '../../model/stale-metadata.ts'
+import { type FoundCluster, findLocalCluster, otherClusterNotice } from '../launch/cluster-json.ts'
+import { CONNECTION_HEADING } from './help.ts'
+import { applyProfile, type ChosenProfile, chooseProfile, NO_PROFILE } from './profiles.ts'
+import {
+  type AuthOptions,
+  addAuthOptions,
+  addTlsOptions,
+  DEFAULT_DATA_DIR,
+  resolveAuth,
+  resolveTls,
+  type TlsOptions,
+} from './security-options.ts'
 import { envVar, printToStderr, type Terminal, UsageError } from './terminal.ts'
-import { addTlsOptions, DEFAULT_DATA_DIR, resolveTls, type TlsOptions } from './tls-options.ts'
 
 const DEFAULT_PORT = 7101
 const DEFAULT_BOOTSTRAP = `127.0.0.1:${DEFAULT_PORT}`
@@ -126,11 +136,6 @@ function reportFallback({ bootstrap, isLocalClusterDown }: Target, terminal: Ter
   )
 }
 
-async function reportOtherCluster({ local }: Target, terminal: Terminal): Promise<void> {
-  const notice = local && (await otherClusterNotice(local, DEFAULT_PORT, `--bootstrap ${DEFAULT_BOOTSTRAP}`))
-  if (notice) printToStderr(terminal, notice)
-}
-
 function reportProfile({ bootstrap, chosen }: Target, terminal: Terminal): void {
   if (chosen !== null) printToStderr(terminal, `Using profile ${chosen.name} (${bootstrap}).`)
 }
@@ -161,16 +166,39 @@ export async function withClient<T>(
   { warnsOfStaleMetadata = true, closesOnInterrupt = true, printedWarnings = [] as readonly string[] } = {},
 ): Promise<T> {
   const target = await announceTarget(options, terminal)
+  const { interrupted } = terminal
   try {
-    return await withClientOf(
-      target,
-      { options, terminal, warnsOfStaleMetadata, closesOnInterrupt, printedWarnings },
-      task,
-    )
+    const client = createClient({
+      ...(await connectionTo(target, options, terminal)),
+      bootstrapTimeoutMs: BOOTSTRAP_TIMEOUT_MS,
+      connectTimeoutMs: CONNECT_TIMEOUT_MS,
+      log: clientLog(terminal, printedWarnings),
+    })
+    const interrupt = (): void => {
+      client.close({ timeoutMs: CLOSE_AFTER_SIGINT_TIMEOUT_MS }).catch(() => {})
+    }
+    if (closesOnInterrupt) interrupted.addEventListener('abort', interrupt, { once: true })
+    try {
+      interrupted.throwIfAborted()
+      return await (warnsOfStaleMetadata ? withStaleMetadataWarning(client, terminal, task) : task(client))
+    } catch (thrown) {
+      if (thrown instanceof VltavaError) rewordForTerminal(thrown, target)
+      throw thrown
+    } finally {
+      interrupted.removeEventListener('abort', interrupt)
+      await client.close()
+    }
   } catch (thrown) {
-    if (options.onlyReads === true && !terminal.interrupted.aborted) reportProfile(target, terminal)
+    if (options.onlyReads === true && !interrupted.aborted) reportProfile(target, terminal)
     throw thrown
   }
+}
+
+function rewordForTerminal(error: VltavaError, { bootstrap, chosen }: Target): void {
+  // Escape control characters and newlines, because errors from the cluster can quote client-supplied strings.
+  error.message = printableLine(error.message)
+  if (error.code === 'BOOTSTRAP_UNREACHABLE' && bootstrap === DEFAULT_BOOTSTRAP && chosen === null)
+    error.message += ' For another address, use --bootstrap or VLTAVA_BOOTSTRAP.'
 }
 
 /** The cluster and the credentials, for a command that creates its own clients. */
@@ -181,7 +209,9 @@ export async function resolveConnection(options: CommonOptions, terminal: Termin
 async function announceTarget(options: CommonOptions, terminal: Terminal): Promise<Target> {
   const target = resolveTarget(options, terminal)
   reportFallback(target, terminal)
-  await reportOtherCluster(target, terminal)
+  const { local } = target
+  const notice = local && (await otherClusterNotice(local, DEFAULT_PORT, `--bootstrap ${DEFAULT_BOOTSTRAP}`))
+  if (notice) printToStderr(terminal, notice)
   if (options.onlyReads !== true) reportProfile(target, terminal)
   return target
 }
@@ -198,51 +228,6 @@ export async function connectionTo(
     bootstrap,
     tls: await resolveTls(options, { ...terminal, env }, bootstrap),
     auth: await resolveAuth(options, { ...terminal, env }),
-  }
-}
-
-async function withClientOf<T>(
-  target: Target,
-  {
-    options,
-    terminal,
-    warnsOfStaleMetadata,
-    closesOnInterrupt,
-    printedWarnings,
-  }: {
-    readonly options: CommonOptions
-    readonly terminal: Terminal
-    readonly warnsOfStaleMetadata: boolean
-    readonly closesOnInterrupt: boolean
-    readonly printedWarnings: readonly string[]
-  },
-  task: (client: Client) => Promise<T>,
-): Promise<T> {
-  const { bootstrap, chosen } = target
-  const client = createClient({
-    ...(await connectionTo(target, options, terminal)),
-    bootstrapTimeoutMs: BOOTSTRAP_TIMEOUT_MS,
-    connectTimeoutMs: CONNECT_TIMEOUT_MS,
-    log: clientLog(terminal, printedWarnings),
-  })
-  const interrupt = (): void => {
-    client.close({ timeoutMs: CLOSE_AFTER_SIGINT_TIMEOUT_MS }).catch(() => {})
-  }
-  const { interrupted } = terminal
-  if (closesOnInterrupt) interrupted.addEventListener('abort', interrupt, { once: true })
-  try {
-    interrupted.throwIfAborted()
-    return await (warnsOfStaleMetadata ? withStaleMetadataWarning(client, terminal, task) : task(client))
-  } catch (thrown) {
-    if (!(thrown instanceof VltavaError)) throw thrown
-    // Escape control characters and newlines, because errors from the cluster can quote client-supplied strings.
-    thrown.message = printableLine(thrown.message)
-    if (thrown.code === 'BOOTSTRAP_UNREACHABLE' && bootstrap === DEFAULT_BOOTSTRAP && chosen === null)
-      thrown.message += ' For another address, use --bootstrap or VLTAVA_BOOTSTRAP.'
-    throw thrown
-  } finally {
-    interrupted.removeEventListener('abort', interrupt)
-    await client.close()
   }
 }
 
@@ -268,4 +253,51 @@ async function withStaleMetadataWarning<T>(
     if (thrown instanceof VltavaError && !thrown.code.startsWith('INVALID_')) await checked
     throw thrown
   }
+}
+
+export function warnOfStaleMetadata(terminal: Terminal, missingBrokers: readonly NodeId[]): void {
+  const ids = missingBrokers.toSorted((a, b) => a - b).join(', ')
+  const missing = ids === '' ? '' : `Brokers that are fenced or do not answer: ${ids}. `
+  printToStderr(terminal, `Warning: the metadata is stale. ${STALE_METADATA_CAUSE}`)
+  printToStderr(terminal, STALE_METADATA_EFFECT)
+  printToStderr(
+    terminal,
+    `${missing}A majority of the controllers must run and reach each other. ${RECOVERY_LAST_RESORT}`,
+  )
+}
+
+const PRINTED_WARNINGS: readonly string[] = ['state-can-expire', QUEUE_ORDER_EVENT]
+
+/**
+ * Retries are reported from this many failures on. The backoffs until then take one or two seconds, so an ordinary change of leaders prints
+ * nothing.
+ */
+const REPORTED_FAILURES_MIN = 6
+
+/**
+ * The logger of a command's client. Commands print their own messages, so it drops most events. It prints only what the client alone knows:
+ * a few warnings, those of `otherWarnings`, and why a request for a key (such as `vltava get`) keeps being retried.
+ */
+function clientLog(terminal: Terminal, otherWarnings: readonly string[]): Log {
+  const printed = new Set([...PRINTED_WARNINGS, ...otherWarnings])
+  const reportedCodes = new Set<unknown>()
+  const print: Log['warn'] = (event, fields) => {
+    if (printed.has(event)) printToStderr(terminal, String(fields?.['detail']))
+  }
+  const log: Log = {
+    ...silentLog,
+    debug(event, { topic, failures, code, detail } = {}) {
+      if (event !== KEY_RETRY_EVENT || Number(failures) < REPORTED_FAILURES_MIN || reportedCodes.has(code))
+        return
+      reportedCodes.add(code)
+      printToStderr(
+        terminal,
+        `Waiting for topic ${String(topic)}, and trying again. ${String(code)}: ${String(detail)}`,
+      )
+    },
+    info: print,
+    warn: print,
+    child: () => log,
+  }
+  return log
 }

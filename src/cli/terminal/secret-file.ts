@@ -6,9 +6,7 @@ import { addAbortSignal } from 'node:stream'
 import { type Terminal, UsageError } from './terminal.ts'
 
 /** Imported lazily, so that a command without credentials loads no code of a node. */
-function loadFileRules(): Promise<typeof import('../../server/security/credential-file.ts')> {
-  return import('../../server/security/credential-file.ts')
-}
+const loadFileRules = () => import('../../server/security/credential-file.ts')
 
 export interface SecretFile {
   /** The file's path; null means stdin. */

@@ -6,8 +6,7 @@ import type { Admin } from '../../client/admin/admin.ts'
 import type { RecordLossPlan } from '../../client/admin/record-loss.ts'
 import type { TopicPartition } from '../../client/common/records.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
-import { examples } from '../terminal/help-text.ts'
-import { parsePartitionName } from '../terminal/partition-name.ts'
+import { examples } from '../terminal/help.ts'
 import {
   EXIT,
   printJson,
@@ -17,6 +16,7 @@ import {
   type Terminal,
   UsageError,
 } from '../terminal/terminal.ts'
+import { parsePartitionName } from '../terminal/text-options.ts'
 
 interface AcceptLossOptions extends CommonOptions {
   readonly offsets?: string

@@ -4,9 +4,9 @@ import type { Command } from 'commander'
 import { operand } from '../../base/printable.ts'
 import type { InPlaceHistory } from '../../client/admin/object-storage/restore-types.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
-import { examples } from '../terminal/help-text.ts'
+import { examples } from '../terminal/help.ts'
 import { formatByteSize, plural } from '../terminal/output.ts'
-import { ProgressLine } from '../terminal/progress-line.ts'
+import { ProgressLine } from '../terminal/progress.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
 
 interface DownloadOptions extends CommonOptions {

@@ -1,9 +1,8 @@
 import type { TopicListing } from '../../client/admin/admin.ts'
 import { replicationFactorOf } from '../../client/cluster/cluster-view.ts'
 import { type CommonOptions, withClient } from '../terminal/client-options.ts'
-import { confirmNothingHidden } from '../terminal/hidden-note.ts'
+import { confirmNothingHidden, gapsNote, type Survey, surveyWithGaps } from '../terminal/incomplete-lists.ts'
 import { formatByteSize, table } from '../terminal/output.ts'
-import { gapsNote, type Survey, surveyWithGaps } from '../terminal/survey-gaps.ts'
 import { EXIT, isOutputTty, printJson, printToStderr, type Terminal } from '../terminal/terminal.ts'
 
 export interface ListOptions extends CommonOptions {

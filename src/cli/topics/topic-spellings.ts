@@ -2,8 +2,7 @@
 // subcommand. Each is an alias of one of Vltava's options, translated into them, ignored because it changes nothing, or refused with
 // advice.
 import type { OptionValues } from 'commander'
-import { NO_PATTERNS, OUTPUT_SPELLINGS } from '../terminal/common-spellings.ts'
-import type { Spellings, Translate } from '../terminal/option-alias.ts'
+import { NO_PATTERNS, OUTPUT_SPELLINGS, type Spellings, type Translate } from '../terminal/spellings.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { parseQuantity } from '../terminal/text-options.ts'
 

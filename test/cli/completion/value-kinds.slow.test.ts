@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { COMMANDS } from '../../../src/cli/commands.ts'
-import { argumentKind, optionKind, type ValueKind } from '../../../src/cli/completion/value-kinds.ts'
+import { argumentKind, optionKind, type ValueKind } from '../../../src/cli/completion/cursor-position.ts'
 import { capture } from '../capture.ts'
 
 interface Value {

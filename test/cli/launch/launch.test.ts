@@ -4,15 +4,19 @@ import { chownSync, cpSync, existsSync, mkdirSync, readFileSync, writeFileSync }
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
-import { clusterFilePath } from '../../../src/cli/launch/cluster-json.ts'
-import { findLocalCluster, otherClusterNotice } from '../../../src/cli/launch/find-cluster.ts'
-import { type BrokerProcess, processState } from '../../../src/cli/launch/process-state.ts'
 import {
+  type BrokerProcess,
+  processState,
   requestStop,
   stopFilePath,
   takeStopRequest,
   whenStopRequested,
-} from '../../../src/cli/launch/stop-file.ts'
+} from '../../../src/cli/launch/broker-identity.ts'
+import {
+  clusterFilePath,
+  findLocalCluster,
+  otherClusterNotice,
+} from '../../../src/cli/launch/cluster-json.ts'
 import { localNode, writeClusterFile } from '../../../src/cli/local/cluster-directory.ts'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
 import { freePorts } from '../../../src/cli/local/ports.ts'

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
 import { ensureLocalTls } from '../../../src/cli/local/local-tls.ts'
-import { localCaFileForBootstrap, localCaFileOf } from '../../../src/cli/terminal/tls-options.ts'
+import { localCaFileForBootstrap, localCaFileOf } from '../../../src/cli/terminal/security-options.ts'
 import { DAY_MS } from '../../support/certificates.ts'
 import { HAS_FILE_MODES } from '../../support/system.ts'
 

@@ -1,8 +1,7 @@
 import { PassThrough } from 'node:stream'
 import { stripVTControlCharacters } from 'node:util'
 import { describe, expect, it } from 'vitest'
-import { painter, printStateToStderr } from '../../../src/cli/terminal/colors.ts'
-import { table } from '../../../src/cli/terminal/output.ts'
+import { painter, printStateToStderr, table } from '../../../src/cli/terminal/output.ts'
 import type { Terminal } from '../../../src/cli/terminal/terminal.ts'
 import { capture } from '../capture.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { withFlagNames } from '../../../src/cli/terminal/flag-names.ts'
+import { withFlagNames } from '../../../src/cli/terminal/output.ts'
 import { parseBootstrap } from '../../../src/client/cluster/bootstrap.ts'
 import { DeliveryHistory } from '../../../src/client/producer/producer-batch.ts'
 

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { type AuthOptions, resolveAuth } from '../../../src/cli/terminal/login-options.ts'
+import { type AuthOptions, resolveAuth } from '../../../src/cli/terminal/security-options.ts'
 import type { Terminal } from '../../../src/cli/terminal/terminal.ts'
 import { unknownEnvVariables } from '../../../src/server/setting-names.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'

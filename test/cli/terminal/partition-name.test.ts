@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { parsePartitionName } from '../../../src/cli/terminal/partition-name.ts'
 import { UsageError } from '../../../src/cli/terminal/terminal.ts'
+import { parsePartitionName } from '../../../src/cli/terminal/text-options.ts'
 
 describe('a partition as operators name it', () => {
   it.each([

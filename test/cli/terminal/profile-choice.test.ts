@@ -3,8 +3,12 @@ import { devNull } from 'node:os'
 import { join, normalize, resolve } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { namesCluster, resolveTarget } from '../../../src/cli/terminal/client-options.ts'
-import { applyProfile, type ChosenProfile } from '../../../src/cli/terminal/profile-choice.ts'
-import { isOpenToOthers, profilesPath } from '../../../src/cli/terminal/profile-file.ts'
+import {
+  applyProfile,
+  type ChosenProfile,
+  isOpenToOthers,
+  profilesPath,
+} from '../../../src/cli/terminal/profiles.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
 import { IS_WINDOWS } from '../../support/system.ts'
 

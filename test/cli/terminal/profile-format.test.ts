@@ -5,7 +5,7 @@ import {
   withCurrentProfile,
   withoutProfile,
   withProfile,
-} from '../../../src/cli/terminal/profile-format.ts'
+} from '../../../src/cli/terminal/profiles.ts'
 import { anyCharacter } from '../../support/unicode.ts'
 
 const parse = (text: string): ReturnType<typeof parseProfiles> => parseProfiles('p.ini', text)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { listenForSignals } from '../../../src/cli/terminal/signals.ts'
+import { listenForSignals } from '../../../src/cli/terminal/terminal.ts'
 
 /** Signals that arrive by hand, on a clock that is set by hand. */
 function signals(options: { readonly hasTerminal: boolean; readonly stopInOrder?: boolean }) {

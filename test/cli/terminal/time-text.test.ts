@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { parseTime } from '../../../src/cli/terminal/time-text.ts'
+import { parseTime } from '../../../src/cli/terminal/text-options.ts'
 
 const NOW_MS = Date.UTC(2026, 11, 18, 12)
 

@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest'
 import { runCommand } from '../../../src/cli/main.ts'
-import { PHRASES, SYNONYMS } from '../../../src/cli/terminal/command-words.ts'
-import { suggestCommands } from '../../../src/cli/terminal/unknown-command.ts'
+import { PHRASES, SYNONYMS, suggestCommands } from '../../../src/cli/terminal/unknown-command.ts'
 import { descendants, fullName, loadProgram } from '../../docs/cli-reference.ts'
 import { capture } from '../capture.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { groupLagTable } from '../../../src/cli/group.ts'
-import { surveyWithGaps } from '../../../src/cli/terminal/survey-gaps.ts'
+import { surveyWithGaps } from '../../../src/cli/terminal/incomplete-lists.ts'
 import { topicTable } from '../../../src/cli/topics/topic-list.ts'
 import type { TopicListing } from '../../../src/client/admin/admin.ts'
 import type { BrokerResult, GroupLagSummary } from '../../../src/client/admin/cluster-summary-admin.ts'

@@ -8,9 +8,9 @@ import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../../client/adm
 import { type OngoingReassignment, partitionName } from '../../client/admin/reassign-calls.ts'
 import { isNoLimit } from '../../client/common/config-text.ts'
 import { THROTTLE_RANGE, THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
-import { formatByteSize } from '../terminal/output.ts'
-import { printToStderr, type Terminal } from '../terminal/terminal.ts'
-import { parseInteger, parseQuantity } from '../terminal/text-options.ts'
+import { formatByteSize } from './output.ts'
+import { printToStderr, type Terminal } from './terminal.ts'
+import { parseInteger, parseQuantity } from './text-options.ts'
 
 const NOTE_TIMEOUT_MS = 1_000
 /** A broker that is down can hold back thousands of partitions. */
