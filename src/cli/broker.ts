@@ -8,6 +8,7 @@ import { followMoves, type MoveRound, movesOff } from '../client/admin/follow-mo
 import { partitionName } from '../client/admin/reassign-calls.ts'
 import type { Client } from '../client/client.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import {
   AT_ONCE_OPTION,
@@ -23,14 +24,7 @@ import {
 } from './terminal/move-options.ts'
 import { formatColumns, painter, plural } from './terminal/output.ts'
 import { ProgressLine, progressBar } from './terminal/progress.ts'
-import {
-  EXIT,
-  isOutputTty,
-  printJson,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-} from './terminal/terminal.ts'
+import { EXIT, isOutputTty, printJson, printToStderr, type Terminal } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
@@ -45,12 +39,12 @@ interface DrainOptions extends CommonOptions {
   readonly dryRun?: boolean
 }
 
-export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunAction): void {
+export function addBrokerCommands(broker: Command, run: RunAction): void {
   withConnectionOptions(broker.command('list'))
     .description('list the brokers and their load')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava broker list'))
-    .action((options: CommonOptions) => run(() => list(options, terminal)))
+    .action(run(list))
   withConnectionOptions(broker.command('drain').argument('<broker>', 'the id of the broker'))
     .description(
       'prepare a broker for decommissioning: cordon it, move all its replicas to other brokers, and wait until none is left',
@@ -63,27 +57,25 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
     )
     .option('--dry-run', 'only show what would move')
     .addHelpText('after', examples('vltava broker drain 4 --dry-run'))
-    .action((id: string, options: DrainOptions) => run(() => drain(id, options, terminal)))
+    .action(run(drain))
   const change = (kind: BrokerChange, description: string): void => {
     withConnectionOptions(broker.command(kind).argument('<broker>', 'the id of the broker'))
       .description(description)
       .addHelpText('after', examples(`vltava broker ${kind} 4`))
-      .action((id: string, options: CommonOptions) =>
-        run(() => changeBroker(kind, { id, options }, terminal)),
-      )
+      .action(run(changeBroker.bind(null, kind)))
   }
   change('cordon', 'place no new replicas on a broker; its current replicas stay')
   change('uncordon', 'allow new replicas on a broker again, after a cordon or a drain')
   change('unregister', 'remove a drained and stopped broker from the cluster')
 }
 
-async function list(options: CommonOptions, terminal: Terminal): Promise<number> {
+async function list(options: CommonOptions, terminal: Terminal): Promise<void> {
   const [brokers, { controllerId }] = await withClient(options, terminal, ({ admin }) =>
     Promise.all([admin.brokers.list(), admin.describeCluster()]),
   )
   if (options.json === true) {
     printJson(terminal, brokers)
-    return EXIT.done
+    return
   }
   // Scripts parse the piped table, so its cells stay as they are and the active controller is named on stderr.
   const marksActive = isOutputTty(terminal)
@@ -92,7 +84,6 @@ async function list(options: CommonOptions, terminal: Terminal): Promise<number>
   const isMarked = marksActive && brokers.some(({ isActiveController }) => isActiveController)
   if (!isMarked && controllerId !== null)
     printToStderr(terminal, `Node ${controllerId} is the active controller.`)
-  return EXIT.done
 }
 
 export function brokerTable(
@@ -123,15 +114,15 @@ function brokerStateText(broker: BrokerListing, marksActive: boolean): string {
 
 async function changeBroker(
   kind: BrokerChange,
-  { id, options }: { readonly id: string; readonly options: CommonOptions },
+  id: string,
+  options: CommonOptions,
   terminal: Terminal,
-): Promise<number> {
+): Promise<void> {
   const broker = parseId(id, '<broker>')
   await withClient(options, terminal, ({ admin }) =>
     admin.brokers[kind]({ broker, timeoutMs: REQUEST_TIMEOUT_MS }),
   )
   printToStderr(terminal, DONE_MESSAGES[kind](broker))
-  return EXIT.done
 }
 
 const DONE_MESSAGES: Readonly<Record<BrokerChange, (broker: number) => string>> = {

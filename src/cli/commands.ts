@@ -1,4 +1,5 @@
-// The table of CLI commands. Each command's module is loaded on demand, to keep startup fast.
+// The table of CLI commands. Each command's module declares its arguments, options and subcommands. It is loaded on demand, to keep startup
+// fast.
 import type { CommandEntry, CommandGroup } from './terminal/command-entry.ts'
 
 /** `vltava --help` lists the commands in this order. */
@@ -7,27 +8,27 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
     task: 'Send and read records',
     commands: [
       {
-        usage: 'produce <topic> [records...]',
+        name: 'produce',
         summary: 'send records from the arguments, or one per line from standard input or a file',
         load: async () => (await import('./produce.ts')).addProduceCommand,
       },
       {
-        usage: 'consume <topics...>',
+        name: 'consume',
         summary: 'read records and print their values to standard output, one per line by default',
         load: async () => (await import('./consume.ts')).addConsumeCommand,
       },
       {
-        usage: 'get <topic> <key>',
+        name: 'get',
         summary: 'print the latest value of a key; exits with 3 if it has none',
         load: async () => (await import('./get.ts')).addGetCommand,
       },
       {
-        usage: 'erase <topic> <key>',
+        name: 'erase',
         summary: "permanently erase a key's whole history, or check that its bytes are gone",
         load: async () => (await import('./erase.ts')).addEraseCommand,
       },
       {
-        usage: 'topic',
+        name: 'topic',
         summary: 'create, alter, list, describe and delete topics, and produce and consume their records',
         load: async (args) => (await import('./topic.ts')).loadTopicCommands(args),
       },
@@ -37,27 +38,27 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
     task: 'Run brokers',
     commands: [
       {
-        usage: 'cluster',
+        name: 'cluster',
         summary: 'run a local cluster; check, balance or move any cluster',
         load: async () => (await import('./cluster/cluster.ts')).addClusterCommands,
       },
       {
-        usage: 'serve',
+        name: 'serve',
         summary: 'run one node as a broker, a controller or both, standalone or (with --peers) in a cluster',
         load: async () => (await import('./serve.ts')).addServeCommand,
       },
       {
-        usage: 'gateway',
+        name: 'gateway',
         summary: 'serve records, keys and resumable streams over HTTP',
         load: async () => (await import('./gateway.ts')).addGatewayCommand,
       },
       {
-        usage: 'health',
+        name: 'health',
         summary: 'check whether the node on this machine is ready, for probes and rolling restarts',
         load: async () => (await import('./health.ts')).addHealthCommand,
       },
       {
-        usage: 'demo',
+        name: 'demo',
         summary:
           'start three brokers, kill the leader with SIGKILL while records stream in, and count lost records; --list shows more stories',
         load: async () => (await import('./demo.ts')).addDemoCommand,
@@ -68,27 +69,27 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
     task: 'Manage consumers and jobs',
     commands: [
       {
-        usage: 'group',
+        name: 'group',
         summary: 'list consumer groups, show their lag, reset their committed offsets, and delete them',
         load: async () => (await import('./group.ts')).addGroupCommands,
       },
       {
-        usage: 'queue',
+        name: 'queue',
         summary: 'list queues and their jobs, retry jobs, and pause, pin, reset or delete a queue',
         load: async () => (await import('./queue.ts')).addQueueCommands,
       },
       {
-        usage: 'timer',
+        name: 'timer',
         summary: 'create schedules; list and cancel them and delayed records',
         load: async () => (await import('./timer.ts')).addTimerCommands,
       },
       {
-        usage: 'dlq',
+        name: 'dlq',
         summary: 'list dead letters, replay them or skip them',
         load: async () => (await import('./dlq.ts')).addDlqCommands,
       },
       {
-        usage: 'transaction',
+        name: 'transaction',
         summary: 'list open and hanging transactions, describe them and abort them',
         load: async () => (await import('./transaction.ts')).addTransactionCommands,
       },
@@ -98,37 +99,37 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
     task: 'Operate a cluster',
     commands: [
       {
-        usage: 'broker',
+        name: 'broker',
         summary: 'list, cordon and decommission brokers',
         load: async () => (await import('./broker.ts')).addBrokerCommands,
       },
       {
-        usage: 'partition',
+        name: 'partition',
         summary: 'elect partition leaders, promote and demote replicas, and reassign partitions',
         load: async () => (await import('./partition.ts')).addPartitionCommands,
       },
       {
-        usage: 'quorum',
+        name: 'quorum',
         summary: 'show the controller quorum and change its voters',
         load: async () => (await import('./quorum.ts')).addQuorumCommands,
       },
       {
-        usage: 'standby',
+        name: 'standby',
         summary: 'keep a copy of the cluster in another region, and show what a recovery on it would lose',
         load: async () => (await import('./standby.ts')).addStandbyCommands,
       },
       {
-        usage: 'config',
+        name: 'config',
         summary: 'show and change topic configs and dynamic broker settings, without a restart',
         load: async () => (await import('./config.ts')).addConfigCommands,
       },
       {
-        usage: 'apply',
+        name: 'apply',
         summary: 'make topics, configs, ACLs and quotas match a file; deletes nothing unless asked',
         load: async () => (await import('./apply/apply.ts')).addApplyCommand,
       },
       {
-        usage: 'export',
+        name: 'export',
         summary: 'write the topics, configs, ACLs and quotas of a cluster as a file for apply',
         load: async () => (await import('./apply/export.ts')).addExportCommand,
       },
@@ -138,22 +139,22 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
     task: 'Control access',
     commands: [
       {
-        usage: 'user',
+        name: 'user',
         summary: 'create, list and delete users, and change their passwords',
         load: async () => (await import('./security/user.ts')).addUserCommands,
       },
       {
-        usage: 'acl',
+        name: 'acl',
         summary: 'add, list and remove ACLs',
         load: async () => (await import('./security/acl.ts')).addAclCommands,
       },
       {
-        usage: 'token',
+        name: 'token',
         summary: 'create short-lived authentication tokens that are limited to some topics',
         load: async () => (await import('./security/token.ts')).addTokenCommands,
       },
       {
-        usage: 'quota',
+        name: 'quota',
         summary: 'set and show quotas for users, client ids and IP addresses',
         load: async () => (await import('./security/quota.ts')).addQuotaCommands,
       },
@@ -163,22 +164,22 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
     task: 'Back up and migrate',
     commands: [
       {
-        usage: 'backup',
+        name: 'backup',
         summary: 'create, list, verify and delete backups',
         load: async () => (await import('./object-storage/backup.ts')).addBackupCommands,
       },
       {
-        usage: 'restore',
+        name: 'restore',
         summary: 'restore a cluster or one topic from a backup',
         load: async () => (await import('./object-storage/restore.ts')).addRestoreCommand,
       },
       {
-        usage: 'store',
+        name: 'store',
         summary: "take over the cluster's prefix in the object store",
         load: async () => (await import('./object-storage/store.ts')).addStoreCommands,
       },
       {
-        usage: 'migrate',
+        name: 'migrate',
         summary: 'move from Apache Kafka with MirrorMaker 2: plan the copy, verify it, and switch',
         load: async () => (await import('./migrate/migrate.ts')).addMigrateCommands,
       },
@@ -188,27 +189,27 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
     task: 'Diagnose and test',
     commands: [
       {
-        usage: 'explain <topic/partition>',
+        name: 'explain',
         summary: "show every change of a partition's leader and ISR, with its time and its cause",
         load: async () => (await import('./explain.ts')).addExplainCommand,
       },
       {
-        usage: 'log',
+        name: 'log',
         summary: 'inspect the data files of a node without changing them',
         load: async () => (await import('./log/log.ts')).addLogCommands,
       },
       {
-        usage: 'bench',
+        name: 'bench',
         summary: 'measure the throughput and latency of a cluster',
         load: async () => (await import('./bench/bench.ts')).addBenchCommands,
       },
       {
-        usage: 'chaos',
+        name: 'chaos',
         summary: 'inject faults into a local cluster and check its guarantees',
         load: async () => (await import('./chaos/chaos.ts')).addChaosCommands,
       },
       {
-        usage: 'verify <history>',
+        name: 'verify',
         summary: 'check a recorded client history for lost, duplicated, reordered and phantom records',
         load: async () => (await import('./verify.ts')).addVerifyCommand,
       },
@@ -218,17 +219,17 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
     task: 'Set up the CLI',
     commands: [
       {
-        usage: 'profile',
+        name: 'profile',
         summary: 'save the addresses and credentials of clusters, and switch between them',
         load: async () => (await import('./security/profile.ts')).addProfileCommands,
       },
       {
-        usage: 'completion <shell>',
+        name: 'completion',
         summary: 'print a shell completion script for bash, zsh or fish',
         load: async () => (await import('./completion.ts')).addCompletionCommand,
       },
       {
-        usage: 'version',
+        name: 'version',
         summary: 'print the version of this command',
         load: async () => (await import('./version.ts')).addVersionCommand,
       },

@@ -3,11 +3,13 @@
 // reach `eval`, `compgen -W` or an unquoted expansion.
 import type { Command } from 'commander'
 import { SHELLS, type Shell } from './completion/shell-words.ts'
-import { describeArguments, examples } from './terminal/help.ts'
-import { EXIT, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
+import type { RunAction } from './terminal/command-entry.ts'
+import { examples } from './terminal/help.ts'
+import { type Terminal, UsageError } from './terminal/terminal.ts'
 
-export function addCompletionCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  describeArguments(command, 'the shell: bash, zsh or fish')
+export function addCompletionCommand(command: Command, run: RunAction): void {
+  command
+    .argument('<shell>', 'the shell: bash, zsh or fish')
     .addHelpText(
       'after',
       '\nTo keep completion, put the line for your shell into ~/.bashrc, ~/.zshrc or ~/.config/fish/config.fish.',
@@ -21,20 +23,18 @@ export function addCompletionCommand(command: Command, terminal: Terminal, run: 
         'vltava completion fish | source',
       ),
     )
-    .action((shell: string) => run(async () => printScript(shell, terminal)))
+    .action(run(printScript))
 }
 
-function printScript(name: string, terminal: Terminal): number {
+function printScript(name: string, _options: object, terminal: Terminal): void {
   const shell = SHELLS.find((one) => one === name)
   if (shell === undefined)
     throw new UsageError(
       `there is no completion for ${JSON.stringify(name)}; there is one for bash, zsh and fish`,
     )
   terminal.stdout.write(SCRIPT_BY_SHELL[shell])
-  return EXIT.done
 }
 
-// The bash 3.2 of macOS has no compopt, so there every word without a candidate falls back to file names.
 // The bash 3.2 of macOS has no compopt, so there every word without a candidate falls back to file names.
 const BASH = `_vltava() {
   local response directive program=vltava

@@ -10,21 +10,18 @@ import {
   withPlainNumbers,
 } from '../client/common/config-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { formatColumns } from './terminal/output.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
-import {
-  EXIT,
-  isOutputTty,
-  printJson,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-} from './terminal/terminal.ts'
+import { isOutputTty, printJson, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseId, parsePair } from './terminal/text-options.ts'
-import { noteIneffectiveConfigs } from './topics/config-notes.ts'
-import { announceDeletion, confirmDeletion, YES_OPTION } from './topics/confirm-deletion.ts'
+import {
+  announceDeletion,
+  confirmDeletion,
+  noteIneffectiveConfigs,
+  YES_OPTION,
+} from './topics/config-change.ts'
 
 /** Selects the topic, group or brokers whose configs are meant. Exactly one of these options must be given. */
 interface ResourceOptions extends CommonOptions {
@@ -41,7 +38,7 @@ interface AlterOptions extends ResourceOptions {
   readonly yes?: boolean
 }
 
-export function addConfigCommands(config: Command, terminal: Terminal, run: RunAction): void {
+export function addConfigCommands(config: Command, run: RunAction): void {
   const withResource = (command: Command): Command =>
     withConnectionOptions(command)
       .option('--topic <topic>', 'select the configs of this topic')
@@ -60,7 +57,7 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
       'after',
       examples('vltava config describe --topic orders', 'vltava config describe --broker 2'),
     )
-    .action((options: ResourceOptions) => run(() => describe(options, terminal)))
+    .action(run(describe))
   withResource(config.command('alter'))
     .description(
       'change topic configs, group configs or dynamic broker settings; the others keep their values',
@@ -94,7 +91,7 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
         'vltava config alter --all-brokers --set replica.lag.time.max.ms=10s',
       ),
     )
-    .action((options: AlterOptions) => run(() => alter(options, terminal)))
+    .action(run(alter))
 }
 
 type ConfigChange = Required<Pick<AlterConfigsOptions, 'set' | 'delete'>>
@@ -149,7 +146,7 @@ export async function withStoredNoLimits<Change extends Pick<ConfigChange, 'set'
   return { ...change, set }
 }
 
-async function describe(options: ResourceOptions, terminal: Terminal): Promise<number> {
+async function describe(options: ResourceOptions, terminal: Terminal): Promise<void> {
   const resource = parseConfigResource(options)
   const configs = await withClient(options, terminal, ({ admin }) => describeConfigs(admin, resource))
   if (options.json === true) printJson(terminal, configs)
@@ -157,7 +154,6 @@ async function describe(options: ResourceOptions, terminal: Terminal): Promise<n
     terminal.stdout.write(
       `${formatColumns(configRows(resource, configs, { isForPeople: isOutputTty(terminal) }))}\n`,
     )
-  return EXIT.done
 }
 
 /** Scripts get the values as brokers store them; people get units and "no limit". */
@@ -195,7 +191,7 @@ export function parseConfigChange(
   return { set: Object.fromEntries(set), delete: options.delete }
 }
 
-async function alter(options: AlterOptions, terminal: Terminal): Promise<number> {
+async function alter(options: AlterOptions, terminal: Terminal): Promise<void> {
   const { validateOnly = false } = options
   const resource = parseConfigResource(options)
   const typed = { ...parseConfigChange(options), validateOnly }
@@ -221,7 +217,6 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
       validateOnly ? 'The change would be taken.' : `Changed the settings of ${resourceName(resource)}.`,
     )
   if (resource.kind === 'topic') noteIneffectiveConfigs(terminal, change)
-  return EXIT.done
 }
 
 function resourceName(resource: ConfigResource): string {

@@ -26,14 +26,14 @@ import { CONSUME_SPELLINGS, RECORD_SPELLINGS } from './records/record-spellings.
 import { parseTokenOption, whenTokenOffsetsCommitted } from './records/tokens.ts'
 import { readTopics } from './records/topic-reader.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { describeArguments, examples } from './terminal/help.ts'
+import type { RunAction } from './terminal/command-entry.ts'
+import { examples } from './terminal/help.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { CONNECTION_SPELLINGS, withSpellings } from './terminal/spellings.ts'
 import {
   EXIT,
   isOutputTty,
   printToStderr,
-  type RunAction,
   type Terminal,
   UsageError,
   wallMs,
@@ -83,11 +83,12 @@ const EXAMPLES = examples(
   'vltava consume emails --queue senders --max-records 10',
 )
 
-export function addConsumeCommand(command: Command, terminal: Terminal, run: RunAction): void {
+export function addConsumeCommand(command: Command, run: RunAction): void {
   const addPosition = (text: string): void => {
     command.setOptionValue('positions', collectRepeatedOption(text, command.getOptionValue('positions')))
   }
-  withConnectionOptions(describeArguments(command, 'the topics to read'))
+  withConnectionOptions(command)
+    .argument('<topics...>', 'the topics to read')
     .option(
       '-o, --from <position>',
       'where to start: beginning, end, an offset, -N for the last N records of each partition, or a time such as @1h (ago) or @2026-12-10T09:30 (default: beginning)',
@@ -143,9 +144,7 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
     .option('-Z, --null', 'print NULL for a null key or value, to distinguish it from an empty one')
     .option('--json', 'print one JSON object per record, which "produce --input json" can read')
     .addHelpText('after', EXAMPLES)
-    .action((topics: readonly string[], options: ConsumeOptions) =>
-      run(() => consume(topics, options, terminal)),
-    )
+    .action(run(consume))
     .on('option:from', addPosition)
     .on('option:offset', addPosition)
   withSpellings(command, CONNECTION_SPELLINGS, RECORD_SPELLINGS, CONSUME_SPELLINGS)

@@ -14,9 +14,10 @@ import { RecordSplitter } from './records/record-splitter.ts'
 import { DEMO_SCENARIOS, findScenarioByName, formatScenarioList } from './stories/catalog.ts'
 import type { DemoScenario } from './stories/stage.ts'
 import { stripBom } from './terminal/bom-text.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { formatByteSize, formatCount, formatSeconds, plural } from './terminal/output.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 
 const BROKER_COUNT = 3
 const READY_TIMEOUT_MS = 60_000
@@ -30,7 +31,7 @@ interface DemoOptions {
   readonly list?: boolean
 }
 
-export function addDemoCommand(command: Command, terminal: Terminal, run: RunAction): void {
+export function addDemoCommand(command: Command, run: RunAction): void {
   // Commander's choices() feeds help and completion; argParser() replaces its validation to suggest the closest name.
   const story = new Argument('[story]', 'the story to play instead of the default demo')
     .choices(DEMO_SCENARIOS.map(({ name }) => name))
@@ -45,9 +46,7 @@ export function addDemoCommand(command: Command, terminal: Terminal, run: RunAct
     .option('--json', 'print the result as one JSON object')
     .option('--keep', 'keep the data directory')
     .addHelpText('after', examples('vltava demo', 'vltava demo split-brain'))
-    .action((named: DemoScenario | undefined, options: DemoOptions) =>
-      run(() => runDemoCommand(named, options, terminal)),
-    )
+    .action(run(runDemoCommand))
 }
 
 async function runDemoCommand(

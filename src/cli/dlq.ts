@@ -11,10 +11,11 @@ import { describeExpired, describeHeldBack, describeReplay } from '../client/dea
 import { type DeadLetterInfo, deadLetterTopicName } from '../model/queues/dead-letter-format.ts'
 import { encodeBytes, recordToJson } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { confirmNothingHidden } from './terminal/incomplete-lists.ts'
 import { formatCount, jsonLine, painter, plural, table } from './terminal/output.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError, write } from './terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal, UsageError, write } from './terminal/terminal.ts'
 import { parseOptionalInteger } from './terminal/text-options.ts'
 
 /** Rows that share their column widths. A longer listing is printed as several tables, so that it needs no more memory. */
@@ -55,7 +56,7 @@ Name the dead-letter topic, or the source topic and the group that failed. These
 After the name of a shared dead-letter topic, --topic and --group select among its letters.
 They also confirm a source that replay does not trust.`
 
-export function addDlqCommands(dlq: Command, terminal: Terminal, run: RunAction): void {
+export function addDlqCommands(dlq: Command, run: RunAction): void {
   const subcommand = (name: string, description: string): Command =>
     withConnectionOptions(dlq.command(`${name} [dead-letter-topic]`))
       .description(description)
@@ -76,7 +77,7 @@ export function addDlqCommands(dlq: Command, terminal: Terminal, run: RunAction)
     .option('--limit <count>', `at most this many letters (default ${DEFAULT_TABLE_LIMIT}; with --json, all)`)
     .option('--json', 'print each letter as a line of JSON, with value and headers; the topics as one array')
     .addHelpText('after', examples('vltava dlq list', 'vltava dlq list dlq.orders.billing'))
-    .action((name: string | undefined, options: ListOptions) => run(() => list(name, options, terminal)))
+    .action(run(list))
   withRunOptions(
     subcommand('replay', 'deliver the pending letters again, exactly once, to the group that failed').option(
       '--to-source',
@@ -88,15 +89,11 @@ export function addDlqCommands(dlq: Command, terminal: Terminal, run: RunAction)
       'after',
       examples('vltava dlq replay dlq.orders.billing --dry-run', 'vltava dlq replay dlq.orders.billing'),
     )
-    .action((name: string | undefined, options: ReplayOptions) =>
-      run(() => advance('replay', name, options, terminal)),
-    )
+    .action(run(advance.bind(null, 'replay')))
   withRunOptions(subcommand('skip', 'give up pending letters without replaying them'))
     .option('--yes', 'needed to skip more than one --letter')
     .addHelpText('after', examples('vltava dlq skip dlq.orders.billing --letter 0/17'))
-    .action((name: string | undefined, options: ReplayOptions) =>
-      run(() => advance('skip', name, options, terminal)),
-    )
+    .action(run(advance.bind(null, 'skip')))
 }
 
 function parseLimit({ limit }: SelectionOptions): number | null {

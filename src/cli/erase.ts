@@ -4,17 +4,20 @@ import type { Command } from 'commander'
 import type { ErasureStatus, PendingErasure } from '../client/keys/erasures.ts'
 import { bytes } from '../client/typed/codecs/codec.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { describeArguments, examples } from './terminal/help.ts'
+import type { RunAction } from './terminal/command-entry.ts'
+import { examples } from './terminal/help.ts'
 import { type Paint, painter } from './terminal/output.ts'
-import { EXIT, printJson, type RunAction, type Terminal, UsageError, write } from './terminal/terminal.ts'
+import { EXIT, printJson, type Terminal, UsageError, write } from './terminal/terminal.ts'
 
 interface EraseOptions extends CommonOptions {
   readonly status?: boolean
   readonly offset?: string
 }
 
-export function addEraseCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(describeArguments(command, 'a topic with key.index=true', 'the key, as text'))
+export function addEraseCommand(command: Command, run: RunAction): void {
+  withConnectionOptions(command)
+    .argument('<topic>', 'a topic with key.index=true')
+    .argument('<key>', 'the key, as text')
     .option(
       '--status',
       'erase nothing, but check whether the bytes have left every broker; exits with 3 if not',
@@ -25,12 +28,11 @@ export function addEraseCommand(command: Command, terminal: Terminal, run: RunAc
     )
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples('vltava erase accounts ada', 'vltava erase accounts ada --status'))
-    .action((topic: string, key: string, options: EraseOptions) =>
-      run(() => (options.status === true ? printStatus : erase)(topic, key, options, terminal)),
-    )
+    .action(run(erase))
 }
 
 async function erase(topic: string, key: string, options: EraseOptions, terminal: Terminal): Promise<number> {
+  if (options.status === true) return await printStatus(topic, key, options, terminal)
   if (options.offset !== undefined) throw new UsageError('--offset needs --status. Nothing was erased.')
   const { partition, offset } = await withClient(options, terminal, (client) =>
     client.topic(topic, { value: bytes() }).erase(key),

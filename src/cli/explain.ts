@@ -16,31 +16,25 @@ import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { isAliveAmong, offlineReason } from '../model/offline-cause.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { describeArguments, examples } from './terminal/help.ts'
-import {
-  EXIT,
-  printJson,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-  wallMs,
-} from './terminal/terminal.ts'
+import type { RunAction } from './terminal/command-entry.ts'
+import { examples } from './terminal/help.ts'
+import { printJson, printToStderr, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import { parsePartitionName, parseTime, TIME_FORMATS_HELP } from './terminal/text-options.ts'
 
 interface ExplainOptions extends CommonOptions {
   readonly since?: string
 }
 
-export function addExplainCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(describeArguments(command, 'the topic and partition, such as orders/0'))
+export function addExplainCommand(command: Command, run: RunAction): void {
+  withConnectionOptions(command)
+    .argument('<topic/partition>', 'the topic and partition, such as orders/0')
     .option(
       '--since <time>',
       'only changes since this time: a time ago (90s, 15m, 2h, 3d), or a date or time',
     )
     .option('--json', 'print the metadata records, one JSON object on each line')
     .addHelpText('after', examples('vltava explain orders/0 --since 1h'))
-    .action((name: string, options: ExplainOptions) => run(() => explain(name, options, terminal)))
+    .action(run(explain))
 }
 
 /** Parses --since into Unix milliseconds. */
@@ -50,7 +44,7 @@ export function parseSince(text: string, nowMs: number): number {
   throw new UsageError(`--since: must be ${TIME_FORMATS_HELP}, got ${JSON.stringify(text)}`)
 }
 
-async function explain(name: string, options: ExplainOptions, terminal: Terminal): Promise<number> {
+async function explain(name: string, options: ExplainOptions, terminal: Terminal): Promise<void> {
   const { topic, partition } = parsePartitionName(name)
   const sinceMs = options.since === undefined ? null : parseSince(options.since, wallMs())
   const { history, startOffset, remedy } = await withClient(options, terminal, async (client) => {
@@ -64,7 +58,7 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
   )
   if (options.json === true) {
     for (const { metadataOffset, record } of events) printJson(terminal, { metadataOffset, ...record })
-    return EXIT.done
+    return
   }
   if (startOffset > 1)
     printToStderr(
@@ -78,7 +72,6 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
     )
   for (const event of events) terminal.stdout.write(`${formatEvent(event)}\n`)
   if (remedy !== null) printToStderr(terminal, `${topic}/${partition} is offline. ${remedy}`)
-  return EXIT.done
 }
 
 export function formatEvent({ observedAtMs, metadataOffset, what, why, observerId }: HistoryEvent): string {

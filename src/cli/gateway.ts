@@ -18,10 +18,11 @@ import { nodeProcess } from '../server/node-environment.ts'
 import { NodeTls } from '../server/security/node-tls.ts'
 import { listenForStop } from './launch/broker-identity.ts'
 import { type CommonOptions, resolveConnection, withConnectionOptions } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples, gatewayGreeting } from './terminal/help.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { expandHome } from './terminal/secret-file.ts'
-import { EXIT, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
+import { type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseChoice, parseDuration, parseOptionalInteger } from './terminal/text-options.ts'
 
 const TOKENS_DEFAULT = 2_000
@@ -56,7 +57,7 @@ interface GatewayFlags extends CommonOptions {
   readonly dataDir?: string
 }
 
-export function addGatewayCommand(command: Command, terminal: Terminal, run: RunAction): void {
+export function addGatewayCommand(command: Command, run: RunAction): void {
   const repeated = (flags: string, help: string): Option =>
     new Option(flags, `${help}; may be repeated`).argParser(collectRepeatedOption)
   withConnectionOptions(command)
@@ -110,10 +111,10 @@ export function addGatewayCommand(command: Command, terminal: Terminal, run: Run
         'vltava gateway --listen 0.0.0.0:7180 --https-cert gateway.pem --https-key gateway.key',
       ),
     )
-    .action((flags: GatewayFlags) => run(() => serveGateway(flags, terminal)))
+    .action(run(serveGateway))
 }
 
-async function serveGateway(flags: GatewayFlags, terminal: Terminal): Promise<number> {
+async function serveGateway(flags: GatewayFlags, terminal: Terminal): Promise<void> {
   const whenStopping = listenForStop(flags, terminal.interrupted)
   const log = createLogger(
     parseChoice(flags.logLevel, ['debug', 'info', 'warn', 'error', 'silent'], '--log-level'),
@@ -135,7 +136,6 @@ async function serveGateway(flags: GatewayFlags, terminal: Terminal): Promise<nu
   await gateway.stop()
   heapTuning.cancel()
   log.info('stopped')
-  return EXIT.done
 }
 
 function parseFlags(flags: GatewayFlags): Omit<GatewayOptions, 'connection' | 'tls' | 'log'> {

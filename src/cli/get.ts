@@ -4,16 +4,9 @@ import { printableBytes } from './records/record-format.ts'
 import { recordToJson } from './records/record-json.ts'
 import { parseTokenOption } from './records/tokens.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { describeArguments, examples } from './terminal/help.ts'
-import {
-  EXIT,
-  isOutputTty,
-  printJson,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  write,
-} from './terminal/terminal.ts'
+import type { RunAction } from './terminal/command-entry.ts'
+import { examples } from './terminal/help.ts'
+import { EXIT, isOutputTty, printJson, printToStderr, type Terminal, write } from './terminal/terminal.ts'
 import { parseReadFrom } from './terminal/text-options.ts'
 
 interface GetOptions extends CommonOptions {
@@ -22,8 +15,10 @@ interface GetOptions extends CommonOptions {
   readonly linearizable?: boolean
 }
 
-export function addGetCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(describeArguments(command, 'a topic with key.index=true', 'the key, as text'))
+export function addGetCommand(command: Command, run: RunAction): void {
+  withConnectionOptions(command)
+    .argument('<topic>', 'a topic with key.index=true')
+    .argument('<key>', 'the key, as text')
     .option(
       '--read-from <replica>',
       'the replica to read from: leader, any (another in-sync replica or an observer), or a broker id; only the leader never lags',
@@ -39,9 +34,7 @@ export function addGetCommand(command: Command, terminal: Terminal, run: RunActi
       'after',
       examples('vltava get accounts ada', 'vltava get accounts ada --json | jq -r .version'),
     )
-    .action((topic: string, key: string, options: GetOptions) =>
-      run(() => get(topic, key, options, terminal)),
-    )
+    .action(run(get))
 }
 
 async function get(topic: string, key: string, options: GetOptions, terminal: Terminal): Promise<number> {

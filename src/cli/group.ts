@@ -1,130 +1,75 @@
-// `vltava group list | describe | reset | delete`: shows consumer groups with their lag, and changes their committed offsets. A verdict
-// sums up the lag of a group or a partition; LAG_STATUS_HELP defines each.
-import type { Command } from 'commander'
+// `vltava group list | describe | reset | delete` shows consumer groups with their lag, and changes their committed offsets. It also
+// accepts the command lines of rpk and kafka-consumer-groups. A verdict sums up the lag of a group or a partition; LAG_STATUS_HELP defines
+// each.
+import type { Command, OptionValues } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { GroupLagSummary } from '../client/admin/cluster-summary-admin.ts'
 import type { GroupAdmin, GroupListing } from '../client/admin/group-admin.ts'
 import type { GroupDescription, GroupPartition } from '../client/admin/group-description.ts'
-import type { ResetTarget } from '../client/admin/group-reset.ts'
+import type { PositionReset, ResetGroupOptions, ResetTarget } from '../client/admin/group-reset.ts'
 import { configText } from '../client/common/config-text.ts'
 import { describeBlockingTransaction } from '../client/common/records.ts'
 import { VltavaError } from '../model/errors.ts'
 import { shownVerdict, sumOfLags } from '../model/group-lag.ts'
-import {
-  GROUP_SPELLINGS,
-  isRpkTimestamp,
-  lacksExecute,
-  resetAsKafka,
-  SUBCOMMAND_SPELLINGS,
-  withOwnPartitionNames,
-} from './group-spellings.ts'
 import {
   type CommonOptions,
   requireYes,
   withClient,
   withConnectionOptions,
 } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { confirmNothingHidden, gapsNote, type Survey, surveyWithGaps } from './terminal/incomplete-lists.ts'
 import { jsonLine, NO_PAINT, type Paint, painter, plural, table } from './terminal/output.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
-import { ADMIN_SPELLINGS, OUTPUT_SPELLINGS, withSpellings } from './terminal/spellings.ts'
 import {
-  EXIT,
-  isOutputTty,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-  wallMs,
-} from './terminal/terminal.ts'
+  ADMIN_SPELLINGS,
+  NO_PATTERNS,
+  OUTPUT_SPELLINGS,
+  type OwnOptions,
+  type Spellings,
+  type Translate,
+  withSpellings,
+} from './terminal/spellings.ts'
+import { isOutputTty, printToStderr, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import { parseFrom, parseInteger, parsePartitionName } from './terminal/text-options.ts'
 
-interface ResetOptions extends CommonOptions {
-  readonly to?: string
-  readonly by?: string
-  /** Kafka's spelling of an offset for --to. */
-  readonly toOffset?: string
-  readonly topic?: readonly string[]
-  readonly dryRun?: boolean
+const GROUP_ARGUMENT = '-g, --group <name>'
+const ONE_GROUP = 'the command takes one group; "vltava group list" prints their names'
+const NO_OFFSET_DELETION = `there is no command for single offsets; "vltava group delete" deletes all of a group's`
+
+export function addGroupCommands(group: Command, run: RunAction): void {
+  addListCommand(group.command('list').alias('ls'), run)
+  addDescribeCommand(group.command('describe'), run)
+  addResetCommand(group.command('reset').alias('seek'), run)
+  addDeleteCommand(group.command('delete'), run)
+  withSpellings(group, {
+    refused: {
+      '--list': 'use "vltava group list"',
+      '--describe': 'use "vltava group describe"',
+      '--reset-offsets': 'use "vltava group reset"',
+      '--delete': 'use "vltava group delete"',
+      '--delete-offsets, offset-delete': NO_OFFSET_DELETION,
+    },
+  })
 }
 
-interface DeleteOptions extends CommonOptions {
-  readonly yes?: boolean
-}
-
-const CONFIGS_TIMEOUT_MS = 2_000
-const EXECUTE_NOTE =
-  'Nothing has changed. As in kafka-consumer-groups, only --execute stores these positions.'
 const LIST_HEADER = 'GROUP STATE MEMBERS KIND'
 
-const LAG_STATUS_HELP = `
-Verdicts:
-  ok              no record has waited for 10 s
-  catching up     a record has waited that long, and the lag is not known to grow
-  falling behind  a record has waited that long, and the lag grew in the last 30 s
-  stalled         a record has waited for 30 s without a commit or in an open transaction, or cannot be read
-  stopped         no member is connected, or a subscribed partition has no connected member
-  unknown         the topics that you may see are ok, but ACLs hide others
-
-The lag and verdict of a group with members leave out the topics that none of them reads any more.
-
-On a terminal, the configs that are set follow. Change them with vltava config alter --group.`
-
-export function addGroupCommands(group: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(group.command('list').alias('ls'))
+function addListCommand(command: Command, run: RunAction): void {
+  withConnectionOptions(command)
     .description('list the consumer groups; on a terminal, with their lag')
     .option('--json', 'print one JSON array')
     .addHelpText('after', examples('vltava group list'))
-    .action((options: CommonOptions) => run(() => list(options, terminal)))
-  withConnectionOptions(group.command('describe').argument('<group>', 'the name of the consumer group'))
-    .description('show the members, committed offsets, lag in records and seconds, and a verdict')
-    .option('--json', 'print one JSON object')
-    .addHelpText('after', LAG_STATUS_HELP)
-    .addHelpText('after', examples('vltava group describe billing'))
-    .action((name: string, options: CommonOptions) => run(() => describe(name, options, terminal)))
-  withConnectionOptions(
-    group.command('reset').alias('seek').argument('<group>', 'the name of the consumer group'),
-  )
-    .description('reset the committed offsets of a group that has no members')
-    .option(
-      '--to <position>',
-      'the new offset: beginning, end, an offset, -N for N records before the end, or a time such as @1h (ago) or @2026-12-10T09:30',
-    )
-    .option(
-      '--by <count>',
-      'shift each committed offset by records: 1 skips a record, -100 repeats a hundred',
-    )
-    .option(
-      '-t, --topic <topic[/partition]>',
-      'only this topic or partition; may be repeated; creates the group if it is missing (default: all topics with committed offsets, except retry topics)',
-      collectRepeatedOption,
-    )
-    .option('--dry-run', 'print the new offsets and change nothing')
-    .option('--json', 'print one JSON object')
-    .addHelpText(
-      'after',
-      examples(
-        'vltava group reset billing --to @1h --dry-run',
-        'vltava group reset billing --topic orders/3 --by 1',
-      ),
-    )
-    .action((name: string, options: ResetOptions) => {
-      const isTime = group.args[0] === 'seek' && isRpkTimestamp(options.to ?? '')
-      return run(() => reset(name, isTime ? { ...options, to: `@${options.to}` } : options, terminal))
-    })
-  withConnectionOptions(group.command('delete').argument('<group>', 'the name of the consumer group'))
-    .description('delete a group that has no members, with its committed offsets')
-    .option('--yes', 'confirm that the committed offsets are deleted permanently; required')
-    .option('--json', 'print one JSON object')
-    .addHelpText('after', examples('vltava group delete billing --yes'))
-    .action((name: string, options: DeleteOptions) => run(() => remove(name, options, terminal)))
-  for (const sub of group.commands)
-    withSpellings(sub, ADMIN_SPELLINGS, OUTPUT_SPELLINGS, SUBCOMMAND_SPELLINGS[sub.name()] ?? {})
-  withSpellings(group, GROUP_SPELLINGS)
+    .action(run(list))
+  withSpellings(command, ADMIN_SPELLINGS, OUTPUT_SPELLINGS, {
+    refused: {
+      '-s, --state, --states, --type': 'there is no filter; the list shows the state and kind of each group',
+    },
+  })
 }
 
-async function list(options: CommonOptions, terminal: Terminal): Promise<number> {
+async function list(options: CommonOptions, terminal: Terminal): Promise<void> {
   const showsLag = options.json !== true && isOutputTty(terminal)
   const { groups, lags, isComplete } = await withClient(options, terminal, async ({ admin }) => ({
     groups: await admin.groups.list(),
@@ -140,7 +85,6 @@ async function list(options: CommonOptions, terminal: Terminal): Promise<number>
     terminal.stdout.write(text)
     if (note !== null) printToStderr(terminal, note)
   }
-  return EXIT.done
 }
 
 function listRow({ group, state, members, kind }: GroupListing): readonly (string | number)[] {
@@ -171,7 +115,37 @@ export function groupLagTable(
   }
 }
 
-async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<number> {
+const CONFIGS_TIMEOUT_MS = 2_000
+
+const LAG_STATUS_HELP = `
+Verdicts:
+  ok              no record has waited for 10 s
+  catching up     a record has waited that long, and the lag is not known to grow
+  falling behind  a record has waited that long, and the lag grew in the last 30 s
+  stalled         a record has waited for 30 s without a commit or in an open transaction, or cannot be read
+  stopped         no member is connected, or a subscribed partition has no connected member
+  unknown         the topics that you may see are ok, but ACLs hide others
+
+The lag and verdict of a group with members leave out the topics that none of them reads any more.
+
+On a terminal, the configs that are set follow. Change them with vltava config alter --group.`
+
+function addDescribeCommand(command: Command, run: RunAction): void {
+  withConnectionOptions(command)
+    .argument('<group>', 'the name of the consumer group')
+    .description('show the members, committed offsets, lag in records and seconds, and a verdict')
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', LAG_STATUS_HELP)
+    .addHelpText('after', examples('vltava group describe billing'))
+    .action(run(describe))
+  withSpellings(command, ADMIN_SPELLINGS, OUTPUT_SPELLINGS, {
+    argument: GROUP_ARGUMENT,
+    ignored: ['--members', '--offsets', '--state', '-s, --print-summary', '-c, --print-commits'],
+    refused: { '--all-groups': ONE_GROUP, '-r, --regex': NO_PATTERNS },
+  })
+}
+
+async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<void> {
   await withClient(options, terminal, async ({ admin }) => {
     const group = await admin.groups.describe(name)
     terminal.stdout.write(
@@ -181,7 +155,6 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
     if (options.json !== true && isOutputTty(terminal))
       terminal.stdout.write(await configsTable(admin.groups, name))
   })
-  return EXIT.done
 }
 
 /** A table of the group's configs that are set. It only adds to the description, so a missing permission is no error. */
@@ -234,15 +207,118 @@ function lagTrendText({ verdict, lagGrowthPerSecond: growth }: GroupDescription)
   return ` (${growth > 0 ? 'growing' : 'shrinking'} by ${Math.abs(growth).toLocaleString('en-US')} a second)`
 }
 
-function parseResetTarget({ to, by }: ResetOptions): ResetTarget {
-  if (to !== undefined && by === undefined) return parseFrom(to, wallMs(), '--to')
-  if (by === undefined || to !== undefined)
-    throw new UsageError('give one of --to and --by, such as --to beginning, --to @1h or --by -100')
-  const range = { min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER }
-  return { by: parseInteger(by.replace(/^\+(?=\d)/, ''), { option: '--by', ...range }) }
+interface ResetOptions extends CommonOptions {
+  readonly to?: string
+  readonly by?: string
+  /** Kafka's spelling of an offset for --to. */
+  readonly toOffset?: string
+  readonly topic?: readonly string[]
+  readonly dryRun?: boolean
 }
 
-async function reset(group: string, options: ResetOptions, terminal: Terminal): Promise<number> {
+const EXECUTE_NOTE =
+  'Nothing has changed. As in kafka-consumer-groups, only --execute stores these positions.'
+
+function addResetCommand(command: Command, run: RunAction): void {
+  withConnectionOptions(command)
+    .argument('<group>', 'the name of the consumer group')
+    .description('reset the committed offsets of a group that has no members')
+    .option(
+      '--to <position>',
+      'the new offset: beginning, end, an offset, -N for N records before the end, or a time such as @1h (ago) or @2026-12-10T09:30',
+    )
+    .option(
+      '--by <count>',
+      'shift each committed offset by records: 1 skips a record, -100 repeats a hundred',
+    )
+    .option(
+      '-t, --topic <topic[/partition]>',
+      'only this topic or partition; may be repeated; creates the group if it is missing (default: all topics with committed offsets, except retry topics)',
+      collectRepeatedOption,
+    )
+    .option('--dry-run', 'print the new offsets and change nothing')
+    .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava group reset billing --to @1h --dry-run',
+        'vltava group reset billing --topic orders/3 --by 1',
+      ),
+    )
+    .action(
+      run((name: string, options: ResetOptions, terminal: Terminal) => {
+        const isTime = command.parent!.args[0] === 'seek' && isRpkTimestamp(options.to ?? '')
+        return reset(name, isTime ? { ...options, to: `@${options.to}` } : options, terminal)
+      }),
+    )
+  withSpellings(command, ADMIN_SPELLINGS, OUTPUT_SPELLINGS, RESET_SPELLINGS)
+}
+
+const RESET_SPELLINGS: Spellings = {
+  argument: GROUP_ARGUMENT,
+  ignored: ['--reset-offsets', '--allow-new-topics'],
+  translated: {
+    '--execute': (_, { dryRun }) => {
+      if (dryRun === true) throw new UsageError('--execute and --dry-run exclude each other; use one of them')
+      return {}
+    },
+    '--to-earliest': kafkaTarget('--to-earliest', () => ({ '--to': 'beginning' })),
+    '--to-latest': kafkaTarget('--to-latest', () => ({ '--to': 'end' })),
+    '--to-offset <offset>': kafkaTarget(
+      '--to-offset',
+      (text) => (/^\d+$/.test(text) ? { '--to': text } : null),
+      'an offset, or use --to',
+    ),
+    '--to-datetime <time>': kafkaTarget(
+      '--to-datetime',
+      fromDateTime,
+      'a time such as 2026-12-10T09:30:00.000, or use --to @<time>',
+    ),
+    '--by-duration <duration>': kafkaTarget(
+      '--by-duration',
+      fromIsoDuration,
+      'a duration such as PT1H30M, or use --to @1h30m',
+    ),
+    '--shift-by <count>': kafkaTarget('--shift-by', (text) => ({ '--by': text }), 'a count, or use --by'),
+    '--topics <topics>': (lists) => ({ '--topic': lists.flatMap((list) => list.split(',')) }),
+    '--all-topics': (_, { topic }) => {
+      if (topic !== undefined)
+        throw new UsageError('--all-topics and --topic exclude each other; use one of them')
+      return {}
+    },
+  },
+  refused: {
+    '--all-groups': ONE_GROUP,
+    '--to-current, --to-group, --to-file, --from-file':
+      'there is no such option; set each offset with --topic <topic>/<partition> --to <offset>',
+    '--export': 'use --json, with --dry-run to change nothing',
+  },
+}
+
+/**
+ * Translates one of the options with which kafka-consumer-groups names the target of a reset, such as --to-earliest. That tool only
+ * previews a reset unless it gets --execute, so the translation adds --dry-run in that case.
+ */
+function kafkaTarget(flag: string, translate: (value: string) => OwnOptions | null, usage = ''): Translate {
+  return (values, options) => {
+    const own = values.length > 1 ? null : translate(values[0] ?? '')
+    if (own === null) throw new UsageError(`${flag}: give it once, with ${usage}`)
+    return options['execute'] === true ? own : { ...own, '--dry-run': true }
+  }
+}
+
+/** Kafka reads a time without a zone as UTC. */
+function fromDateTime(text: string): OwnOptions | null {
+  const time = text.split('T')[1]
+  return time === undefined ? null : { '--to': `@${text}${/[Z+-]/.test(time) ? '' : 'Z'}` }
+}
+
+function fromIsoDuration(text: string): OwnOptions | null {
+  const isDuration = /^P(?=.)(?:\d+D)?(?:T(?=.)(?:\d+H)?(?:\d+M)?(?:[\d.]+S)?)?$/i.test(text)
+  return isDuration ? { '--to': `@${text.toLowerCase().replaceAll(/[pt]/g, '')}` } : null
+}
+
+async function reset(group: string, options: ResetOptions, terminal: Terminal): Promise<void> {
   const to = parseResetTarget(options)
   const topics = options.topic
     ?.flatMap(withOwnPartitionNames)
@@ -262,24 +338,101 @@ async function reset(group: string, options: ResetOptions, terminal: Terminal): 
       throw thrown
     }),
   )
-  if (options.json === true) {
-    terminal.stdout.write(jsonLine({ group, dryRun, partitions }))
-    if (lacksExecute(options)) printToStderr(terminal, EXECUTE_NOTE)
-    return EXIT.done
-  }
   const rows = partitions.map((one) => [one.topic, one.partition, one.before, one.position, one.lag])
-  terminal.stdout.write(table('TOPIC PARTITION BEFORE POSITION LAG', rows))
+  const isJson = options.json === true
+  terminal.stdout.write(
+    isJson ? jsonLine({ group, dryRun, partitions }) : table('TOPIC PARTITION BEFORE POSITION LAG', rows),
+  )
   if (lacksExecute(options)) printToStderr(terminal, EXECUTE_NOTE)
-  else if (dryRun)
-    printToStderr(terminal, 'Nothing has changed. Leave out --dry-run to store these positions.')
-  else printToStderr(terminal, `Stored ${plural(rows.length, 'position')} of group ${printableLine(group)}.`)
-  return EXIT.done
+  else if (!isJson)
+    printToStderr(
+      terminal,
+      dryRun
+        ? 'Nothing has changed. Leave out --dry-run to store these positions.'
+        : `Stored ${plural(rows.length, 'position')} of group ${printableLine(group)}.`,
+    )
 }
 
-async function remove(group: string, options: DeleteOptions, terminal: Terminal): Promise<number> {
+function parseResetTarget({ to, by }: ResetOptions): ResetTarget {
+  if (to !== undefined && by === undefined) return parseFrom(to, wallMs(), '--to')
+  if (by === undefined || to !== undefined)
+    throw new UsageError('give one of --to and --by, such as --to beginning, --to @1h or --by -100')
+  const range = { min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER }
+  return { by: parseInteger(by.replace(/^\+(?=\d)/, ''), { option: '--by', ...range }) }
+}
+
+/** Turns Kafka's `orders:0,1` into `orders/0` and `orders/1`. */
+function withOwnPartitionNames(name: string): readonly string[] {
+  const [, topic, partitions] = /^([^:]+):(\d+(?:,\d+)*)$/.exec(name) ?? []
+  return partitions?.split(',').map((partition) => `${topic}/${partition}`) ?? [name]
+}
+
+/**
+ * Resets to Kafka's --to-offset, which means the start of a log that begins after the offset. Kafka also moves an offset beyond the end to
+ * the end. That stays refused, because a mistyped offset would skip records.
+ */
+async function resetAsKafka(
+  groups: GroupAdmin,
+  reset: ResetGroupOptions & { readonly to: number },
+): Promise<readonly PositionReset[]> {
+  const starts = await groups.reset({ ...reset, to: 'beginning', dryRun: true })
+  const resetSome = async (
+    to: number | 'beginning',
+    some: readonly PositionReset[],
+  ): Promise<readonly PositionReset[]> =>
+    some.length === 0
+      ? []
+      : await groups.reset({
+          ...reset,
+          to,
+          topics: some.map(({ topic, partition }) => ({ topic, partition })),
+        })
+  // Only this reset can be refused, so it comes first.
+  const toOffset = await resetSome(
+    reset.to,
+    starts.filter(({ position }) => position <= reset.to),
+  )
+  const toStart = await resetSome(
+    'beginning',
+    starts.filter(({ position }) => position > reset.to),
+  )
+  return [...toOffset, ...toStart].toSorted((a, b) =>
+    a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
+  )
+}
+
+/** Whether `rpk group seek` reads this --to as seconds, milliseconds or nanoseconds since 1970. */
+function isRpkTimestamp(to: string): boolean {
+  return /^(?:\d{10}|\d{13}|\d{19})$/.test(to)
+}
+
+/** Whether a reset is a dry run only because one of Kafka's spellings came without --execute. */
+function lacksExecute(options: OptionValues): boolean {
+  const targets = ['toEarliest', 'toLatest', 'toOffset', 'toDatetime', 'byDuration', 'shiftBy']
+  return options['execute'] !== true && targets.some((name) => options[name] !== undefined)
+}
+
+function addDeleteCommand(command: Command, run: RunAction): void {
+  withConnectionOptions(command)
+    .argument('<group>', 'the name of the consumer group')
+    .description('delete a group that has no members, with its committed offsets')
+    .option('--yes', 'confirm that the committed offsets are deleted permanently; required')
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', examples('vltava group delete billing --yes'))
+    .action(run(remove))
+  withSpellings(command, ADMIN_SPELLINGS, OUTPUT_SPELLINGS, {
+    argument: GROUP_ARGUMENT,
+    refused: { '--all-groups': ONE_GROUP, '--topic': NO_OFFSET_DELETION },
+  })
+}
+
+async function remove(
+  group: string,
+  options: CommonOptions & { readonly yes?: boolean },
+  terminal: Terminal,
+): Promise<void> {
   requireYes(options, terminal, `deleting group ${JSON.stringify(group)} deletes its positions`)
   await withClient(options, terminal, ({ admin }) => admin.groups.delete(group))
   if (options.json === true) terminal.stdout.write(jsonLine({ group, deleted: true }))
   else printToStderr(terminal, `Deleted group ${printableLine(group)}.`)
-  return EXIT.done
 }

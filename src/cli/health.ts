@@ -10,17 +10,11 @@ import { interBrokerEndpoint } from '../server/listeners/listener-plan.ts'
 import { environmentVariable } from '../server/setting-names.ts'
 import { findLocalCluster, otherClusterNotice } from './launch/cluster-json.ts'
 import { type ReadyzRequest, type ReadyzResponse, requestReadyz } from './launch/readyz-request.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { painter } from './terminal/output.ts'
 import { DEFAULT_DATA_DIR } from './terminal/security-options.ts'
-import {
-  EXIT,
-  printJson,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-} from './terminal/terminal.ts'
+import { EXIT, printJson, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseDuration, parseInteger } from './terminal/text-options.ts'
 
 const RESPONSE_TIMEOUT_MS = 4_000
@@ -53,7 +47,7 @@ interface ProbeResult {
   readonly node: ReadyzResponse | null
 }
 
-export function addHealthCommand(command: Command, terminal: Terminal, run: RunAction): void {
+export function addHealthCommand(command: Command, run: RunAction): void {
   command
     .addOption(new Option('--live', 'pass as soon as the node responds, ready or not').conflicts('inSync'))
     .option(
@@ -72,7 +66,7 @@ export function addHealthCommand(command: Command, terminal: Terminal, run: RunA
       'after',
       `\nExits with 0 if the check passes, and with 1 if not. It needs no credentials. For a whole cluster, use vltava cluster health.\n${examples('vltava health', 'vltava health --in-sync --wait 10m --config node.yaml')}`,
     )
-    .action((options: HealthOptions) => run(() => health(options, terminal)))
+    .action(run(health))
 }
 
 async function health(options: HealthOptions, terminal: Terminal): Promise<number> {

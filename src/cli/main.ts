@@ -5,18 +5,11 @@ import { stackWithCauses } from '../base/error-causes.ts'
 import { VERSION } from '../base/version.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { COMMAND_GROUPS, COMMANDS } from './commands.ts'
-import { commandName } from './terminal/command-entry.ts'
+import { addCommands } from './terminal/command-entry.ts'
 import { COMMAND_HELP, configureProgramHelp } from './terminal/help.ts'
 import { withFlagNames } from './terminal/output.ts'
 import { checkRepeatedOptions } from './terminal/repeated-options.ts'
-import {
-  EXIT,
-  printLinesToStderr,
-  processTerminal,
-  type RunAction,
-  type Terminal,
-  UsageError,
-} from './terminal/terminal.ts'
+import { EXIT, printLinesToStderr, processTerminal, type Terminal, UsageError } from './terminal/terminal.ts'
 
 async function buildProgram(
   args: readonly string[],
@@ -34,13 +27,11 @@ async function buildProgram(
       outputError: (text, write) => write(text + dashHint(text)),
     })
     .exitOverride()
-  const run: RunAction = async (action) => setExitCode(await action())
-  // In "vltava help topic", the command whose module must be loaded is the second argument.
-  const named = args.filter((arg) => !arg.startsWith('-')).slice(0, args[0] === 'help' ? 2 : 1)
-  for (const entry of COMMANDS) {
-    const command = program.command(entry.usage).description(entry.summary)
-    if (named.includes(commandName(entry))) (await entry.load(args))(command, terminal, run)
-  }
+  await addCommands(program, COMMANDS, args, (action) => async (...given) => {
+    // Commander's last argument is the command itself.
+    const parameters = [...given.slice(0, -1), terminal] as Parameters<typeof action>
+    setExitCode((await action(...parameters)) ?? EXIT.done)
+  })
   configureSubcommands(program, terminal)
   // The program's own help is configured last, so that the subcommands do not inherit it.
   configureProgramHelp(program, COMMAND_GROUPS)
@@ -76,8 +67,7 @@ function collectUnknownCommands(command: Command, path: readonly string[], found
 /** Only this error loads the modules of all commands, because any subcommand may be the one that was meant. */
 async function reportUnknownCommand({ path, words }: UnknownCommand, terminal: Terminal): Promise<number> {
   const { unknownCommandMessage } = await import('./terminal/unknown-command.ts')
-  const program = new Command()
-  for (const { usage, load } of COMMANDS) (await load())(program.command(usage), terminal, async () => {})
+  const program = await addCommands(new Command(), COMMANDS)
   terminal.stderr.write(unknownCommandMessage(program, path, words))
   return EXIT.usage
 }

@@ -5,15 +5,9 @@ import type { Command } from 'commander'
 import type { LeaderElection } from '../client/admin/admin.ts'
 import { addReassignCommand } from './reassign.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import {
-  EXIT,
-  printJson,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-} from './terminal/terminal.ts'
+import { EXIT, printJson, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseId, parsePartitionName } from './terminal/text-options.ts'
 import { addAcceptLossCommand } from './topics/accept-loss.ts'
 import { electUncleanly } from './topics/unclean-election.ts'
@@ -31,7 +25,7 @@ interface ElectOptions extends CommonOptions {
   readonly yes?: boolean
 }
 
-export function addPartitionCommands(partition: Command, terminal: Terminal, run: RunAction): void {
+export function addPartitionCommands(partition: Command, run: RunAction): void {
   withConnectionOptions(
     partition.command('elect').argument('[topic]', 'the name of the topic; omit it with --all'),
   )
@@ -54,27 +48,23 @@ export function addPartitionCommands(partition: Command, terminal: Terminal, run
         'vltava partition elect --all --unclean',
       ),
     )
-    .action((name: string | undefined, options: ElectOptions) => run(() => elect(name, options, terminal)))
+    .action(run(elect))
   withConnectionOptions(
     partition.command('promote').argument('<topic/partition>', 'the topic and partition, such as orders/0'),
   )
     .description('promote an observer to a voter, which joins the ISR once it has caught up')
     .requiredOption('--broker <id>', 'the broker that hosts the replica')
     .addHelpText('after', examples('vltava partition promote orders/0 --broker 4'))
-    .action((name: string, options: RoleOptions) =>
-      run(() => changeRole({ name, role: 'voter' }, options, terminal)),
-    )
+    .action(run(changeRole.bind(null, 'voter')))
   withConnectionOptions(
     partition.command('demote').argument('<topic/partition>', 'the topic and partition, such as orders/0'),
   )
     .description('demote a replica to an observer, which replicates asynchronously and never delays a write')
     .requiredOption('--broker <id>', 'the broker that hosts the replica')
     .addHelpText('after', examples('vltava partition demote orders/0 --broker 4'))
-    .action((name: string, options: RoleOptions) =>
-      run(() => changeRole({ name, role: 'observer' }, options, terminal)),
-    )
-  addReassignCommand(partition, terminal, run)
-  addAcceptLossCommand(partition, terminal, run)
+    .action(run(changeRole.bind(null, 'observer')))
+  addReassignCommand(partition, run)
+  addAcceptLossCommand(partition, run)
 }
 
 export function parseElection(options: ElectOptions): LeaderElection {
@@ -116,11 +106,11 @@ async function elect(topic: string | undefined, options: ElectOptions, terminal:
 }
 
 async function changeRole(
-  change: { readonly name: string; readonly role: 'voter' | 'observer' },
+  role: 'voter' | 'observer',
+  name: string,
   options: RoleOptions,
   terminal: Terminal,
-): Promise<number> {
-  const { name, role } = change
+): Promise<void> {
   const which = parsePartitionName(name)
   const broker = parseId(options.broker, '--broker')
   await withClient(options, terminal, ({ admin }) =>
@@ -132,5 +122,4 @@ async function changeRole(
       ? `Broker ${broker} is a voter of ${name}; it joins the in-sync replicas once it has caught up.`
       : `Broker ${broker} is an observer of ${name}.`,
   )
-  return EXIT.done
 }

@@ -31,9 +31,10 @@ import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
 import { hasNewHistory, historyOf } from './records/topic-history.ts'
 import { UnknownRecords } from './records/unknown-records.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
-import { describeArguments, examples } from './terminal/help.ts'
+import type { RunAction } from './terminal/command-entry.ts'
+import { examples } from './terminal/help.ts'
 import { CONNECTION_SPELLINGS, withSpellings } from './terminal/spellings.ts'
-import { printToStderr, type RunAction, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
+import { printToStderr, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
   parseAcks,
@@ -53,12 +54,10 @@ interface ProduceOptions extends CommonOptions, InputFlags, DelayFlags, AppendFl
   readonly printToken?: boolean
 }
 
-export function addProduceCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  describeArguments(
-    command,
-    'the name of the topic',
-    'the records to send; without any, they are read from --file or standard input',
-  )
+export function addProduceCommand(command: Command, run: RunAction): void {
+  command
+    .argument('<topic>', 'the name of the topic')
+    .argument('[records...]', 'the records to send; without any, they are read from --file or standard input')
   withInputOptions(withConnectionOptions(command))
     .option(
       '--acks <level>',
@@ -83,9 +82,7 @@ export function addProduceCommand(command: Command, terminal: Terminal, run: Run
         'vltava produce accounts --key ada --if-absent 100',
       ),
     )
-    .action((topic: string, records: readonly string[], options: ProduceOptions) =>
-      run(() => produce({ topic, records, options, terminal })),
-    )
+    .action(run(produce))
   withSpellings(command, CONNECTION_SPELLINGS, RECORD_SPELLINGS, PRODUCE_SPELLINGS)
 }
 
@@ -172,15 +169,12 @@ function parseProduceOptions(options: ProduceOptions): ParsedOptions {
   }
 }
 
-interface ProduceCommand {
-  readonly topic: string
-  readonly records: readonly string[]
-  readonly options: ProduceOptions
-  readonly terminal: Terminal
-}
-
-async function produce(command: ProduceCommand): Promise<number> {
-  const { records, options, terminal } = command
+async function produce(
+  topic: string,
+  records: readonly string[],
+  options: ProduceOptions,
+  terminal: Terminal,
+): Promise<number> {
   if (options.topic !== undefined && records.length > 0)
     throw new UsageError(
       'with -t or --topic, give one topic and no arguments, since kcat would read those as files. Use --file <file> to send the lines of a file, with --input whole to send it as one record, or "vltava produce <topic> <records...>" to send the arguments',
@@ -203,10 +197,16 @@ async function produce(command: ProduceCommand): Promise<number> {
       terminal,
       `${new Date(delayed.at).toISOString()} has passed, so the records are published at once.`,
     )
-  return withClient(options, terminal, (client) => send(client, { ...command, ...parsed, source, wanted }))
+  return withClient(options, terminal, (client) =>
+    send(client, { ...parsed, topic, records, options, terminal, source, wanted }),
+  )
 }
 
-interface Sending extends ProduceCommand, ParsedOptions {
+interface Sending extends ParsedOptions {
+  readonly topic: string
+  readonly records: readonly string[]
+  readonly options: ProduceOptions
+  readonly terminal: Terminal
   readonly source: InputBytes
   readonly wanted: WantedLines
 }

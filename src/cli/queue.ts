@@ -15,19 +15,12 @@ import {
   withClient,
   withConnectionOptions,
 } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { confirmNothingHidden } from './terminal/incomplete-lists.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
-import {
-  EXIT,
-  isOutputTty,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-  wallMs,
-} from './terminal/terminal.ts'
+import { isOutputTty, printToStderr, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import { parseFrom, parsePartitionName } from './terminal/text-options.ts'
 
 interface ResetOptions extends CommonOptions {
@@ -60,23 +53,23 @@ const RESET_HELP = `
 The queue delivers every record from the new offset on, including those that were accepted, and none below it. Attempts and backoffs
 are forgotten, and so are dead letters that the broker has not written yet.`
 
-export function addQueueCommands(queue: Command, terminal: Terminal, run: RunAction): void {
+export function addQueueCommands(queue: Command, run: RunAction): void {
   const named = (name: string): Command =>
     withConnectionOptions(queue.command(name).argument('<queue>', 'the name of the queue (share group)'))
   withConnectionOptions(queue.command('list').alias('ls'))
     .description('list the queues; on a terminal, with the counts of their records')
     .option('--json', 'print one JSON array')
     .addHelpText('after', examples('vltava queue list'))
-    .action((options: CommonOptions) => run(() => list(options, terminal)))
+    .action(run(list))
   named('describe')
     .description('count the waiting, active, delayed and dead records, and show the policy and the members')
     .option('--json', 'print one JSON object')
     .addHelpText('after', STATES_HELP)
     .addHelpText('after', examples('vltava queue describe senders'))
-    .action((name: string, options: CommonOptions) => run(() => describe(name, options, terminal)))
-  addJobCommands(named, terminal, run)
-  addResultCommand(named, terminal, run)
-  addPolicyCommands(named, terminal, run)
+    .action(run(describe))
+  addJobCommands(named, run)
+  addResultCommand(named, run)
+  addPolicyCommands(named, run)
   named('reset')
     .description('make a queue that has no members skip records, or deliver them again')
     .option(
@@ -95,7 +88,7 @@ export function addQueueCommands(queue: Command, terminal: Terminal, run: RunAct
       'after',
       examples('vltava queue reset senders --to @1h --dry-run', 'vltava queue reset senders --to end'),
     )
-    .action((name: string, options: ResetOptions) => run(() => reset(name, options, terminal)))
+    .action(run(reset))
   named('delete')
     .description('delete a queue that has no members; its topics, dead letters and timers stay')
     .option(
@@ -106,10 +99,10 @@ export function addQueueCommands(queue: Command, terminal: Terminal, run: RunAct
     .option('--yes', 'confirm that the queue forgets which records are finished; required')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava queue delete senders --yes'))
-    .action((name: string, options: DeleteOptions) => run(() => remove(name, options, terminal)))
+    .action(run(remove))
 }
 
-async function list(options: CommonOptions, terminal: Terminal): Promise<number> {
+async function list(options: CommonOptions, terminal: Terminal): Promise<void> {
   const showsCounts = options.json !== true && isOutputTty(terminal)
   await withClient(options, terminal, async ({ admin }) => {
     const queues = await admin.queues.list()
@@ -125,7 +118,6 @@ async function list(options: CommonOptions, terminal: Terminal): Promise<number>
         printToStderr(terminal, 'There are too many queues to count. "vltava queue describe" counts one.')
     }
   })
-  return EXIT.done
 }
 
 function listRow({ queue, members }: QueueListing): readonly (string | number)[] {
@@ -169,14 +161,13 @@ async function printCounts(
     printToStderr(terminal, 'Some counts are unknown. "vltava queue describe" says why.')
 }
 
-async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<number> {
+async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<void> {
   const queue = await withClient(options, terminal, ({ admin }) => admin.queues.describe(name))
   terminal.stdout.write(options.json === true ? jsonLine(queue) : formatQueue(queue))
   for (const warning of queue.warnings) printToStderr(terminal, warning)
-  return EXIT.done
 }
 
-async function reset(queue: string, options: ResetOptions, terminal: Terminal): Promise<number> {
+async function reset(queue: string, options: ResetOptions, terminal: Terminal): Promise<void> {
   if (options.to === undefined)
     throw new UsageError('give --to, such as --to beginning, --to end or --to @1h')
   const to = parseFrom(options.to, wallMs(), '--to')
@@ -187,7 +178,7 @@ async function reset(queue: string, options: ResetOptions, terminal: Terminal): 
   )
   if (options.json === true) {
     terminal.stdout.write(jsonLine({ queue, dryRun, partitions }))
-    return EXIT.done
+    return
   }
   const rows = partitions.map((one) => [one.topic, one.partition, one.before, one.startOffset, one.waiting])
   terminal.stdout.write(table('TOPIC PARTITION BEFORE START-OFFSET WAITING', rows))
@@ -198,10 +189,9 @@ async function reset(queue: string, options: ResetOptions, terminal: Terminal): 
       ? 'Nothing has changed. Leave out --dry-run to store these offsets.'
       : `Reset ${plural(rows.length, 'partition')} of queue ${printableLine(queue)}.`,
   )
-  return EXIT.done
 }
 
-async function remove(queue: string, options: DeleteOptions, terminal: Terminal): Promise<number> {
+async function remove(queue: string, options: DeleteOptions, terminal: Terminal): Promise<void> {
   const { topic: topics = null } = options
   const subject = `${topics === null ? '' : `${topics.join(', ')} from `}queue ${JSON.stringify(queue)}`
   requireYes(options, terminal, `deleting ${subject} forgets which records are finished`)
@@ -222,5 +212,4 @@ async function remove(queue: string, options: DeleteOptions, terminal: Terminal)
       terminal,
       'A new queue of this name will be pinned too, unless you run "vltava queue unpin".',
     )
-  return EXIT.done
 }

@@ -4,9 +4,10 @@ import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
 import { NON_VOTER_REASONS } from '../model/non-voter-states.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { formatColumns, formatCount, formatSeconds } from './terminal/output.ts'
-import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
+import { printJson, printToStderr, type Terminal } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
@@ -16,33 +17,29 @@ interface VoterCommandOptions extends CommonOptions {
   readonly directory?: string
 }
 
-export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunAction): void {
+export function addQuorumCommands(quorum: Command, run: RunAction): void {
   withConnectionOptions(quorum.command('describe'))
     .description('show the voters and learners, and their replication progress')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava quorum describe'))
-    .action((options: CommonOptions) => run(() => describe(options, terminal)))
+    .action(run(describe))
   withConnectionOptions(quorum.command('add-voter').argument('<node>', 'the node id of the controller'))
     .description('give a vote to a controller that was removed, or wait until one has joined by itself')
     .option('--directory <id>', "the directory id of the new voter (default: the node's current one)")
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava quorum add-voter 4'))
-    .action((node: string, options: VoterCommandOptions) =>
-      run(() => changeVoter({ kind: 'add', node, options }, terminal)),
-    )
+    .action(run(changeVoter.bind(null, 'add')))
   withConnectionOptions(quorum.command('remove-voter').argument('<node>', 'the node id of the controller'))
     .description('remove a controller from the voters until add-voter; it keeps following the quorum')
     .option('--directory <id>', 'the directory id of the voter to remove (default: the one that is a voter)')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava quorum remove-voter 4'))
-    .action((node: string, options: VoterCommandOptions) =>
-      run(() => changeVoter({ kind: 'remove', node, options }, terminal)),
-    )
+    .action(run(changeVoter.bind(null, 'remove')))
   withConnectionOptions(quorum.command('transfer').argument('<node>', 'the node id of the controller'))
     .description('make another voter the active controller')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava quorum transfer 2'))
-    .action((node: string, options: CommonOptions) => run(() => transferLeadership(node, options, terminal)))
+    .action(run(transferLeadership))
 }
 
 export function formatQuorum(description: QuorumDescription, standbyIds: readonly number[] = []): string {
@@ -78,7 +75,7 @@ function roleOf({ nodeId, isVoter, isCaughtUp }: QuorumMember, leaderId: number)
   return isCaughtUp ? 'learner, caught up' : 'learner'
 }
 
-async function describe(options: CommonOptions, terminal: Terminal): Promise<number> {
+async function describe(options: CommonOptions, terminal: Terminal): Promise<void> {
   const timeout = { timeoutMs: REQUEST_TIMEOUT_MS }
   const [description, { brokers }] = await withClient(options, terminal, ({ admin }) =>
     Promise.all([admin.quorum.describe(timeout), admin.describeCluster(timeout)]),
@@ -86,15 +83,15 @@ async function describe(options: CommonOptions, terminal: Terminal): Promise<num
   const standbyIds = brokers.filter(({ isStandby }) => isStandby).map(({ brokerId }) => brokerId)
   if (options.json === true) printJson(terminal, description)
   else terminal.stdout.write(`${formatQuorum(description, standbyIds)}\n`)
-  return EXIT.done
 }
 
 async function changeVoter(
-  change: { readonly kind: 'add' | 'remove'; readonly node: string; readonly options: VoterCommandOptions },
+  kind: 'add' | 'remove',
+  node: string,
+  options: VoterCommandOptions,
   terminal: Terminal,
-): Promise<number> {
-  const { kind, options } = change
-  const nodeId = parseId(change.node, '<node>')
+): Promise<void> {
+  const nodeId = parseId(node, '<node>')
   const { directory } = options
   const request = {
     nodeId,
@@ -111,7 +108,6 @@ async function changeVoter(
       terminal,
       `Controller ${nodeId} ${kind === 'add' ? 'was added' : removed}. ${votersText(voters)}`,
     )
-  return EXIT.done
 }
 
 export function votersText(voters: readonly number[]): string {
@@ -127,12 +123,11 @@ export function votersText(voters: readonly number[]): string {
   return `Voters: ${shown}; ${tolerance}${advice}.`
 }
 
-async function transferLeadership(node: string, options: CommonOptions, terminal: Terminal): Promise<number> {
+async function transferLeadership(node: string, options: CommonOptions, terminal: Terminal): Promise<void> {
   const nodeId = parseId(node, '<node>')
   await withClient(options, terminal, (client) =>
     client.admin.quorum.transferController({ nodeId, timeoutMs: REQUEST_TIMEOUT_MS }),
   )
   if (options.json === true) printJson(terminal, { controllerId: nodeId })
   else printToStderr(terminal, `Node ${nodeId} is the active controller.`)
-  return EXIT.done
 }

@@ -9,17 +9,11 @@ import { INT32_MAX } from '../model/id-schemas.ts'
 import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
 import { readBoundedFile } from '../server/security/bounded-file.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { noteBrokerThrottle, parseThrottle, THROTTLE_OPTION, waitingText } from './terminal/move-options.ts'
 import { formatByteSize, table } from './terminal/output.ts'
-import {
-  EXIT,
-  printJson,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-} from './terminal/terminal.ts'
+import { EXIT, printJson, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseId, parsePartitionName } from './terminal/text-options.ts'
 
 interface ReassignOptions extends CommonOptions {
@@ -31,7 +25,7 @@ interface ReassignOptions extends CommonOptions {
   readonly throttle?: string
 }
 
-export function addReassignCommand(partition: Command, terminal: Terminal, run: RunAction): void {
+export function addReassignCommand(partition: Command, run: RunAction): void {
   withConnectionOptions(
     partition.command('reassign').argument('[topic/partition]', 'the topic and partition, such as orders/0'),
   )
@@ -54,9 +48,7 @@ export function addReassignCommand(partition: Command, terminal: Terminal, run: 
         'vltava partition reassign orders/0 --cancel',
       ),
     )
-    .action((name: string | undefined, options: ReassignOptions) =>
-      run(() => reassign(name, options, terminal)),
-    )
+    .action(run(reassign))
 }
 
 async function reassign(

@@ -14,10 +14,11 @@ import { NodeServer } from '../server/node-server.ts'
 import { environmentVariable } from '../server/setting-names.ts'
 import { listenForStop } from './launch/broker-identity.ts'
 import { wouldShadowListener } from './local/ports.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { parseSetOptions } from './terminal/set-option.ts'
-import { EXIT, type RunAction, type Terminal } from './terminal/terminal.ts'
+import { EXIT, type Terminal } from './terminal/terminal.ts'
 
 const KAFKA_PORT = 9092
 /** Nodes on one machine often use consecutive ports, so ports this close to a node's own may be taken by its peers. */
@@ -40,7 +41,7 @@ interface ServeOptions {
   readonly set: readonly string[]
 }
 
-export function addServeCommand(command: Command, terminal: Terminal, run: RunAction): void {
+export function addServeCommand(command: Command, run: RunAction): void {
   const env = (name: NodeSettingName): string => `env: ${environmentVariable(name)}`
   command
     .option('--config <file>', 'a YAML or JSON file of settings')
@@ -97,7 +98,7 @@ export function addServeCommand(command: Command, terminal: Terminal, run: RunAc
       () =>
         `\nSettings for --set, the config file and the environment (VLTAVA_ and the name in capitals).\nDurations and sizes take a unit, such as 30s or 64MiB:\n${settingsHelp()}\n`,
     )
-    .action((options: ServeOptions) => run(() => serve(options, terminal)))
+    .action(run(serve))
 }
 
 function settingsHelp(): string {

@@ -6,8 +6,9 @@ import type { StandbyDescription } from '../client/admin/standby-admin.ts'
 import type { NodeId } from '../model/ids.ts'
 import { nodesText, recoveryLossText } from '../model/standby/standby-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
+import { printJson, printToStderr, type Terminal } from './terminal/terminal.ts'
 import { parseId, parseNodeIds } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
@@ -24,21 +25,19 @@ const DONE_MESSAGES: Readonly<Record<StandbyChange, (nodeId: NodeId) => string>>
     'To move the whole cluster to other nodes, run "vltava cluster move-to".',
 }
 
-export function addStandbyCommands(standby: Command, terminal: Terminal, run: RunAction): void {
+export function addStandbyCommands(standby: Command, run: RunAction): void {
   const change = (kind: StandbyChange, description: string): void => {
     withConnectionOptions(standby.command(kind).argument('<node>', 'the node id of the standby'))
       .description(description)
       .option('--json', 'print one JSON object')
       .addHelpText('after', examples(`vltava standby ${kind} 4`))
-      .action((node: string, options: CommonOptions) =>
-        run(() => changeStandby(kind, { node, options }, terminal)),
-      )
+      .action(run(changeStandby.bind(null, kind)))
   }
   withConnectionOptions(standby.command('add').argument('<node...>', 'the node ids of the standbys'))
     .description('make nodes standbys before they start: whole copies that never lead, vote or delay a write')
     .option('--json', 'print one JSON object for each node')
     .addHelpText('after', examples('vltava standby add 4', 'vltava standby add 1 2 3'))
-    .action((nodes: string[], options: CommonOptions) => run(() => add(nodes, options, terminal)))
+    .action(run(add))
   withConnectionOptions(standby.command('status'))
     .description(
       'show what a recovery on each standby would lose; a standby also responds when it is cut off',
@@ -48,7 +47,7 @@ export function addStandbyCommands(standby: Command, terminal: Terminal, run: Ru
       'after',
       examples('vltava standby status', 'vltava standby status --bootstrap standby.example.com:7101'),
     )
-    .action((options: CommonOptions) => run(() => status(options, terminal)))
+    .action(run(status))
   change(
     'promote',
     'make a running standby an ordinary node, with a replica of every partition; writes then wait for it',
@@ -56,14 +55,13 @@ export function addStandbyCommands(standby: Command, terminal: Terminal, run: Ru
   change('remove', 'remove a stopped standby from the cluster')
 }
 
-async function add(nodes: readonly string[], options: CommonOptions, terminal: Terminal): Promise<number> {
+async function add(nodes: readonly string[], options: CommonOptions, terminal: Terminal): Promise<void> {
   const nodeIds = parseNodeIds(nodes, '<node>')
   await withClient(options, terminal, ({ admin }) =>
     admin.standbys.add({ nodeIds, timeoutMs: REQUEST_TIMEOUT_MS }),
   )
   if (options.json === true) for (const nodeId of nodeIds) printJson(terminal, { nodeId, isStandby: true })
   else printToStderr(terminal, addedText(nodeIds))
-  return EXIT.done
 }
 
 export function addedText(nodeIds: readonly NodeId[]): string {
@@ -84,19 +82,19 @@ export function addedText(nodeIds: readonly NodeId[]): string {
 
 async function changeStandby(
   kind: StandbyChange,
-  { node, options }: { readonly node: string; readonly options: CommonOptions },
+  node: string,
+  options: CommonOptions,
   terminal: Terminal,
-): Promise<number> {
+): Promise<void> {
   const nodeId = parseId(node, '<node>')
   await withClient(options, terminal, ({ admin }) =>
     admin.standbys[kind]({ nodeId, timeoutMs: REQUEST_TIMEOUT_MS }),
   )
   if (options.json === true) printJson(terminal, { nodeId, isStandby: false })
   else printToStderr(terminal, DONE_MESSAGES[kind](nodeId))
-  return EXIT.done
 }
 
-async function status(options: CommonOptions, terminal: Terminal): Promise<number> {
+async function status(options: CommonOptions, terminal: Terminal): Promise<void> {
   // The usual check for stale metadata is off, because it would wait for the brokers beyond a broken link. The result itself says whether a
   // controller responded.
   const standbys = await withClient(
@@ -107,7 +105,6 @@ async function status(options: CommonOptions, terminal: Terminal): Promise<numbe
   )
   if (options.json === true) printJson(terminal, standbys)
   else terminal.stdout.write(`${formatStandbys(standbys)}\n`)
-  return EXIT.done
 }
 
 export function formatStandbys(standbys: readonly StandbyDescription[]): string {

@@ -7,9 +7,10 @@ import { TIMER_DELAY_MAX_MS } from '../model/limits.ts'
 import { SCHEDULE_DURATION_MIN_MS } from '../model/timers/schedule.ts'
 import { checkTimerId } from './records/delay-options.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { jsonLine } from './terminal/output.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
+import { printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parsePair } from './terminal/text-options.ts'
 
 interface ScheduleFlags extends CommonOptions {
@@ -22,7 +23,7 @@ interface ScheduleFlags extends CommonOptions {
   readonly header?: readonly string[]
 }
 
-export function addScheduleCommand(timer: Command, terminal: Terminal, run: RunAction): void {
+export function addScheduleCommand(timer: Command, run: RunAction): void {
   withConnectionOptions(
     timer
       .command('schedule')
@@ -53,16 +54,16 @@ export function addScheduleCommand(timer: Command, terminal: Terminal, run: RunA
         'vltava timer schedule checks ping hello --every 5m',
       ),
     )
-    .action((topic: string, timerId: string, value: string, flags: ScheduleFlags) =>
-      run(() => schedule({ topic, timerId, value }, flags, terminal)),
-    )
+    .action(run(schedule))
 }
 
 async function schedule(
-  { topic, timerId, value }: Readonly<Record<'topic' | 'timerId' | 'value', string>>,
+  topic: string,
+  timerId: string,
+  value: string,
   flags: ScheduleFlags,
   terminal: Terminal,
-): Promise<number> {
+): Promise<void> {
   checkTimerId(timerId)
   const { key, skipIfLate, header = [] } = flags
   const options = {
@@ -83,7 +84,6 @@ async function schedule(
     if (dueMs !== null) printToStderr(terminal, `Its next run is at ${new Date(dueMs).toISOString()}.`)
     if (flags.json === true) terminal.stdout.write(jsonLine({ topic, timerId, dueMs }))
   })
-  return EXIT.done
 }
 
 function parseTimes({

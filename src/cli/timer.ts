@@ -11,10 +11,11 @@ import { describeSchedule } from '../model/timers/schedule.ts'
 import { checkTimerId } from './records/delay-options.ts'
 import { encodeBytes } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { confirmNothingHidden } from './terminal/incomplete-lists.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, wallMs, write } from './terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal, wallMs, write } from './terminal/terminal.ts'
 import { parseOptionalInteger } from './terminal/text-options.ts'
 import { addScheduleCommand } from './timer-schedule.ts'
 
@@ -29,7 +30,7 @@ interface ListOptions extends CommonOptions {
   readonly schedules?: boolean
 }
 
-export function addTimerCommands(timer: Command, terminal: Terminal, run: RunAction): void {
+export function addTimerCommands(timer: Command, run: RunAction): void {
   withConnectionOptions(timer.command('list').alias('ls').argument('[topic]', 'the topic of the records'))
     .description(
       'list the delayed records and schedules of a topic by due time; without a topic, count them for each topic',
@@ -39,8 +40,8 @@ export function addTimerCommands(timer: Command, terminal: Terminal, run: RunAct
     .option('--limit <count>', `at most this many timers (default ${DEFAULT_TABLE_LIMIT}; with --json, all)`)
     .option('--json', 'print each timer as a line of JSON; the counts as one array')
     .addHelpText('after', examples('vltava timer list', 'vltava timer list emails --limit 10'))
-    .action((topic: string | undefined, options: ListOptions) => run(() => list(topic, options, terminal)))
-  addScheduleCommand(timer, terminal, run)
+    .action(run(list))
+  addScheduleCommand(timer, run)
   withConnectionOptions(
     timer
       .command('cancel')
@@ -54,12 +55,10 @@ export function addTimerCommands(timer: Command, terminal: Terminal, run: RunAct
       '\nExits with 1 if a timer was not pending, or the publication of its record had begun.',
     )
     .addHelpText('after', examples('vltava timer cancel emails reminder-42'))
-    .action((topic: string, ids: readonly string[], options: CommonOptions) =>
-      run(() => cancel({ topic, ids }, options, terminal)),
-    )
+    .action(run(cancel))
 }
 
-async function list(topic: string | undefined, options: ListOptions, terminal: Terminal): Promise<number> {
+async function list(topic: string | undefined, options: ListOptions, terminal: Terminal): Promise<void> {
   const { id: timerId, schedules: schedulesOnly = false, json = false } = options
   const given = parseOptionalInteger(options.limit, {
     option: '--limit',
@@ -80,7 +79,6 @@ async function list(topic: string | undefined, options: ListOptions, terminal: T
     if (topic !== undefined) printBlocked(await admin.timers.count({ topic }), terminal)
     else await confirmNothingHidden(admin, 'timers', terminal)
   })
-  return EXIT.done
 }
 
 function printCounts(counts: readonly TimerCount[], json: boolean, terminal: Terminal): void {
@@ -158,7 +156,8 @@ function dueCells(dueMs: number): readonly string[] {
 }
 
 async function cancel(
-  { topic, ids }: { readonly topic: string; readonly ids: readonly string[] },
+  topic: string,
+  ids: readonly string[],
   options: CommonOptions,
   terminal: Terminal,
 ): Promise<number> {

@@ -1,10 +1,13 @@
 // `vltava topic alter` adds partitions to a topic, and changes its configs and its replication factor. Those are separate requests, so it
 // validates the later ones first where it can.
+import type { Command } from 'commander'
 import { splitList } from '../base/text-list.ts'
 import type { Admin } from '../client/admin/admin.ts'
 import type { ReplicationFactorProgress } from '../client/admin/replication-factor.ts'
 import { REPLICAS_MAX } from '../model/limits.ts'
 import { type CommonOptions, withClient } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
+import { examples } from './terminal/help.ts'
 import {
   noteBrokerThrottle,
   obstaclePrinter,
@@ -13,24 +16,20 @@ import {
 } from './terminal/move-options.ts'
 import { plural } from './terminal/output.ts'
 import { ProgressLine, progressBar } from './terminal/progress.ts'
+import { collectRepeatedOption } from './terminal/repeated-options.ts'
+import { ADMIN_SPELLINGS, withSpellings } from './terminal/spellings.ts'
 import { EXIT, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseOptionalInteger } from './terminal/text-options.ts'
-import { noteIneffectiveConfigs } from './topics/config-notes.ts'
-import { confirmDeletion } from './topics/confirm-deletion.ts'
-import type { TopicOption } from './topics/topic-batch.ts'
+import { confirmDeletion, noteIneffectiveConfigs, YES_OPTION } from './topics/config-change.ts'
+import {
+  CONFIG_OPTION,
+  INT32_RANGE,
+  type TopicOption,
+  topicNames,
+  withTopicArgument,
+} from './topics/topic-options.ts'
 
-const INT32_RANGE = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
-
-export const REPLICATION_FACTOR_OPTIONS = {
-  factor: [
-    '-r, --replication-factor <count>',
-    'the new number of replicas of each partition, or "default"; only this option takes several topics',
-  ],
-  wait: ['--wait', 'wait until every partition has the new replication factor'],
-  throttle: THROTTLE_OPTION,
-} as const
-
-export interface AlterOptions extends CommonOptions, TopicOption {
+interface AlterOptions extends CommonOptions, TopicOption {
   readonly partitions?: string
   readonly allowReordering?: boolean
   readonly config: readonly string[]
@@ -48,11 +47,62 @@ interface FactorChange {
   readonly throttle: number | null
 }
 
-export async function alter(
-  names: readonly string[],
-  options: AlterOptions,
-  terminal: Terminal,
-): Promise<number> {
+export const ADD_PARTITIONS = 'use "vltava topic alter <topic> --partitions <count>" with the new total'
+
+export function addAlterCommand(command: Command, run: RunAction): void {
+  withTopicArgument(command, 'several')
+    .description('change the configs or the replication factor of a topic, or add partitions to it')
+    .option(
+      '-p, --partitions <count>',
+      'the new total number of partitions, which cannot decrease; keys may map to different partitions afterwards',
+    )
+    .option(
+      '--allow-reordering',
+      'add partitions even if a queue that orders by key has unfinished keyed jobs',
+    )
+    .option(...CONFIG_OPTION)
+    .option(
+      '--delete-config <name>',
+      'remove this config, so that the default applies again; may be repeated',
+      collectRepeatedOption,
+      [],
+    )
+    .option(...YES_OPTION)
+    .option(
+      '-r, --replication-factor <count>',
+      'the new number of replicas of each partition, or "default"; only this option takes several topics',
+    )
+    .option('--wait', 'wait until every partition has the new replication factor')
+    .option(...THROTTLE_OPTION)
+    .addHelpText(
+      'after',
+      examples(
+        'vltava topic alter orders --partitions 12',
+        'vltava topic alter orders payments --replication-factor 3 --wait',
+        'vltava topic alter orders --config retention.ms=3d --delete-config retention.bytes',
+      ),
+    )
+    .action(run(alter))
+  withSpellings(command, ADMIN_SPELLINGS, {
+    aliases: {
+      '-t': '--topic',
+      '-s, --set': '--config',
+      '--add-config': '--config',
+      '-d, --delete': '--delete-config',
+    },
+    translated: { '--no-confirm': { '--yes': true } },
+    refused: {
+      '-n, --num': ADD_PARTITIONS,
+      '--dry, --dry-run': 'use "vltava config alter --topic <topic> --validate-only"',
+      '--append, --subtract': 'give the whole list, as in --config cleanup.policy=compact,delete',
+      '--retention': 'use --config retention.ms=<time>',
+      '--compact': 'use --config cleanup.policy=compact',
+    },
+  })
+}
+
+async function alter(topics: readonly string[], options: AlterOptions, terminal: Terminal): Promise<number> {
+  const names = topicNames(topics, options)
   const name = names[0]!
   const partitions = parseOptionalInteger(options.partitions, { option: '--partitions', ...INT32_RANGE })
   const factor = parseFactorChange(names, options)

@@ -1,52 +1,79 @@
-// `vltava topic create | describe | delete | delete-records`, and the registration of the other subcommands.
-import type { Command } from 'commander'
-import type { Admin, TopicDescription } from '../client/admin/admin.ts'
+// `vltava topic create | delete | delete-records`, and the list of all subcommands of `vltava topic`. They also accept the command lines of
+// kcat, rpk and kafka-topics.
+import type { Command, OptionValues } from 'commander'
+import type { Admin } from '../client/admin/admin.ts'
 import { DIFFERENCE_EVENTS } from '../client/admin/topic-differences.ts'
 import type { Client } from '../client/client.ts'
-import { toVltavaError } from '../model/errors.ts'
-import { describeDamagedTier } from '../model/object-storage/offset-ranges.ts'
-import { isAliveAmong, offlineReason } from '../model/offline-cause.ts'
+import { toVltavaError, VltavaError } from '../model/errors.ts'
+import { PERMISSION_QUERY_RESOURCES_MAX } from '../model/limits.ts'
+import { topicNameValidationError } from '../model/topic-name.ts'
 import {
   type CommonOptions,
   requireYes,
   withClient,
   withConnectionOptions,
 } from './terminal/client-options.ts'
-import type { ConfigureCommand } from './terminal/command-entry.ts'
+import type { ConfigureCommand, RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { formatByteSize, formatSeconds, plural, table } from './terminal/output.ts'
-import { collectRepeatedOption } from './terminal/repeated-options.ts'
-import { ADMIN_SPELLINGS, withSpellings } from './terminal/spellings.ts'
-import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
-import { parseConfigs, parseId, parseInteger, parseOptionalInteger } from './terminal/text-options.ts'
-import { type AlterOptions, alter, REPLICATION_FACTOR_OPTIONS } from './topic-alter.ts'
-import { noteIneffectiveConfigs } from './topics/config-notes.ts'
-import { YES_OPTION } from './topics/confirm-deletion.ts'
-import { changeEachTopic, oneTopicName, type TopicOption, topicNames } from './topics/topic-batch.ts'
-import { addDownloadCommand, inPlaceText } from './topics/topic-download.ts'
-import { type ListOptions, listTopics } from './topics/topic-list.ts'
-import { SUBCOMMAND_SPELLINGS, TOPIC_SPELLINGS } from './topics/topic-spellings.ts'
+import { plural } from './terminal/output.ts'
+import {
+  ADMIN_SPELLINGS,
+  NO_PATTERNS,
+  OUTPUT_SPELLINGS,
+  type Translate,
+  withSpellings,
+} from './terminal/spellings.ts'
+import { printJson, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
+import {
+  parseConfigs,
+  parseId,
+  parseInteger,
+  parseOptionalInteger,
+  parseQuantity,
+} from './terminal/text-options.ts'
+import { ADD_PARTITIONS, addAlterCommand } from './topic-alter.ts'
+import { noteIneffectiveConfigs } from './topics/config-change.ts'
+import { addDescribeCommand, addListCommand } from './topics/topic-describe.ts'
+import { addDownloadCommand } from './topics/topic-download.ts'
+import {
+  CONFIG_OPTION,
+  INT32_RANGE,
+  type TopicOption,
+  topicNames,
+  withTopicArgument,
+} from './topics/topic-options.ts'
 
-const INT32_RANGE = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
-
-const CONFIG_OPTION = [
-  '-c, --config <name=value>',
-  'a topic config, such as retention.ms=7d or segment.bytes=64MiB; may be repeated',
-  collectRepeatedOption,
-  [] as readonly string[],
-] as const
-
-interface DeleteOptions extends CommonOptions {
-  readonly yes?: boolean
-}
-
-interface DeleteRecordsOptions extends DeleteOptions {
-  readonly partition: string
-  readonly before: string
-}
-
-interface DeleteTopicsOptions extends DeleteOptions, TopicOption {
-  readonly ifExists?: boolean
+/** `produce` and `consume` are loaded only if `args` names them, so that the other subcommands start without their modules. */
+export async function loadTopicCommands(args?: readonly string[]): Promise<ConfigureCommand> {
+  const isNeeded = (name: string): boolean => args?.includes(name) ?? true
+  // The list of subcommands in the help needs only their arguments.
+  const addProduce: ConfigureCommand = isNeeded('produce')
+    ? (await import('./produce.ts')).addProduceCommand
+    : (command) => command.arguments('<topic> [records...]')
+  const addConsume: ConfigureCommand = isNeeded('consume')
+    ? (await import('./consume.ts')).addConsumeCommand
+    : (command) => command.arguments('<topics...>')
+  return (topic, run) => {
+    addCreateCommand(topic.command('create'), run)
+    addAlterCommand(topic.command('alter').alias('alter-config'), run)
+    addListCommand(topic.command('list').alias('ls'), run)
+    addDescribeCommand(topic.command('describe'), run)
+    addDeleteCommand(topic.command('delete'), run)
+    addDeleteRecordsCommand(topic.command('delete-records'), run)
+    addDownloadCommand(topic.command('download'), run)
+    addProduce(topic.command('produce').description('the same as "vltava produce"'), run)
+    addConsume(topic.command('consume').description('the same as "vltava consume"'), run)
+    withSpellings(topic, {
+      refused: {
+        '--create': 'use "vltava topic create"',
+        '--alter': 'use "vltava topic alter"',
+        '--list': 'use "vltava topic list"',
+        '--describe': 'use "vltava topic describe"',
+        '--delete': 'use "vltava topic delete"',
+        'add-partitions': ADD_PARTITIONS,
+      },
+    })
+  }
 }
 
 interface CreateOptions extends CommonOptions, TopicOption {
@@ -59,77 +86,7 @@ interface CreateOptions extends CommonOptions, TopicOption {
   readonly ifNotExists?: boolean
 }
 
-/** kafka-topics names the topic with --topic, so the argument is optional to the parser. */
-function withTopicArgument(command: Command, count: 'one' | 'several'): Command {
-  return withConnectionOptions(command)
-    .argument(
-      count === 'one' ? '[topic]' : '[topics...]',
-      count === 'one' ? 'the name of the topic' : 'the names of the topics',
-    )
-    .option('--topic <name>', 'an alternative to the argument, as in kafka-topics', collectRepeatedOption)
-    .hook('preAction', () => {
-      if (command.args.length === 0 && command.opts<TopicOption>().topic === undefined)
-        command.error("error: missing required argument 'topic'", { code: 'commander.missingArgument' })
-    })
-}
-
-/** `produce` and `consume` are loaded only if `args` names them, so that the other subcommands start without their modules. */
-export async function loadTopicCommands(args?: readonly string[]): Promise<ConfigureCommand> {
-  const isNeeded = (name: string): boolean => args?.includes(name) ?? true
-  const addProduce = isNeeded('produce') ? (await import('./produce.ts')).addProduceCommand : null
-  const addConsume = isNeeded('consume') ? (await import('./consume.ts')).addConsumeCommand : null
-  return (topic, terminal, run) => {
-    addTopicCommands(topic, terminal, run)
-    for (const sub of topic.commands)
-      withSpellings(sub, ADMIN_SPELLINGS, ...(SUBCOMMAND_SPELLINGS[sub.name()] ?? []))
-    withSpellings(topic, TOPIC_SPELLINGS)
-    const produce = topic.command('produce <topic> [records...]').description('the same as "vltava produce"')
-    const consume = topic.command('consume <topics...>').description('the same as "vltava consume"')
-    addProduce?.(produce, terminal, run)
-    addConsume?.(consume, terminal, run)
-  }
-}
-
-function addTopicCommands(topic: Command, terminal: Terminal, run: RunAction): void {
-  addCreateCommand(topic.command('create'), terminal, run)
-  addAlterCommand(topic.command('alter').alias('alter-config'), terminal, run)
-  withConnectionOptions(topic.command('list').alias('ls'))
-    .description('list the topics; on a terminal, with their partitions, replicas and size')
-    .option('--internal', 'include the internal topics, which store groups, transactions and timers')
-    .option('--json', 'print one JSON array')
-    .addHelpText('after', examples('vltava topic list'))
-    .action((options: ListOptions) => run(() => listTopics(options, terminal)))
-  withTopicArgument(topic.command('describe'), 'one')
-    .description('show partitions, leaders, in-sync replicas and offsets')
-    .option('--json', 'print one JSON object')
-    .addHelpText('after', examples('vltava topic describe orders'))
-    .action((name: string | undefined, options: CommonOptions & TopicOption) =>
-      run(() => describe(oneTopicName(name, options), options, terminal)),
-    )
-  withTopicArgument(topic.command('delete'), 'several')
-    .description('delete topics with all their records')
-    .option('--yes', 'confirm that the records are deleted permanently; required')
-    .option('--if-exists', 'skip a topic that does not exist')
-    .addHelpText(
-      'after',
-      examples('vltava topic delete orders --yes', 'vltava topic delete trial-1 trial-2 --if-exists --yes'),
-    )
-    .action((names: readonly string[], options: DeleteTopicsOptions) =>
-      run(() => remove(topicNames(names, options), options, terminal)),
-    )
-  withConnectionOptions(topic.command('delete-records').argument('<topic>', 'the name of the topic'))
-    .description('delete the records of a partition before an offset')
-    .requiredOption('--partition <number>', 'the partition')
-    .requiredOption('--before <offset>', 'the first offset to keep, or "end" to delete all committed records')
-    .option('--yes', 'confirm that the records are deleted permanently; required')
-    .addHelpText('after', examples('vltava topic delete-records orders --partition 0 --before 1000 --yes'))
-    .action((name: string, options: DeleteRecordsOptions) =>
-      run(() => deleteRecords(name, options, terminal)),
-    )
-  addDownloadCommand(topic.command('download'), terminal, run)
-}
-
-function addCreateCommand(command: Command, terminal: Terminal, run: RunAction): void {
+function addCreateCommand(command: Command, run: RunAction): void {
   withTopicArgument(command, 'several')
     .description('create topics')
     .option('-p, --partitions <count>', 'the number of partitions (default: 1)')
@@ -162,52 +119,51 @@ function addCreateCommand(command: Command, terminal: Terminal, run: RunAction):
         'vltava topic create profiles -c cleanup.policy=compact --if-not-exists',
       ),
     )
-    .action((names: readonly string[], options: CreateOptions) =>
-      run(() => create(topicNames(names, options), options, terminal)),
-    )
+    .action(run(create))
+  withSpellings(command, ADMIN_SPELLINGS, OUTPUT_SPELLINGS, {
+    aliases: { '-t': '--topic', '--replicas': '--replication-factor', '--topic-config': '--config' },
+    translated: RETENTION_SPELLINGS,
+    refused: {
+      '-d, --dry, --dry-run': 'there is no such option; "vltava apply" can show changes without making them',
+      '--replica-assignment': 'create the topic, and then use "vltava partition reassign"',
+    },
+  })
 }
 
-function addAlterCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withTopicArgument(command, 'several')
-    .description('change the configs or the replication factor of a topic, or add partitions to it')
-    .option(
-      '-p, --partitions <count>',
-      'the new total number of partitions, which cannot decrease; keys may map to different partitions afterwards',
-    )
-    .option(
-      '--allow-reordering',
-      'add partitions even if a queue that orders by key has unfinished keyed jobs',
-    )
-    .option(...CONFIG_OPTION)
-    .option(
-      '--delete-config <name>',
-      'remove this config, so that the default applies again; may be repeated',
-      collectRepeatedOption,
-      [],
-    )
-    .option(...YES_OPTION)
-    .option(...REPLICATION_FACTOR_OPTIONS.factor)
-    .option(...REPLICATION_FACTOR_OPTIONS.wait)
-    .option(...REPLICATION_FACTOR_OPTIONS.throttle)
-    .addHelpText(
-      'after',
-      examples(
-        'vltava topic alter orders --partitions 12',
-        'vltava topic alter orders payments --replication-factor 3 --wait',
-        'vltava topic alter orders --config retention.ms=3d --delete-config retention.bytes',
-      ),
-    )
-    .action((names: readonly string[], options: AlterOptions) =>
-      run(() => alter(topicNames(names, options), options, terminal)),
-    )
+/** --retention and --compact, which mirror the options `retention` and `compact` of the client's `topic.create`. */
+const RETENTION_SPELLINGS: Readonly<Record<string, Translate>> = {
+  '--retention <time>': (times, options) => {
+    if (new Set(times).size > 1)
+      throw new UsageError('--retention is given twice; the command takes only one')
+    // A plain number could mean days as well as milliseconds, and a wrong guess would delete records.
+    if (/^[\d\s,._-]*$/.test(times[0]!))
+      throw new UsageError('--retention: must be a time with a unit, such as 7d, or "forever"')
+    const spec = { option: '--retention', unit: 'ms', min: 1, max: Number.MAX_SAFE_INTEGER } as const
+    const ms = times[0] === 'forever' ? -1 : parseQuantity(times[0]!, spec)
+    const { '--config': pair } = config('--retention', `retention.ms=${ms}`, options)
+    // The cluster's default size limit would delete what the user asks to keep.
+    const liftsSize = ms === -1 && options['compact'] !== true && !hasConfig(options, 'retention.bytes')
+    return { '--config': liftsSize ? [pair, 'retention.bytes=-1'] : pair }
+  },
+  '--compact': (_, options) => {
+    if (options['queue'] === true)
+      throw new UsageError('--compact does not work with --queue, because compaction deletes unfinished jobs')
+    const deletes = (options['retention']?.[0] ?? 'forever') !== 'forever'
+    return config('--compact', `cleanup.policy=${deletes ? 'compact,delete' : 'compact'}`, options)
+  },
 }
 
-/** Returns null for the cluster's default, which -1 also selects, as in rpk. */
-function parseCount(text: string | undefined, option: string): number | null {
-  return text === '-1' ? null : parseOptionalInteger(text, { option, ...INT32_RANGE })
+function config(flag: string, pair: string, options: OptionValues): { readonly '--config': string } {
+  const name = pair.split('=', 1)[0]!
+  if (hasConfig(options, name)) throw new UsageError(`${flag} and --config both set ${name}; use one of them`)
+  return { '--config': pair }
 }
 
-async function create(names: readonly string[], options: CreateOptions, terminal: Terminal): Promise<number> {
+function hasConfig(options: OptionValues, name: string): boolean {
+  return (options['config'] as readonly string[]).some((given) => given.startsWith(`${name}=`))
+}
+
+async function create(given: readonly string[], options: CreateOptions, terminal: Terminal): Promise<void> {
   const partitions = parseCount(options.partitions, '--partitions')
   const replicationFactor = parseCount(options.replicationFactor, '--replication-factor')
   const observers = parseOptionalInteger(options.observers, {
@@ -220,8 +176,12 @@ async function create(names: readonly string[], options: CreateOptions, terminal
   const size = { partitions: partitions ?? undefined, observers: observers ?? undefined, replicationFactor }
   const createAll = async ({ admin }: Client): Promise<void> => {
     let replicasCount = 0
-    const batch = { names, operation: 'create', isConditional: ifNotExists } as const
-    await changeEachTopic(batch, { admin, terminal }, async (name) => {
+    const batch = {
+      names: topicNames(given, options),
+      operation: 'create',
+      isConditional: ifNotExists,
+    } as const
+    await changeEachTopic(batch, admin, terminal, async (name) => {
       const { topicId: id, ...made } = await admin.createTopic({
         name,
         configs,
@@ -249,7 +209,11 @@ async function create(names: readonly string[], options: CreateOptions, terminal
     }
   }
   await withClient(options, terminal, createAll, { printedWarnings: DIFFERENCE_EVENTS })
-  return EXIT.done
+}
+
+/** Returns null for the cluster's default, which -1 also selects, as in rpk. */
+function parseCount(text: string | undefined, option: string): number | null {
+  return text === '-1' ? null : parseOptionalInteger(text, { option, ...INT32_RANGE })
 }
 
 /** The fenced brokers that were assigned replicas because too few others are up; empty if unknown. */
@@ -261,125 +225,33 @@ async function fencedReplicaBrokers(admin: Admin, replicasCount: number): Promis
   return uncordoned.length - offline.length < replicasCount ? offline : []
 }
 
-async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<number> {
-  const { topic, brokers } = await withClient(options, terminal, async ({ admin }) => {
-    const topic = await admin.describeTopic(name)
-    const isOffline = topic.partitions.some(({ leader }) => leader === null)
-    return { topic, brokers: isOffline ? (await admin.describeCluster()).brokers : [] }
+interface DeleteTopicsOptions extends CommonOptions, TopicOption {
+  readonly yes?: boolean
+  readonly ifExists?: boolean
+}
+
+function addDeleteCommand(command: Command, run: RunAction): void {
+  withTopicArgument(command, 'several')
+    .description('delete topics with all their records')
+    .option('--yes', 'confirm that the records are deleted permanently; required')
+    .option('--if-exists', 'skip a topic that does not exist')
+    .addHelpText(
+      'after',
+      examples('vltava topic delete orders --yes', 'vltava topic delete trial-1 trial-2 --if-exists --yes'),
+    )
+    .action(run(remove))
+  withSpellings(command, ADMIN_SPELLINGS, {
+    aliases: { '-t': '--topic' },
+    refused: { '-r, --regex': NO_PATTERNS },
   })
-  if (options.json === true) {
-    const partitions = topic.partitions.map((partition) => ({
-      partition: partition.partition,
-      leader: partition.leader,
-      leaderEpoch: partition.leaderEpoch,
-      replicas: partition.replicas,
-      isr: partition.isr,
-      elr: partition.elr,
-      lastKnownElr: partition.lastKnownElr,
-      cutOff: partition.cutOff,
-      observers: partition.observers,
-      targetReplicationFactor: partition.targetReplicationFactor,
-      logStartOffset: partition.logStartOffset,
-      lastStableOffset: partition.lastStableOffset,
-      highWatermark: partition.highWatermark,
-      logEndOffset: partition.logEndOffset,
-      replicaStates: partition.replicaStates,
-      tiers: partition.tiers,
-    }))
-    const { isStale, id, requestedReplicationFactor, targetReplicationFactor } = topic
-    const factors = { requestedReplicationFactor, targetReplicationFactor }
-    printJson(terminal, { isStale, name: topic.name, id, ...factors, keyCheck: topic.keyCheck, partitions })
-    return EXIT.done
-  }
-  const hasObservers = topic.partitions.some(({ observers }) => observers.length > 0)
-  const header = 'PARTITION LEADER EPOCH REPLICAS ISR ELR LOG-START HIGH-WATERMARK LOG-END'
-  const rows = topic.partitions.map((partition) => [
-    partition.partition,
-    partition.leader,
-    partition.leaderEpoch,
-    partition.replicas.join(','),
-    partition.isr.join(','),
-    partition.elr.join(','),
-    partition.logStartOffset,
-    partition.highWatermark,
-    partition.logEndOffset,
-    ...(hasObservers ? [partition.observers.join(',')] : []),
-  ])
-  const partitionsTable = table(hasObservers ? `${header} OBSERVERS` : header, rows)
-  const stale = topic.isStale ? ' (stale metadata: leaders and ISR as last known)' : ''
-  terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${factorNote(topic)}${stale}\n${partitionsTable}`)
-  if (topic.keyCheck !== undefined) terminal.stdout.write(`\n${topic.keyCheck.detail}\n`)
-  for (const details of [tiersTable(topic), inPlaceNote(topic), lagTable(topic)])
-    if (details !== '') terminal.stdout.write(`\n${details}`)
-  for (const partition of topic.partitions) {
-    for (const damage of describeDamagedTier(partition.tiers))
-      terminal.stdout.write(`partition ${partition.partition}: ${damage}; see "vltava cluster health"\n`)
-    if (partition.leader === null)
-      terminal.stdout.write(
-        `partition ${partition.partition} is offline. ${offlineReason(topic.name, partition, isAliveAmong(brokers))}\n`,
-      )
-    else if (partition.lastStableOffset !== partition.highWatermark)
-      terminal.stdout.write(
-        `partition ${partition.partition}: consumers wait at offset ${partition.lastStableOffset} for an open transaction\n`,
-      )
-  }
-  return EXIT.done
-}
-
-function factorNote(topic: TopicDescription): string {
-  const { requestedReplicationFactor: requested, targetReplicationFactor: target } = topic
-  if (target !== undefined) return `, changing to replication factor ${target}`
-  // The table lists both the old and the new replicas of a partition that moves.
-  const moving = topic.partitions.find(({ targetReplicationFactor }) => targetReplicationFactor !== undefined)
-  if (moving !== undefined && requested === undefined)
-    return `, replication factor ${moving.targetReplicationFactor} after the move of partition ${moving.partition}`
-  return requested === undefined ? '' : `, requested replication factor ${requested}`
-}
-
-function tiersTable({ partitions }: TopicDescription): string {
-  const rows = partitions.flatMap(({ partition, tiers }) => {
-    if (tiers === undefined) return []
-    const sizes = [tiers.localBytes, tiers.remoteBytes, tiers.notUploadedBytes].map(formatByteSize)
-    return [[partition, tiers.localLogStartOffset, tiers.remoteEndOffset, ...sizes]]
-  })
-  return table('PARTITION LOCAL-START REMOTE-END LOCAL-SIZE REMOTE-SIZE NOT-UPLOADED', rows)
-}
-
-function inPlaceNote({ name, partitions }: TopicDescription): string {
-  const inPlace = partitions.flatMap(({ tiers }) => (tiers?.inPlace === undefined ? [] : [tiers]))
-  const state = inPlace[0]?.inPlace
-  if (state === undefined) return ''
-  const sizeBytes = inPlace.reduce((sum, { remoteBytes }) => sum + remoteBytes, 0)
-  return `${inPlaceText({ topic: name, state, sizeBytes })}\n`
-}
-
-/** One row per follower that lags or is not in the ISR. Standbys are left out, because `vltava standby status` shows them. */
-function lagTable({ partitions }: TopicDescription): string {
-  const rows = partitions.flatMap(({ partition, replicas, replicaStates }) =>
-    replicaStates
-      .slice(1)
-      .filter(
-        ({ brokerId, lagRecords, isInSync }) =>
-          replicas.includes(brokerId) && (lagRecords !== 0 || !isInSync),
-      )
-      .map(({ brokerId, isInSync, logEndOffset, lagRecords, lagBytes, lagMs }) => [
-        partition,
-        brokerId,
-        isInSync ? 'yes' : 'no',
-        logEndOffset,
-        lagRecords,
-        lagBytes === null ? null : formatByteSize(lagBytes),
-        lagMs === null ? null : formatSeconds(lagMs),
-      ]),
-  )
-  return table('PARTITION REPLICA IN-SYNC LOG-END LAG LAG-BYTES LAG-TIME', rows)
 }
 
 async function remove(
-  names: readonly string[],
+  given: readonly string[],
   options: DeleteTopicsOptions,
   terminal: Terminal,
-): Promise<number> {
+): Promise<void> {
+  const names = topicNames(given, options)
   const quoted = names.map((name) => JSON.stringify(name)).join(', ')
   requireYes(
     options,
@@ -390,7 +262,8 @@ async function remove(
   await withClient(options, terminal, ({ admin }) =>
     changeEachTopic(
       { names, operation: 'delete', isConditional: ifExists },
-      { admin, terminal },
+      admin,
+      terminal,
       async (name) => {
         try {
           await admin.deleteTopic(name)
@@ -402,14 +275,31 @@ async function remove(
       },
     ),
   )
-  return EXIT.done
+}
+
+interface DeleteRecordsOptions extends CommonOptions {
+  readonly yes?: boolean
+  readonly partition: string
+  readonly before: string
+}
+
+function addDeleteRecordsCommand(command: Command, run: RunAction): void {
+  withConnectionOptions(command)
+    .argument('<topic>', 'the name of the topic')
+    .description('delete the records of a partition before an offset')
+    .requiredOption('--partition <number>', 'the partition')
+    .requiredOption('--before <offset>', 'the first offset to keep, or "end" to delete all committed records')
+    .option('--yes', 'confirm that the records are deleted permanently; required')
+    .addHelpText('after', examples('vltava topic delete-records orders --partition 0 --before 1000 --yes'))
+    .action(run(deleteRecords))
+  withSpellings(command, ADMIN_SPELLINGS)
 }
 
 async function deleteRecords(
   topic: string,
   options: DeleteRecordsOptions,
   terminal: Terminal,
-): Promise<number> {
+): Promise<void> {
   const partition = parseId(options.partition, '--partition')
   const before =
     options.before === 'end'
@@ -434,5 +324,74 @@ async function deleteRecords(
         `It is not empty: a transaction is open at offset ${log.lastStableOffset}. Repeat the command when that has ended.`,
       )
   })
-  return EXIT.done
+}
+
+interface Batch {
+  readonly names: readonly string[]
+  readonly operation: 'create' | 'delete'
+  /** --if-not-exists or --if-exists. */
+  readonly isConditional: boolean
+}
+
+/**
+ * The protocol changes one topic at a time, so all are checked before the first is changed. It stops at the first failure, since its cause,
+ * such as a wrong config or a missing controller, would fail the others too.
+ */
+async function changeEachTopic(
+  batch: Batch,
+  admin: Admin,
+  terminal: Terminal,
+  change: (name: string) => Promise<void>,
+): Promise<void> {
+  const { names, operation } = batch
+  if (names.length === 1) return await change(names[0]!)
+  const problems = await findProblems(batch, admin)
+  for (const { message } of problems) printToStderr(terminal, message)
+  if (problems[0] !== undefined) throw new VltavaError(problems[0].code, `No topic was ${operation}d.`)
+  for (const [i, name] of names.entries()) {
+    try {
+      await change(name)
+    } catch (error) {
+      const rest = names.slice(i + 1)
+      printToStderr(
+        terminal,
+        `Stopped at ${name}.${rest.length === 0 ? '' : ` Not ${operation}d: ${rest.join(', ')}.`}`,
+      )
+      throw error
+    }
+  }
+}
+
+type Problem = Pick<VltavaError, 'code' | 'message'>
+
+async function findProblems(
+  { names, operation, isConditional }: Batch,
+  admin: Admin,
+): Promise<readonly Problem[]> {
+  const problems = names.flatMap((name): Problem[] => {
+    const message = topicNameValidationError(name)
+    return message === null ? [] : [{ code: 'INVALID_TOPIC', message }]
+  })
+  if (problems.length > 0) return problems
+  const existing = new Set((await admin.listTopics()).map(({ name }) => name))
+  for (let start = 0; start < names.length; start += PERMISSION_QUERY_RESOURCES_MAX) {
+    const { topics, cluster, principal } = await admin.permissions({
+      topics: names.slice(start, start + PERMISSION_QUERY_RESOURCES_MAX),
+    })
+    for (const [name, allowed] of topics) {
+      // A topic that this client may not describe is not listed, even if it exists.
+      const isMissing = !existing.has(name) && allowed.includes('describe')
+      if (!allowed.includes(operation) && !cluster.includes(operation)) {
+        const message = `${principal} may not ${operation} topic ${name}; "vltava acl add" grants that.`
+        problems.push({ code: 'TOPIC_AUTHORIZATION_FAILED', message })
+      } else if (!isConditional && operation === 'create' && existing.has(name)) {
+        const message = `Topic ${name} exists already; leave it out, or add --if-not-exists.`
+        problems.push({ code: 'TOPIC_ALREADY_EXISTS', message })
+      } else if (!isConditional && operation === 'delete' && isMissing) {
+        const message = `Topic ${name} does not exist; leave it out, or add --if-exists.`
+        problems.push({ code: 'UNKNOWN_TOPIC_OR_PARTITION', message })
+      }
+    }
+  }
+  return problems
 }

@@ -13,10 +13,11 @@ import {
   withClient,
   withConnectionOptions,
 } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { confirmNothingHidden } from './terminal/incomplete-lists.ts'
 import { formatColumns, jsonLine, plural, table } from './terminal/output.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger, parseOptionalInteger, parsePartitionName } from './terminal/text-options.ts'
 
 interface ListOptions extends CommonOptions {
@@ -40,7 +41,7 @@ States:
   complete-commit, complete-abort  the last transaction has ended
   empty                            the producer has not begun a transaction`
 
-export function addTransactionCommands(transaction: Command, terminal: Terminal, run: RunAction): void {
+export function addTransactionCommands(transaction: Command, run: RunAction): void {
   withConnectionOptions(transaction.command('list').alias('ls'))
     .description('list the open transactions, oldest first')
     .option('--all', 'list every transactional id instead, sorted by id')
@@ -59,15 +60,13 @@ export function addTransactionCommands(transaction: Command, terminal: Terminal,
       'after',
       examples('vltava transaction list --all --prefix billing-', 'vltava transaction list --hanging'),
     )
-    .action((options: ListOptions) =>
-      run(() => (options.hanging === true ? listHanging : list)(options, terminal)),
-    )
+    .action(run(list))
   withConnectionOptions(transaction.command('describe').argument('<id>', 'the transactional id'))
     .description('show the state of a transactional id, and the partitions of its open transaction')
     .option('--json', 'print one JSON object')
     .addHelpText('after', STATES_HELP)
     .addHelpText('after', examples('vltava transaction describe billing-1'))
-    .action((id: string, options: CommonOptions) => run(() => describe(id, options, terminal)))
+    .action(run(describe))
   withConnectionOptions(transaction.command('abort').argument('[id]', 'the transactional id'))
     .description('abort an open transaction, so that consumers get past it')
     .option(
@@ -91,10 +90,11 @@ export function addTransactionCommands(transaction: Command, terminal: Terminal,
         'vltava transaction abort --hanging orders/3@1700 --yes',
       ),
     )
-    .action((id: string | undefined, options: AbortOptions) => run(() => abort(id, options, terminal)))
+    .action(run(abort))
 }
 
-async function list(options: ListOptions, terminal: Terminal): Promise<number> {
+async function list(options: ListOptions, terminal: Terminal): Promise<void> {
+  if (options.hanging === true) return await listHanging(options, terminal)
   const { all = false, prefix, after } = options
   if (after !== undefined && !all) throw new UsageError('--after needs --all, which sorts by id')
   const limit =
@@ -116,7 +116,6 @@ async function list(options: ListOptions, terminal: Terminal): Promise<number> {
     const advice = all ? 'Pass the last id to --after to see the next ones.' : 'The others are younger.'
     printToStderr(terminal, `Stopped after ${plural(rows.length, all ? 'id' : 'transaction')}. ${advice}`)
   }
-  return EXIT.done
 }
 
 function listRow(one: TransactionListing): readonly (string | number | null)[] {
@@ -131,7 +130,7 @@ function listRow(one: TransactionListing): readonly (string | number | null)[] {
   ]
 }
 
-async function listHanging(options: CommonOptions, terminal: Terminal): Promise<number> {
+async function listHanging(options: CommonOptions, terminal: Terminal): Promise<void> {
   const result = await withClient(options, terminal, async ({ admin }) => {
     const listed = await admin.transactions.listHanging()
     await confirmNothingHidden(admin, 'hanging transactions', terminal)
@@ -148,14 +147,12 @@ async function listHanging(options: CommonOptions, terminal: Terminal): Promise<
   else printToStderr(terminal, 'No hanging transaction was found.')
   if (result.hasMore)
     printToStderr(terminal, `Stopped after ${plural(rows.length, 'transaction')}. The others are younger.`)
-  return EXIT.done
 }
 
-async function describe(id: string, options: CommonOptions, terminal: Terminal): Promise<number> {
+async function describe(id: string, options: CommonOptions, terminal: Terminal): Promise<void> {
   const description = await withClient(options, terminal, ({ admin }) => admin.transactions.describe(id))
   terminal.stdout.write(options.json === true ? jsonLine(description) : formatDescription(description))
   if (description.hidesTopics) printToStderr(terminal, 'ACLs hide partitions of this transaction.')
-  return EXIT.done
 }
 
 function formatDescription(one: TransactionDescription): string {

@@ -20,17 +20,10 @@ import {
 import { type HistoryFile, HistoryParser } from '../core/history-checker/history-file.ts'
 import { VltavaError } from '../model/errors.ts'
 import { stripBom } from './terminal/bom-text.ts'
-import { describeArguments, examples } from './terminal/help.ts'
+import type { RunAction } from './terminal/command-entry.ts'
+import { examples } from './terminal/help.ts'
 import { formatColumns, formatCount, formatSeconds, type Paint, painter, plural } from './terminal/output.ts'
-import {
-  EXIT,
-  jsonForOutput,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-  write,
-} from './terminal/terminal.ts'
+import { EXIT, jsonForOutput, printToStderr, type Terminal, UsageError, write } from './terminal/terminal.ts'
 import { parseQuantity } from './terminal/text-options.ts'
 
 const VIOLATIONS_SHOWN_MAX = 20
@@ -44,8 +37,9 @@ interface VerifyOptions {
   readonly json?: boolean
 }
 
-export function addVerifyCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  describeArguments(command, 'a file of JSON lines, or - for standard input')
+export function addVerifyCommand(command: Command, run: RunAction): void {
+  command
+    .argument('<history>', 'a file of JSON lines, or - for standard input')
     .option('--allow <names>', 'findings to tolerate, comma-separated, such as duplicate,poll-skip')
     .option('--forbid <names>', 'findings to treat as errors although they are tolerated by default')
     .option('--allow-torn-tail', 'ignore a last line that was only partly written')
@@ -60,7 +54,7 @@ export function addVerifyCommand(command: Command, terminal: Terminal, run: RunA
       `\nThe exit code is 0 without errors, 1 with errors, and 2 if the history is unreadable.\n\nThe findings are ${CHECK_NAMES.join(', ')}.`,
     )
     .addHelpText('after', examples('vltava verify chaos-7.jsonl --allow duplicate'))
-    .action((path: string, options: VerifyOptions) => run(() => verify(path, options, terminal)))
+    .action(run(verify))
 }
 
 async function verify(path: string, options: VerifyOptions, terminal: Terminal): Promise<number> {

@@ -2,16 +2,13 @@
 
 import { Command, type Option } from 'commander'
 import { COMMANDS } from '../../src/cli/commands.ts'
+import { addCommands } from '../../src/cli/terminal/command-entry.ts'
 import { addedParagraphs, CONNECTION_HEADING, isExamples } from '../../src/cli/terminal/help.ts'
-import type { Terminal } from '../../src/cli/terminal/terminal.ts'
 import { code, table } from './markdown.ts'
 
 /** The program with every command loaded. */
-export async function loadProgram(): Promise<Command> {
-  const program = new Command('vltava')
-  for (const { usage, summary, load } of COMMANDS)
-    (await load())(program.command(usage).description(summary), {} as Terminal, async () => {})
-  return program
+export function loadProgram(): Promise<Command> {
+  return addCommands(new Command('vltava'), COMMANDS)
 }
 
 /** All commands below this one, each before its subcommands. */

@@ -21,8 +21,16 @@ const REDIRECTED = [
   ...Object.values(MANIFEST.exports).flatMap((target) => (typeof target === 'string' ? [] : target.default)),
   // The bundle that users run. The unbundled modules would have a second copy of each class of the client's chunks.
   './dist/commands/main.js',
-  './dist/cli/commands.js',
 ]
+
+/** The release's tests parse command lines with the table of commands, whose entries had a `usage` and took a terminal. */
+const COMMANDS_MODULE = `import { COMMANDS as current } from ${JSON.stringify(join(REPOSITORY_ROOT, 'dist/cli/commands.js'))}
+export const COMMANDS = current.map(({ name, summary, load }) => ({
+  name,
+  usage: name,
+  summary,
+  load: () => load().then((configure) => (command) => configure(command, () => () => {})),
+}))`
 
 /** The rest of the release's source stays, because its tests import helpers from it and read the examples in its comments. */
 function redirectToCurrentBuild(release: string): void {
@@ -30,6 +38,7 @@ function redirectToCurrentBuild(release: string): void {
     rmSync(join(release, name), { recursive: true, force: true })
     symlinkSync(join(REPOSITORY_ROOT, name), join(release, name), 'dir')
   }
+  writeFileSync(join(release, 'src/cli/commands.ts'), COMMANDS_MODULE)
   for (const built of REDIRECTED) {
     const source = join(
       release,

@@ -11,20 +11,14 @@ import { APPLY_FILE_MAX_BYTES } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { splitCommas } from '../security/acl-options.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { askForYes } from '../terminal/confirm.ts'
 import { examples } from '../terminal/help.ts'
 import { formatByteSize, formatCount, jsonLine, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { expandHome } from '../terminal/secret-file.ts'
-import {
-  EXIT,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-  write,
-} from '../terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 import { parseChoice } from '../terminal/text-options.ts'
 import { fetchHasObjectStore, fetchState } from './actual-state.ts'
 import {
@@ -65,7 +59,7 @@ interface Run {
   readonly fileName: string
 }
 
-export function addApplyCommand(command: Command, terminal: Terminal, run: RunAction): void {
+export function addApplyCommand(command: Command, run: RunAction): void {
   withConnectionOptions(command)
     .requiredOption('-f, --file <path>', 'the YAML or JSON file, or - for standard input')
     .option('--dry-run', 'show the changes without making them')
@@ -100,7 +94,7 @@ export function addApplyCommand(command: Command, terminal: Terminal, run: RunAc
         'vltava apply -f topics.yaml --prune configs,acls --check',
       ),
     )
-    .action((options: ApplyOptions) => run(() => apply(options, terminal)))
+    .action(run(apply))
 }
 
 async function apply(options: ApplyOptions, terminal: Terminal): Promise<number> {

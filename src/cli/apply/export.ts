@@ -19,11 +19,12 @@ import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'
 import { QUOTA_ENTITY_FIELDS, type Quota, quotaKey, toQuotaValueList } from '../../model/quotas.ts'
 import { THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { examples } from '../terminal/help.ts'
 import { formatByteSize } from '../terminal/output.ts'
 import { expandHome } from '../terminal/secret-file.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, wallMs } from '../terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal, wallMs } from '../terminal/terminal.ts'
 import {
   type ActualState,
   type ActualTopic,
@@ -55,7 +56,7 @@ interface ExportOptions extends CommonOptions {
   readonly allowPartial?: boolean
 }
 
-export function addExportCommand(command: Command, terminal: Terminal, run: RunAction): void {
+export function addExportCommand(command: Command, run: RunAction): void {
   withConnectionOptions(command)
     .option(
       '-o, --output <path>',
@@ -65,7 +66,7 @@ export function addExportCommand(command: Command, terminal: Terminal, run: RunA
     .option('--allow-partial', 'write what you may see, instead of failing if ACLs hide something')
     .option('--json', 'write JSON instead of YAML; the default for a path that ends in .json')
     .addHelpText('after', examples('vltava export -o topics.yaml', 'vltava export --only acls,quotas'))
-    .action((options: ExportOptions) => run(() => exportState(options, terminal)))
+    .action(run(exportState))
 }
 
 async function exportState(options: ExportOptions, terminal: Terminal): Promise<number> {

@@ -12,18 +12,12 @@ import type { Producer } from '../../client/producer/producer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { formatByteSize, formatCount, plural } from '../terminal/output.ts'
 import { BlockedProducerReporter, ProgressLine } from '../terminal/progress.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
-import {
-  EXIT,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-  write,
-} from '../terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
   parseAcks,
@@ -69,7 +63,7 @@ interface BenchCommand<Options> {
   readonly terminal: Terminal
 }
 
-export function addBenchCommands(bench: Command, terminal: Terminal, run: RunAction): void {
+export function addBenchCommands(bench: Command, run: RunAction): void {
   withWriteOptions(
     bench.command('produce').argument('<topic>', 'the topic to write to, which is created if it is missing'),
   )
@@ -79,8 +73,10 @@ export function addBenchCommands(bench: Command, terminal: Terminal, run: RunAct
       'records per second, for all producers together (default: as many as the cluster accepts)',
     )
     .addHelpText('after', examples('vltava bench produce load --size 1KiB --duration 30s'))
-    .action((topic: string, options: WriteOptions) =>
-      run(() => benchWrite('produce', { topic, options, terminal })),
+    .action(
+      run((topic: string, options: WriteOptions, terminal: Terminal) =>
+        benchWrite('produce', { topic, options, terminal }),
+      ),
     )
   withRunLimitOptions(
     bench.command('consume').argument('<topic>', 'the topic to read'),
@@ -88,7 +84,11 @@ export function addBenchCommands(bench: Command, terminal: Terminal, run: RunAct
   )
     .description('read a topic from its beginning, and measure the throughput')
     .addHelpText('after', examples('vltava bench consume load'))
-    .action((topic: string, options: BenchOptions) => run(() => benchConsume({ topic, options, terminal })))
+    .action(
+      run((topic: string, options: BenchOptions, terminal: Terminal) =>
+        benchConsume({ topic, options, terminal }),
+      ),
+    )
   withWriteOptions(
     bench
       .command('latency')
@@ -97,8 +97,10 @@ export function addBenchCommands(bench: Command, terminal: Terminal, run: RunAct
     .description('send records at a fixed rate, and measure the time until a consumer has them')
     .option('--rate <count>', 'records per second, for all producers together', '1000')
     .addHelpText('after', examples('vltava bench latency probe --rate 5000'))
-    .action((topic: string, options: WriteOptions) =>
-      run(() => benchWrite('latency', { topic, options, terminal })),
+    .action(
+      run((topic: string, options: WriteOptions, terminal: Terminal) =>
+        benchWrite('latency', { topic, options, terminal }),
+      ),
     )
 }
 

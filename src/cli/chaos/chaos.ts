@@ -13,11 +13,12 @@ import { unknownSettingMessage } from '../../server/setting-names.ts'
 import { FAULT_ALIASES } from '../../testing/cluster/faults.ts'
 import { removeTree } from '../local/cluster-directory.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { formatColumns, formatCount, painter, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
-import { printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseDuration, parseInteger, parseOptionalInteger, parsePair } from '../terminal/text-options.ts'
 import { CHAOS_FAULT_NAMES, type ChaosFaultName, FAULTS } from './chaos-faults.ts'
 import {
@@ -48,7 +49,7 @@ export interface RawChaosOptions {
   readonly json?: boolean
 }
 
-export function addChaosCommands(group: Command, terminal: Terminal, run: RunAction): void {
+export function addChaosCommands(group: Command, run: RunAction): void {
   group
     .command('run')
     .description('start a local cluster, produce and consume while injecting faults, and verify the history')
@@ -70,7 +71,7 @@ export function addChaosCommands(group: Command, terminal: Terminal, run: RunAct
     .option('--json', 'print the result as one JSON object')
     .addHelpText('after', () => `\n${helpText()}\n`)
     .addHelpText('after', examples('vltava chaos run --duration 2m --faults kill,partition --seed 7'))
-    .action((options: RawChaosOptions) => run(() => chaos(options, terminal)))
+    .action(run(chaos))
 }
 
 function helpText(): string {

@@ -5,6 +5,7 @@ import type { BalancePlan, BalanceProgress, BalanceResult } from '../../client/a
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
 import type { Client } from '../../client/client.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import {
   AT_ONCE_OPTION,
@@ -19,7 +20,7 @@ import {
 } from '../terminal/move-options.ts'
 import { formatByteSize, formatColumns, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine, progressBar } from '../terminal/progress.ts'
-import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+import { EXIT, printJson, printToStderr, type Terminal } from '../terminal/terminal.ts'
 
 /** A broker that is down can hold back thousands of partitions; --json lists them all. */
 const LISTED_PARTITIONS_MAX = 10
@@ -31,7 +32,7 @@ interface BalanceOptions extends CommonOptions {
   readonly atOnce: string
 }
 
-export function addBalanceCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+export function addBalanceCommand(cluster: Command, run: RunAction): void {
   withConnectionOptions(cluster.command('balance'))
     .description(
       'spread replicas evenly over the brokers by size, count, rack and host, such as after adding a broker',
@@ -44,7 +45,7 @@ export function addBalanceCommand(cluster: Command, terminal: Terminal, run: Run
       'after',
       examples('vltava cluster balance --dry-run', 'vltava cluster balance --throttle 50MiB'),
     )
-    .action((options: BalanceOptions) => run(() => balance(options, terminal)))
+    .action(run(balance))
 }
 
 async function balance(options: BalanceOptions, terminal: Terminal): Promise<number> {

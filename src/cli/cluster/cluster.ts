@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import type { RunAction, Terminal } from '../terminal/terminal.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { addBalanceCommand } from './balance.ts'
 import { addDownCommand } from './down.ts'
 import { addFinalizeCommand } from './finalize.ts'
@@ -10,14 +10,14 @@ import { addRecoverCommand } from './recover.ts'
 import { addStatusCommand } from './status.ts'
 import { addUpCommand } from './up.ts'
 
-export function addClusterCommands(cluster: Command, terminal: Terminal, run: RunAction): void {
-  addUpCommand(cluster, terminal, run)
-  addStatusCommand(cluster, terminal, run)
-  addLogsCommand(cluster, terminal, run)
-  addDownCommand(cluster, terminal, run)
-  addHealthCommand(cluster, terminal, run)
-  addBalanceCommand(cluster, terminal, run)
-  addMoveToCommand(cluster, terminal, run)
-  addFinalizeCommand(cluster, terminal, run)
-  addRecoverCommand(cluster, terminal, run)
+export function addClusterCommands(cluster: Command, run: RunAction): void {
+  addUpCommand(cluster, run)
+  addStatusCommand(cluster, run)
+  addLogsCommand(cluster, run)
+  addDownCommand(cluster, run)
+  addHealthCommand(cluster, run)
+  addBalanceCommand(cluster, run)
+  addMoveToCommand(cluster, run)
+  addFinalizeCommand(cluster, run)
+  addRecoverCommand(cluster, run)
 }

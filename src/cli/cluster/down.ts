@@ -4,14 +4,15 @@ import type { Command } from 'commander'
 import { deleteClusterFiles } from '../local/cluster-directory.ts'
 import { fetchVersionRefusals } from '../local/local-client.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { plural } from '../terminal/output.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { DATA_DIR_OPTION } from './data-dir-option.ts'
 
 export const STOP_TIMEOUT_MS = 15_000
 
-export function addDownCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+export function addDownCommand(cluster: Command, run: RunAction): void {
   cluster
     .command('down')
     .description('stop the brokers and keep their data')
@@ -19,15 +20,13 @@ export function addDownCommand(cluster: Command, terminal: Terminal, run: RunAct
     .option('--delete-data', 'also delete the files of the cluster; requires --yes')
     .option('--yes', 'confirm --delete-data')
     .addHelpText('after', examples('vltava cluster down --delete-data --yes'))
-    .action((options: { dataDir: string; deleteData?: boolean; yes?: boolean }) =>
-      run(() => down(options, terminal)),
-    )
+    .action(run(down))
 }
 
 async function down(
   options: { dataDir: string; deleteData?: boolean; yes?: boolean },
   terminal: Terminal,
-): Promise<number> {
+): Promise<void> {
   const cluster = await LocalCluster.open(options.dataDir)
   if (options.deleteData === true && options.yes !== true) {
     throw new UsageError(
@@ -45,7 +44,6 @@ async function down(
   else if (killed.length === 0) printToStderr(terminal, `${plural(running, 'broker')} stopped.`)
   else printToStderr(terminal, `Brokers ${killed.join(', ')} did not stop in time and were killed.`)
   if (options.deleteData === true) deleteCluster(cluster, terminal)
-  return EXIT.done
 }
 
 function deleteCluster(cluster: LocalCluster, terminal: Terminal): void {

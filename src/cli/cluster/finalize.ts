@@ -4,18 +4,19 @@ import type { Command } from 'commander'
 import { VERSION } from '../../base/version.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
-import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+import { printJson, printToStderr, type Terminal } from '../terminal/terminal.ts'
 
-export function addFinalizeCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+export function addFinalizeCommand(cluster: Command, run: RunAction): void {
   withConnectionOptions(cluster.command('finalize'))
     .description('finish an upgrade: use the formats of the new release, which rules out a rollback')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava cluster finalize'))
-    .action((options: CommonOptions) => run(() => finalize(options, terminal)))
+    .action(run(finalize))
 }
 
-async function finalize(options: CommonOptions, terminal: Terminal): Promise<number> {
+async function finalize(options: CommonOptions, terminal: Terminal): Promise<void> {
   const result = await withClient(options, terminal, ({ admin }) => admin.cluster.finalize())
   if (options.json === true) printJson(terminal, result)
   else printToStderr(terminal, `The cluster is finalized at metadata version ${result.metadataVersion}.`)
@@ -24,5 +25,4 @@ async function finalize(options: CommonOptions, terminal: Terminal): Promise<num
       terminal,
       `Warning: The active controller is not upgraded to the release of this command, and has finalized only its own. To upgrade to ${VERSION}, start every node with it, and finalize again.`,
     )
-  return EXIT.done
 }

@@ -16,6 +16,7 @@ import {
   withClient,
   withConnectionOptions,
 } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import {
   formatByteSize,
@@ -25,14 +26,7 @@ import {
   table,
   withFlagNames,
 } from '../terminal/output.ts'
-import {
-  EXIT,
-  isOutputTty,
-  printJson,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-} from '../terminal/terminal.ts'
+import { EXIT, isOutputTty, printJson, printToStderr, type Terminal } from '../terminal/terminal.ts'
 import { parseDuration } from '../terminal/text-options.ts'
 
 const WAIT_DEFAULT = '5m'
@@ -57,7 +51,7 @@ interface HealthOptions extends CommonOptions {
   readonly strict?: boolean
 }
 
-export function addHealthCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+export function addHealthCommand(cluster: Command, run: RunAction): void {
   withConnectionOptions(cluster.command('health'))
     .description('list the problems of any cluster, each with its cause and remedy')
     .option(
@@ -82,7 +76,7 @@ export function addHealthCommand(cluster: Command, terminal: Terminal, run: RunA
       'after',
       examples('vltava cluster health -b 10.0.0.1:7101', 'vltava cluster health --wait 10m --json'),
     )
-    .action((options: HealthOptions) => run(() => health(options, terminal)))
+    .action(run(health))
 }
 
 async function health(options: HealthOptions, terminal: Terminal): Promise<number> {

@@ -1,8 +1,9 @@
 import type { Command } from 'commander'
 import { printLogs } from '../local/cluster-logs.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
-import { EXIT, type RunAction, type Terminal } from '../terminal/terminal.ts'
+import { EXIT, type Terminal } from '../terminal/terminal.ts'
 import { parseId, parseInteger } from '../terminal/text-options.ts'
 import { DATA_DIR_OPTION } from './data-dir-option.ts'
 
@@ -13,7 +14,7 @@ interface LogsCommandOptions {
   readonly json?: boolean
 }
 
-export function addLogsCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+export function addLogsCommand(cluster: Command, run: RunAction): void {
   cluster
     .command('logs')
     .argument('[broker]', 'the id of a broker, or "gateway" (default: all)')
@@ -23,9 +24,7 @@ export function addLogsCommand(cluster: Command, terminal: Terminal, run: RunAct
     .option('-n, --lines <count>', 'the number of earlier lines to print', '50')
     .option('--json', 'print the JSON lines as they are in the log files')
     .addHelpText('after', examples('vltava cluster logs 2 --follow'))
-    .action((broker: string | undefined, options: LogsCommandOptions) =>
-      run(() => logs(broker, options, terminal)),
-    )
+    .action(run(logs))
 }
 
 async function logs(

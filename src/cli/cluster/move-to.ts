@@ -8,16 +8,17 @@ import type { NodeId } from '../../model/ids.ts'
 import type { MoveProgress } from '../../model/standby/move-progress.ts'
 import { nodesText } from '../../model/standby/standby-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine, progressBar } from '../terminal/progress.ts'
-import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+import { printJson, printToStderr, type Terminal } from '../terminal/terminal.ts'
 import { parseNodeIds } from '../terminal/text-options.ts'
 
 /** How often a long stage prints a line with its progress. Unlike the progress bar, these lines also go to a file or a pipe. */
 const REPORT_INTERVAL_MS = 5_000
 
-export function addMoveToCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+export function addMoveToCommand(cluster: Command, run: RunAction): void {
   withConnectionOptions(
     cluster.command('move-to').argument('<nodes...>', 'the ids of the nodes that take over, such as 1,2,3'),
   )
@@ -26,17 +27,16 @@ export function addMoveToCommand(cluster: Command, terminal: Terminal, run: RunA
     )
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava cluster move-to 1,2,3'))
-    .action((nodes: string[], options: CommonOptions) => run(() => moveTo(nodes, options, terminal)))
+    .action(run(moveTo))
 }
 
-async function moveTo(nodes: readonly string[], options: CommonOptions, terminal: Terminal): Promise<number> {
+async function moveTo(nodes: readonly string[], options: CommonOptions, terminal: Terminal): Promise<void> {
   const nodeIds = parseNodeIds(nodes, '<nodes>')
   const { partitions, standbys } = await withClient(options, terminal, (client) =>
     followMove(client, nodeIds, terminal),
   )
   if (options.json === true) printJson(terminal, { nodeIds, standbys, partitions })
   else printToStderr(terminal, resultText(nodeIds, standbys))
-  return EXIT.done
 }
 
 async function followMove(

@@ -11,6 +11,7 @@ import { expandTilde } from '../../server/config.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { objectionError } from '../../server/recovery/objections.ts'
 import type { FindRunningNodes } from '../../server/recovery/other-nodes.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import {
   type AuthOptions,
@@ -18,7 +19,7 @@ import {
   addTlsOptions,
   type TlsOptions,
 } from '../terminal/security-options.ts'
-import { EXIT, printJson, type RunAction, type Terminal, UsageError, write } from '../terminal/terminal.ts'
+import { EXIT, printJson, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 import { parseId } from '../terminal/text-options.ts'
 import { joinPlanText, recoveredText, recoveryPlanText } from './recover-text.ts'
 
@@ -41,7 +42,7 @@ interface Procedure<Report> {
   readonly doneText: (report: Report) => string
 }
 
-export function addRecoverCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+export function addRecoverCommand(cluster: Command, run: RunAction): void {
   const command = cluster
     .command('recover')
     .description(
@@ -77,7 +78,7 @@ export function addRecoverCommand(cluster: Command, terminal: Terminal, run: Run
         'vltava cluster recover --data-dir /srv/vltava --yes',
       ),
     )
-    .action((options: RecoverCommandOptions) => run(() => recover(options, terminal)))
+    .action(run(recover))
   addAuthOptions(addTlsOptions(command.optionsGroup('To compare the copies of the nodes that still run:')))
 }
 

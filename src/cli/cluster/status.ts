@@ -14,9 +14,10 @@ import {
   withClient,
   withConnectionOptions,
 } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { formatColumns, painter } from '../terminal/output.ts'
-import { EXIT, printJson, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { printJson, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { DATA_DIR_OPTION } from './data-dir-option.ts'
 
 const REMOTE_HINT =
@@ -51,7 +52,7 @@ interface StatusOptions extends CommonOptions {
   readonly dataDir: string
 }
 
-export function addStatusCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+export function addStatusCommand(cluster: Command, run: RunAction): void {
   withConnectionOptions(cluster.command('status'))
     .description('show the brokers and the active controller')
     .option(...DATA_DIR_OPTION)
@@ -61,13 +62,11 @@ export function addStatusCommand(cluster: Command, terminal: Terminal, run: RunA
       '\nIt shows the local cluster unless --bootstrap or --profile is given. The environment and the current profile do not count.',
     )
     .addHelpText('after', examples('vltava cluster status', 'vltava cluster status -b 10.0.0.1:7101'))
-    .action((options: StatusOptions, command: Command) =>
-      run(() => {
-        if (namesCluster(options) && command.getOptionValueSource('dataDir') === 'cli')
-          throw new UsageError('--data-dir names a local cluster; give it without --bootstrap and --profile')
-        return status(options, terminal)
-      }),
-    )
+    .hook('preAction', (command) => {
+      if (namesCluster(command.opts()) && command.getOptionValueSource('dataDir') === 'cli')
+        throw new UsageError('--data-dir names a local cluster; give it without --bootstrap and --profile')
+    })
+    .action(run(status))
 }
 
 function isUp(described: ClusterDescription | null, id: number): boolean {
@@ -165,7 +164,7 @@ async function tryDescribeCluster(
   return described instanceof VltavaError ? null : described
 }
 
-async function status(options: StatusOptions, terminal: Terminal): Promise<number> {
+async function status(options: StatusOptions, terminal: Terminal): Promise<void> {
   const found = namesCluster(options)
     ? await remoteStatus(options, terminal)
     : await clusterStatus(await LocalCluster.open(options.dataDir, REMOTE_HINT))
@@ -176,7 +175,7 @@ async function status(options: StatusOptions, terminal: Terminal): Promise<numbe
     )
   if (options.json === true) {
     printJson(terminal, found)
-    return EXIT.done
+    return
   }
   const paint = painter(terminal)
   const rows = found.brokers.map(({ id, url, pid, state }) => [
@@ -197,5 +196,4 @@ async function status(options: StatusOptions, terminal: Terminal): Promise<numbe
   for (const { id } of found.brokers.filter(({ isStandby }) => isStandby))
     terminal.stdout.write(`Broker ${id} is a standby; see "vltava standby status".\n`)
   for (const warning of found.warnings ?? []) terminal.stdout.write(`Warning: ${warning}\n`)
-  return EXIT.done
 }

@@ -28,17 +28,11 @@ import {
   STREAMS_TOPIC,
   startGateway,
 } from '../local/up-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples, gatewayGreeting } from '../terminal/help.ts'
 import { plural } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
-import {
-  EXIT,
-  printLinesToStderr,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-} from '../terminal/terminal.ts'
+import { EXIT, printLinesToStderr, printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseInteger, parseOptionalInteger } from '../terminal/text-options.ts'
 import { DATA_DIR_OPTION } from './data-dir-option.ts'
 import { STOP_TIMEOUT_MS } from './down.ts'
@@ -59,7 +53,7 @@ interface UpOptions extends GatewayChoice {
   readonly detach?: boolean
 }
 
-export function addUpCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+export function addUpCommand(cluster: Command, run: RunAction): void {
   cluster
     .command('up')
     .description('start the brokers; if the cluster exists, start those that are down')
@@ -98,8 +92,8 @@ export function addUpCommand(cluster: Command, terminal: Terminal, run: RunActio
         'vltava cluster up --brokers 5 --set broker.session.timeout.ms=5s',
       ),
     )
-    .action((options: UpOptions) =>
-      run(() =>
+    .action(
+      run((options: UpOptions, terminal: Terminal) =>
         up(options, terminal).catch((error: unknown) => {
           throw toStorageError(explainDataDirectoryError(error, options.dataDir))
         }),

@@ -6,7 +6,7 @@
 // Response: a line with a `Directive`, then a line for each candidate.
 import { Command } from 'commander'
 import { printableLine } from '../../base/printable.ts'
-import { type CommandEntry, commandName } from '../terminal/command-entry.ts'
+import { addCommands, type CommandEntry } from '../terminal/command-entry.ts'
 import type { Terminal } from '../terminal/terminal.ts'
 import { expectedAtCursor } from './cursor-position.ts'
 import { bashReplacement, SHELLS, splitLine } from './shell-words.ts'
@@ -55,7 +55,7 @@ export async function completionResponse(
   const whole = splitLine(`${head}${tail} `, shell, terminal.env)
   const before = line.words.slice(1)
   const { words, kind, flagPrefix, allowsDash, options } = expectedAtCursor(
-    await loadProgram(entries, before, terminal),
+    await addCommands(new Command('vltava'), entries, before),
     { before, current: line.last, after: whole.words.slice(line.words.length + 1) },
   )
   if (kind === 'file' || kind === 'directory') return response(kind, [])
@@ -91,19 +91,4 @@ export function selectCandidates(names: readonly string[], typed: string): reado
 
 function response(directive: Directive, candidates: readonly string[]): string {
   return `${[directive, ...candidates].join('\n')}\n`
-}
-
-/** Loads the module of only the command that is on the line. */
-async function loadProgram(
-  entries: readonly CommandEntry[],
-  words: readonly string[],
-  terminal: Terminal,
-): Promise<Command> {
-  const program = new Command('vltava')
-  const named = words[words[0] === 'help' ? 1 : 0]
-  for (const entry of entries) {
-    const command = program.command(entry.usage)
-    if (commandName(entry) === named) (await entry.load(words))(command, terminal, async () => {})
-  }
-  return program
 }

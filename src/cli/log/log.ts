@@ -1,11 +1,11 @@
 // vltava log dump | verify: read-only inspection of a node's files. Safe while the node is running.
 import type { Command } from 'commander'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
-import type { RunAction, Terminal } from '../terminal/terminal.ts'
-import { dumpLog, type LogDumpOptions } from './log-dump.ts'
-import { type LogVerifyOptions, verifyLogs } from './log-verify.ts'
+import { dumpLog } from './log-dump.ts'
+import { verifyLogs } from './log-verify.ts'
 
-export function addLogCommands(log: Command, terminal: Terminal, run: RunAction): void {
+export function addLogCommands(log: Command, run: RunAction): void {
   log
     .command('dump')
     .argument(
@@ -24,7 +24,7 @@ export function addLogCommands(log: Command, terminal: Terminal, run: RunAction)
         'The exit code is 0 if everything was readable, 1 if something is damaged, and 2 for a usage error.',
     )
     .addHelpText('after', examples('vltava log dump /srv/vltava'))
-    .action((path: string, options: LogDumpOptions) => run(() => dumpLog(path, options, terminal)))
+    .action(run(dumpLog))
   log
     .command('verify')
     .argument(
@@ -40,5 +40,5 @@ export function addLogCommands(log: Command, terminal: Terminal, run: RunAction)
         'The exit code is 0 without damage, 1 with damage, and 2 for a usage error.',
     )
     .addHelpText('after', examples('vltava log verify /srv/vltava'))
-    .action((path: string, options: LogVerifyOptions) => run(() => verifyLogs(path, options, terminal)))
+    .action(run(verifyLogs))
 }

@@ -2,16 +2,16 @@
 // MirrorMaker's properties, `verify` compares the two clusters, and `switch` finishes the copy so that clients can move. The "way back" is
 // a second MirrorMaker that copies new records from Vltava to Kafka after the switch.
 import type { Command } from 'commander'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
-import type { RunAction, Terminal } from '../terminal/terminal.ts'
 import { DEFAULT_DIRECTORY } from './migration-files.ts'
-import { type PlanOptions, runPlan } from './plan.ts'
+import { runPlan } from './plan.ts'
 import { withSideOptions } from './sides.ts'
-import { runSwitch, type SwitchOptions } from './switch.ts'
-import { runVerify, type VerifyOptions } from './verify.ts'
+import { runSwitch } from './switch.ts'
+import { runVerify } from './verify.ts'
 
-export function addMigrateCommands(migrate: Command, terminal: Terminal, run: RunAction): void {
+export function addMigrateCommands(migrate: Command, run: RunAction): void {
   addSubcommand(
     migrate,
     'plan',
@@ -26,7 +26,7 @@ export function addMigrateCommands(migrate: Command, terminal: Terminal, run: Ru
         'vltava migrate plan --from-config client.properties --topics "orders,shop.*" --apply --acls',
       ),
     )
-    .action((options: PlanOptions) => run(() => runPlan(options, terminal)))
+    .action(run(runPlan))
 
   withVerifyOptions(
     addSubcommand(
@@ -36,7 +36,7 @@ export function addMigrateCommands(migrate: Command, terminal: Terminal, run: Ru
     ),
   )
     .addHelpText('after', examples('vltava migrate verify --from kafka-1:9092 --wait 10m'))
-    .action((options: VerifyOptions) => run(() => runVerify(options, terminal)))
+    .action(run(runVerify))
 
   withVerifyOptions(
     addSubcommand(
@@ -47,7 +47,7 @@ export function addMigrateCommands(migrate: Command, terminal: Terminal, run: Ru
   )
     .option('--no-way-back', 'do not prepare the copy back to Kafka, which writes to one topic there')
     .addHelpText('after', examples('vltava migrate switch --from kafka-1:9092 --wait 10m'))
-    .action((options: SwitchOptions) => run(() => runSwitch(options, terminal)))
+    .action(run(runSwitch))
 }
 
 function addSubcommand(migrate: Command, name: string, description: string): Command {

@@ -8,10 +8,11 @@ import {
   withClient,
   withConnectionOptions,
 } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { formatByteSize, jsonLine, painter, plural, printStateToStderr, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal } from '../terminal/terminal.ts'
 
 const FROM_HELP =
   "a store with backups of any cluster, which a broker opens (default: this cluster's backups)"
@@ -25,7 +26,7 @@ interface BackupOptions extends CommonOptions {
   readonly yes?: boolean
 }
 
-export function addBackupCommands(backup: Command, terminal: Terminal, run: RunAction): void {
+export function addBackupCommands(backup: Command, run: RunAction): void {
   withConnectionOptions(backup.command('create'))
     .description('back up the cluster to the store of remote.storage.url, and print the id of the backup')
     .option(
@@ -39,22 +40,20 @@ export function addBackupCommands(backup: Command, terminal: Terminal, run: RunA
       '\nThe backup goes on if you interrupt the command. "vltava backup delete" cancels it.',
     )
     .addHelpText('after', examples('vltava backup create'))
-    .action((options: BackupOptions) => run(() => create(options, terminal)))
+    .action(run(create))
   withConnectionOptions(backup.command('list').alias('ls'))
     .description('list the backups, oldest first')
     .option('--from <url>', FROM_HELP)
     .option('--json', 'print one JSON array')
     .addHelpText('after', examples('vltava backup list', 'vltava backup list --from s3://my-bucket/vltava'))
-    .action((options: BackupOptions) => run(() => list(options, terminal)))
+    .action(run(list))
   withConnectionOptions(backup.command('verify').argument('[id]', 'the backup (default: the latest)'))
     .description('read every object of a backup, and check it')
     .option('--from <url>', FROM_HELP)
     .option('--json', 'print one JSON object')
     .addHelpText('after', '\nExits with 1 if an object is missing or damaged, or the backup is partial.')
     .addHelpText('after', examples('vltava backup verify', `vltava backup verify ${EXAMPLE_ID}`))
-    .action((backupId: string | undefined, options: BackupOptions) =>
-      run(() => verify(backupId, options, terminal)),
-    )
+    .action(run(verify))
   withConnectionOptions(backup.command('check-store'))
     .description('check the objects of all tiered topics and backups now, and wait for the result')
     .option('--json', 'print one JSON object')
@@ -63,7 +62,7 @@ export function addBackupCommands(backup: Command, terminal: Terminal, run: RunA
       '\nThe check keeps to its rate limits, and goes on if you interrupt the command. Exits with 1 if it finds damage.',
     )
     .addHelpText('after', examples('vltava backup check-store'))
-    .action((options: BackupOptions) => run(() => checkStore(options, terminal)))
+    .action(run(checkStore))
   withConnectionOptions(backup.command('delete').alias('rm').argument('<id>', 'the backup'))
     .description('delete a backup, or cancel a running one; the other backups stay complete')
     .option(
@@ -73,16 +72,16 @@ export function addBackupCommands(backup: Command, terminal: Terminal, run: RunA
     .option('--yes', 'confirm that the backup is deleted permanently; required')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples(`vltava backup delete ${EXAMPLE_ID} --yes`))
-    .action((backupId: string, options: BackupOptions) => run(() => remove(backupId, options, terminal)))
+    .action(run(remove))
 }
 
-async function create(options: BackupOptions, terminal: Terminal): Promise<number> {
+async function create(options: BackupOptions, terminal: Terminal): Promise<void> {
   const { full, json = false } = options
   if (options.detach === true) {
     const backupId = await withClient(options, terminal, ({ admin }) => admin.backups.start({ full }))
     terminal.stdout.write(json ? jsonLine({ backupId }) : `${backupId}\n`)
     printToStderr(terminal, 'The backup has started. "vltava backup list" shows its progress.')
-    return EXIT.done
+    return
   }
   let last: BackupDescription | undefined
   const line = new ProgressLine(terminal, () => (last === undefined ? '' : progressText(last)))
@@ -99,15 +98,14 @@ async function create(options: BackupOptions, terminal: Terminal): Promise<numbe
     terminal,
     `The backup is complete: ${plural(backup.topicCount ?? 0, 'topic')}, ${sizeText(backup.sizeBytes)}. ${sizeText(backup.uploadedBytes)} had to be uploaded.`,
   )
-  return EXIT.done
 }
 
-async function list(options: BackupOptions, terminal: Terminal): Promise<number> {
+async function list(options: BackupOptions, terminal: Terminal): Promise<void> {
   const { from } = options
   const backups = await withClient(options, terminal, ({ admin }) => admin.backups.list({ from }))
   if (options.json === true) {
     terminal.stdout.write(jsonLine(backups))
-    return EXIT.done
+    return
   }
   const rows = backups.map((backup) => [
     backup.backupId,
@@ -137,7 +135,6 @@ async function list(options: BackupOptions, terminal: Terminal): Promise<number>
     if (backup.status === 'running') printToStderr(terminal, `${backup.backupId}: ${progressText(backup)}`)
     if (backup.problem !== null) printToStderr(terminal, `${backup.backupId}: ${backup.problem}`)
   }
-  return EXIT.done
 }
 
 async function verify(
@@ -181,7 +178,7 @@ async function checkStore(options: BackupOptions, terminal: Terminal): Promise<n
   return damagedCount === 0 ? EXIT.done : EXIT.failed
 }
 
-async function remove(backupId: string, options: BackupOptions, terminal: Terminal): Promise<number> {
+async function remove(backupId: string, options: BackupOptions, terminal: Terminal): Promise<void> {
   requireYes(options, terminal, `this deletes backup ${backupId} permanently`)
   await withClient(options, terminal, ({ admin }) => admin.backups.delete(backupId, { force: options.force }))
   if (options.json === true) terminal.stdout.write(jsonLine({ backupId }))
@@ -189,7 +186,6 @@ async function remove(backupId: string, options: BackupOptions, terminal: Termin
     terminal,
     `Backup ${backupId} is deleted. The objects that only it needed are removed in the background.`,
   )
-  return EXIT.done
 }
 
 function progressText({ finishedPartitionCount, partitionCount, uploadedBytes }: BackupDescription): string {

@@ -14,11 +14,12 @@ import {
   withClient,
   withConnectionOptions,
 } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { formatByteSize, jsonLine, painter, plural, printStateToStderr, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseConfigs } from '../terminal/text-options.ts'
 import { inPlaceText } from '../topics/topic-download.ts'
 
@@ -54,7 +55,7 @@ interface RestoreOptions extends CommonOptions {
   readonly yes?: boolean
 }
 
-export function addRestoreCommand(command: Command, terminal: Terminal, run: RunAction): void {
+export function addRestoreCommand(command: Command, run: RunAction): void {
   withConnectionOptions(command)
     .option('--from <url>', "the backup's store, which the brokers open (default with --topic: their own)")
     .option('--backup <id>', 'the backup (default: the latest)')
@@ -110,15 +111,15 @@ export function addRestoreCommand(command: Command, terminal: Terminal, run: Run
         'vltava restore --status --wait',
       ),
     )
-    .action((options: RestoreOptions) =>
-      run(() => {
+    .action(
+      run((options: RestoreOptions, terminal: Terminal) => {
         if (options.cancel !== undefined) return cancel(options.cancel, options, terminal)
-        return options.status === true ? list(options, terminal) : start(options, terminal)
+        return (options.status === true ? list : start)(options, terminal)
       }),
     )
 }
 
-async function start(options: RestoreOptions, terminal: Terminal): Promise<number> {
+async function start(options: RestoreOptions, terminal: Terminal): Promise<void> {
   const { from, backup: backupId, topic, as, groups, pin, json = false } = options
   if (topic === undefined && as !== undefined)
     throw new UsageError('--as renames one topic, so it needs --topic')
@@ -149,7 +150,6 @@ async function start(options: RestoreOptions, terminal: Terminal): Promise<numbe
     return started ?? { restoreId }
   })
   terminal.stdout.write(json ? jsonLine(result) : `${result.restoreId}\n`)
-  return EXIT.done
 }
 
 async function follow(
@@ -187,7 +187,7 @@ async function follow(
   return restore
 }
 
-async function list(options: RestoreOptions, terminal: Terminal): Promise<number> {
+async function list(options: RestoreOptions, terminal: Terminal): Promise<void> {
   const { all, inPlace } = await withClient(
     { ...options, onlyReads: true },
     terminal,
@@ -213,7 +213,6 @@ async function list(options: RestoreOptions, terminal: Terminal): Promise<number
     if (problem !== null) printToStderr(terminal, `${restoreId}: ${problem}`)
   for (const history of inPlace) printToStderr(terminal, inPlaceText(history))
   if (options.wait === true) requireLatestComplete(all, terminal)
-  return EXIT.done
 }
 
 /**
@@ -237,7 +236,7 @@ function groupsText({ groups, topic, as }: RestoreDescription): string {
   return `These groups and queues go on from where they were in the backup: ${names}.`
 }
 
-async function cancel(restoreId: string, options: RestoreOptions, terminal: Terminal): Promise<number> {
+async function cancel(restoreId: string, options: RestoreOptions, terminal: Terminal): Promise<void> {
   requireYes(
     options,
     terminal,
@@ -251,7 +250,6 @@ async function cancel(restoreId: string, options: RestoreOptions, terminal: Term
       terminal,
       'Its backup may still be pinned. Repeat the command when that store is reachable.',
     )
-  return EXIT.done
 }
 
 function introduction({

@@ -9,16 +9,17 @@ import {
   withClient,
   withConnectionOptions,
 } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { formatByteSize, jsonLine, plural, table } from '../terminal/output.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal } from '../terminal/terminal.ts'
 
 interface TakeOverOptions extends CommonOptions {
   readonly deleteUnknown?: boolean
   readonly yes?: boolean
 }
 
-export function addStoreCommands(store: Command, terminal: Terminal, run: RunAction): void {
+export function addStoreCommands(store: Command, run: RunAction): void {
   withConnectionOptions(store.command('take-over'))
     .description(
       'make this cluster the owner of its prefix in the object store, and fence any other with its id',
@@ -31,7 +32,7 @@ export function addStoreCommands(store: Command, terminal: Terminal, run: RunAct
     .option('--json', 'print one JSON object')
     .addHelpText('after', '\nA cluster needs this after it was started from copied or old data directories.')
     .addHelpText('after', examples('vltava store take-over', 'vltava store take-over --yes'))
-    .action((options: TakeOverOptions) => run(() => takeOver(options, terminal)))
+    .action(run(takeOver))
 }
 
 function takeOver(options: TakeOverOptions, terminal: Terminal): Promise<number> {

@@ -21,17 +21,10 @@ import {
 import { type JobState, LISTED_JOB_STATES } from '../../model/queues/job-states.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { type CommonOptions, requireYes, withClient } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { jsonLine, type Paint, painter, plural, table } from '../terminal/output.ts'
-import {
-  EXIT,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-  wallMs,
-  write,
-} from '../terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal, UsageError, wallMs, write } from '../terminal/terminal.ts'
 import { parseChoice, parseInteger, parsePartitionName } from '../terminal/text-options.ts'
 import { JOB_HELP, type JobFlags, resolveJob, withJobArgument } from './job-argument.ts'
 
@@ -55,7 +48,7 @@ interface JobsOptions extends ScopeOptions {
   readonly from?: string
 }
 
-export function addJobCommands(named: (name: string) => Command, terminal: Terminal, run: RunAction): void {
+export function addJobCommands(named: (name: string) => Command, run: RunAction): void {
   named('jobs')
     .description('list the jobs that are waiting, active or in backoff, without taking them')
     .option('--state <state>', LISTED_JOB_STATES.join(', '), 'waiting')
@@ -64,7 +57,7 @@ export function addJobCommands(named: (name: string) => Command, terminal: Termi
     .option('--from <job>', `begin at this job: ${JOB_HELP}`)
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava queue jobs senders', 'vltava queue jobs senders --state backoff'))
-    .action((queue: string, options: JobsOptions) => run(() => list(queue, options, terminal)))
+    .action(run(list))
   withJobArgument(named('status'))
     .description('show the state or outcome of one job, and its last error')
     .option('--json', 'print one JSON object; its field "status" has the outcome and the last error')
@@ -73,9 +66,7 @@ export function addJobCommands(named: (name: string) => Command, terminal: Termi
       'after',
       examples('vltava queue status senders emails/0@41', 'vltava queue status senders welcome-7 --key ada'),
     )
-    .action((queue: string, job: string, options: JobFlags) =>
-      run(() => status(queue, job, options, terminal)),
-    )
+    .action(run(status))
   named('retry')
     .argument('[job]', `only this job: ${JOB_HELP}`)
     .description('retry the jobs in backoff now; for dead letters, use vltava dlq replay')
@@ -83,9 +74,7 @@ export function addJobCommands(named: (name: string) => Command, terminal: Termi
     .option('--json', 'print one JSON object')
     .addHelpText('after', '\nExits with 1 if the given job was not in backoff.')
     .addHelpText('after', examples('vltava queue retry senders', 'vltava queue retry senders emails/0@41'))
-    .action((queue: string, job: string | undefined, options: ScopeOptions) =>
-      run(() => retry(queue, job, options, terminal)),
-    )
+    .action(run(retry))
   withJobArgument(named('cancel'))
     .description('cancel one job: a waiting job never starts, and a running one is aborted and not retried')
     .option('--json', 'print one JSON object')
@@ -94,9 +83,7 @@ export function addJobCommands(named: (name: string) => Command, terminal: Termi
       'after',
       examples('vltava queue cancel senders welcome-7 --key ada', 'vltava queue cancel senders emails/0@41'),
     )
-    .action((queue: string, job: string, options: JobFlags) =>
-      run(() => cancel(queue, job, options, terminal)),
-    )
+    .action(run(cancel))
   named('purge')
     .description('cancel all waiting jobs, even while workers run; running and delayed jobs stay')
     .option(...TOPIC_OPTION)
@@ -104,10 +91,10 @@ export function addJobCommands(named: (name: string) => Command, terminal: Termi
     .option('--yes', 'confirm that the jobs will not run; required')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava queue purge senders --yes'))
-    .action((queue: string, options: PurgeOptions) => run(() => purge(queue, options, terminal)))
+    .action(run(purge))
 }
 
-async function list(queue: string, options: JobsOptions, terminal: Terminal): Promise<number> {
+async function list(queue: string, options: JobsOptions, terminal: Terminal): Promise<void> {
   const query = {
     state: parseChoice(options.state, LISTED_JOB_STATES, '--state'),
     limit: parseInteger(options.limit, { option: '--limit', min: 1, max: JOB_LIST_MAX }),
@@ -127,7 +114,6 @@ async function list(queue: string, options: JobsOptions, terminal: Terminal): Pr
   if (jobs.length === 0 && !isJson) printToStderr(terminal, `Found no job in the state ${query.state}.`)
   for (const note of [...warnings, ...hiddenContentNote(jobs)]) printToStderr(terminal, note)
   if (next !== null) printToStderr(terminal, `There are more jobs. Continue with --from ${jobName(next)}`)
-  return EXIT.done
 }
 
 async function status(queue: string, name: string, options: JobFlags, terminal: Terminal): Promise<number> {
@@ -180,7 +166,7 @@ function cancel(queue: string, name: string, options: JobFlags, terminal: Termin
   })
 }
 
-async function purge(queue: string, options: PurgeOptions, terminal: Terminal): Promise<number> {
+async function purge(queue: string, options: PurgeOptions, terminal: Terminal): Promise<void> {
   const scope = { ...parseScope(options), includeBackoff: options.includeBackoff === true }
   const subject = `${options.topic === undefined ? '' : `${options.topic} in `}queue ${JSON.stringify(queue)}`
   requireYes(
@@ -194,7 +180,6 @@ async function purge(queue: string, options: PurgeOptions, terminal: Terminal): 
   if (options.json === true) terminal.stdout.write(jsonLine({ queue, purged, warnings }))
   else printToStderr(terminal, `Cancelled ${plural(purged, 'job')}.`)
   for (const warning of warnings) printToStderr(terminal, warning)
-  return EXIT.done
 }
 
 async function retry(

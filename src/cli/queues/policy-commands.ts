@@ -12,9 +12,10 @@ import {
 import { parseRate } from '../../model/queues/rate-limit.ts'
 import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
 import { type CommonOptions, withClient } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { jsonLine } from '../terminal/output.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseChoice, parseDuration, parseInteger } from '../terminal/text-options.ts'
 import { formatPolicies } from './queue-text.ts'
 
@@ -40,19 +41,13 @@ const SWITCHES = {
   },
 } as const
 
-export function addPolicyCommands(
-  named: (name: string) => Command,
-  terminal: Terminal,
-  run: RunAction,
-): void {
+export function addPolicyCommands(named: (name: string) => Command, run: RunAction): void {
   const addSwitch = (name: keyof typeof SWITCHES): Command =>
     named(name)
       .description(SWITCHES[name].description)
       .option('--json', 'print one JSON object')
       .addHelpText('after', examples(`vltava queue ${name} senders`))
-      .action((queue: string, options: CommonOptions) =>
-        run(() => applySwitch(name, queue, options, terminal)),
-      )
+      .action(run(applySwitch.bind(null, name)))
   addSwitch('pause')
   addSwitch('resume')
   named('pin')
@@ -81,7 +76,7 @@ export function addPolicyCommands(
       'after',
       examples('vltava queue pin senders', 'vltava queue pin senders --attempts 10 --rate-limit 100/1s'),
     )
-    .action((queue: string, options: PinFlags) => run(() => pin(queue, options, terminal)))
+    .action(run(pin))
   addSwitch('unpin')
 }
 
@@ -90,18 +85,17 @@ async function applySwitch(
   queue: string,
   options: CommonOptions,
   terminal: Terminal,
-): Promise<number> {
+): Promise<void> {
   const { state, done } = SWITCHES[name]
   await withClient(options, terminal, ({ admin }) => admin.queues[name](queue))
   if (options.json === true) terminal.stdout.write(jsonLine({ queue, ...state }))
   else printToStderr(terminal, `Queue ${JSON.stringify(queue)} ${done}`)
-  return EXIT.done
 }
 
 /**
  * Pins the policy and prints it. It may differ from what the user expects, because of an older group config or the worker that joined last.
  */
-async function pin(queue: string, options: PinFlags, terminal: Terminal): Promise<number> {
+async function pin(queue: string, options: PinFlags, terminal: Terminal): Promise<void> {
   const values = parsePinFlags(options)
   const { topics } = await withClient(options, terminal, async ({ admin }) => {
     await admin.queues.pin(queue, values)
@@ -110,7 +104,6 @@ async function pin(queue: string, options: PinFlags, terminal: Terminal): Promis
   })
   const json = { queue, isPinned: true, topics: topics.map(({ topic, policy }) => ({ topic, policy })) }
   terminal.stdout.write(options.json === true ? jsonLine(json) : formatPolicies(topics))
-  return EXIT.done
 }
 
 function parsePinFlags(flags: PinFlags): PinQueueOptions {

@@ -6,16 +6,10 @@ import { bytes } from '../../client/typed/codecs/codec.ts'
 import { printableBytes } from '../records/record-format.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { withClient } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { jsonLine } from '../terminal/output.ts'
-import {
-  EXIT,
-  isOutputTty,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  write,
-} from '../terminal/terminal.ts'
+import { isOutputTty, printToStderr, type Terminal, write } from '../terminal/terminal.ts'
 import { parseDuration } from '../terminal/text-options.ts'
 import { type JobFlags, resolveJob, withJobArgument } from './job-argument.ts'
 
@@ -24,7 +18,7 @@ interface ResultFlags extends JobFlags {
   readonly timeout: string
 }
 
-export function addResultCommand(named: (name: string) => Command, terminal: Terminal, run: RunAction): void {
+export function addResultCommand(named: (name: string) => Command, run: RunAction): void {
   withJobArgument(named('result'))
     .description('wait for the result of one job, and print it')
     .requiredOption('--results <topic>', 'the topic in which the workers store results')
@@ -32,9 +26,7 @@ export function addResultCommand(named: (name: string) => Command, terminal: Ter
     .option('--json', 'print one JSON object')
     .addHelpText('after', '\nExits with 1 if the job has failed, or has no result.')
     .addHelpText('after', examples('vltava queue result writers reports/0@41 --results report-results'))
-    .action((queue: string, job: string, flags: ResultFlags) =>
-      run(() => result(queue, job, flags, terminal)),
-    )
+    .action(run(result))
 }
 
 function readableValue(value: Uint8Array): Uint8Array {
@@ -42,7 +34,7 @@ function readableValue(value: Uint8Array): Uint8Array {
   return printableBytes(json === null ? value : Buffer.from(json))
 }
 
-async function result(queue: string, name: string, flags: ResultFlags, terminal: Terminal): Promise<number> {
+async function result(queue: string, name: string, flags: ResultFlags, terminal: Terminal): Promise<void> {
   const timeout = parseDuration(flags.timeout, { option: '--timeout', minMs: 100, maxMs: 86_400_000 })
   const { job, value } = await withClient(flags, terminal, async (client) => {
     const target = await resolveJob(client, queue, name, flags)
@@ -67,5 +59,4 @@ async function result(queue: string, name: string, flags: ResultFlags, terminal:
       stdout,
       Buffer.concat([isOutputTty(terminal) ? readableValue(value) : value, Buffer.from('\n')]),
     )
-  return EXIT.done
 }

@@ -4,10 +4,11 @@ import type { AclFilter, Client } from '../../client/node.ts'
 import { ACL_OPERATIONS, type Acl, aclKey } from '../../model/acls.ts'
 import { formatDistinguishedName, parseDistinguishedName } from '../../model/distinguished-name.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { type AclOptions, parseAcls, parseFilters } from './acl-options.ts'
 
 interface Options extends CommonOptions, AclOptions {
@@ -69,7 +70,7 @@ function withFilterOptions(command: Command): Command {
     )
 }
 
-export function addAclCommands(acl: Command, terminal: Terminal, run: RunAction): void {
+export function addAclCommands(acl: Command, run: RunAction): void {
   withAclOptions(acl.command('add').alias('create'))
     .description('add ACLs')
     .option(
@@ -84,19 +85,19 @@ export function addAclCommands(acl: Command, terminal: Terminal, run: RunAction)
         'vltava acl add --allow-principal mailer --worker --topic emails --group senders',
       ),
     )
-    .action((options: Options) => run(() => add(options, terminal)))
+    .action(run(add))
   withFilterOptions(acl.command('list'))
     .description('list ACLs; a resource name selects all ACLs that apply to it')
     .addHelpText('after', examples('vltava acl list --topic orders.eu'))
-    .action((options: Options) => run(() => list(options, terminal)))
+    .action(run(list))
   withFilterOptions(acl.command('remove').alias('delete'))
     .description('remove ACLs; a resource name selects only the ACLs with exactly that name')
     .option('--yes', 'confirm the removal; without it, the matching ACLs are only listed')
     .addHelpText('after', examples('vltava acl remove --principal shop --yes'))
-    .action((options: Options) => run(() => remove(options, terminal)))
+    .action(run(remove))
 }
 
-async function add(options: Options, terminal: Terminal): Promise<number> {
+async function add(options: Options, terminal: Terminal): Promise<void> {
   const acls = unique(parseAcls(options))
   const { isAuthorizerOn } = await withClient(options, terminal, async ({ admin }) => {
     await admin.acls.add(acls)
@@ -109,7 +110,6 @@ async function add(options: Options, terminal: Terminal): Promise<number> {
   }
   if (!isAuthorizerOn)
     printToStderr(terminal, 'Rules have no effect yet: the broker runs without authorizer=on.')
-  return EXIT.done
 }
 
 /** Warns of a malformed or reversed certificate subject. It is not corrected: the reverse is a different valid subject. */
@@ -127,10 +127,9 @@ function certificateSubjectWarning(principal: string): string | null {
   return `${principal} may not match your certificate; did you mean User:${meant}? ${howToPrint}`
 }
 
-async function list(options: Options, terminal: Terminal): Promise<number> {
+async function list(options: Options, terminal: Terminal): Promise<void> {
   const filters = parseFilters(options, 'match')
   print(await withClient(options, terminal, (client) => listMatchingAcls(client, filters)), options, terminal)
-  return EXIT.done
 }
 
 async function remove(options: Options, terminal: Terminal): Promise<number> {

@@ -9,6 +9,7 @@ import {
   type CommonOptions,
   resolveTarget,
 } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { table } from '../terminal/output.ts'
 import {
@@ -27,15 +28,7 @@ import {
 } from '../terminal/profiles.ts'
 import { expandHome, readPassword } from '../terminal/secret-file.ts'
 import { resolveAuth, resolveTls } from '../terminal/security-options.ts'
-import {
-  EXIT,
-  envVar,
-  printJson,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-} from '../terminal/terminal.ts'
+import { envVar, printJson, printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 
 interface AddOptions extends CommonOptions {
   readonly passwordStdin?: boolean
@@ -46,7 +39,7 @@ interface AddOptions extends CommonOptions {
 const FILE_HELP =
   '\nThe profiles are in ~/.config/vltava/profiles.ini, or below XDG_CONFIG_HOME or APPDATA. VLTAVA_PROFILES_FILE names another file.'
 
-export function addProfileCommands(profile: Command, terminal: Terminal, run: RunAction): void {
+export function addProfileCommands(profile: Command, run: RunAction): void {
   profile.addHelpText('after', FILE_HELP)
   addClusterOptions(
     profile.command('add').alias('create').argument('<name>', 'the name of the profile'),
@@ -63,36 +56,36 @@ export function addProfileCommands(profile: Command, terminal: Terminal, run: Ru
         'vltava profile add prod -b wss://broker1:7101 --ca ca.pem --user alice --password-file alice.txt',
       ),
     )
-    .action((name: string, options: AddOptions) => run(() => add(name, options, terminal)))
+    .action(run(add))
   profile
     .command('use')
     .argument('<name>', 'the name of the profile, or "none" to use no profile')
     .description('choose the profile for commands that name no cluster')
     .addHelpText('after', examples('vltava profile use prod', 'vltava profile use none'))
-    .action((name: string) => run(() => use(name, terminal)))
+    .action(run(use))
   profile
     .command('list')
     .alias('ls')
     .description('list the profiles without their secrets, and mark the current one')
     .option('--json', 'print one JSON array')
     .addHelpText('after', examples('vltava profile list'))
-    .action((options: CommonOptions) => run(async () => list(options, terminal)))
+    .action(run(list))
   profile
     .command('current')
     .description('print the name of the profile that commands use in this shell, or "none"')
     .option('--json', 'print one JSON object, which includes the addresses')
     .addHelpText('after', examples('vltava profile current'))
-    .action((options: CommonOptions) => run(async () => current(options, terminal)))
+    .action(run(current))
   profile
     .command('remove')
     .aliases(['delete', 'rm'])
     .argument('<name>', 'the name of the profile')
     .description('remove a profile; the files that it names are kept')
     .addHelpText('after', examples('vltava profile remove prod'))
-    .action((name: string) => run(() => remove(name, terminal)))
+    .action(run(remove))
 }
 
-async function add(name: string, options: AddOptions, terminal: Terminal): Promise<number> {
+async function add(name: string, options: AddOptions, terminal: Terminal): Promise<void> {
   const problem = profileNameProblem(name)
   if (problem !== null) throw new UsageError(problem)
   const profile = await profileFromOptions(options, terminal)
@@ -108,7 +101,6 @@ async function add(name: string, options: AddOptions, terminal: Terminal): Promi
   )
   if (chosen?.name === name) reportCurrent(name, terminal)
   else printToStderr(terminal, `Use it with --profile ${name}, or run "vltava profile use ${name}".`)
-  return EXIT.done
 }
 
 /**
@@ -173,7 +165,7 @@ function isLasting(path: string): boolean {
   return !isDescriptor && statSync(expandHome(path), { throwIfNoEntry: false })?.isFile() === true
 }
 
-async function use(name: string, terminal: Terminal): Promise<number> {
+async function use(name: string, _options: object, terminal: Terminal): Promise<void> {
   const isUnchanged = name === NO_PROFILE && readProfiles(terminal).current === null
   if (!isUnchanged) {
     await changeProfiles(terminal, (profiles) => {
@@ -182,7 +174,6 @@ async function use(name: string, terminal: Terminal): Promise<number> {
     })
   }
   reportCurrent(name, terminal)
-  return EXIT.done
 }
 
 function reportCurrent(name: string, terminal: Terminal): void {
@@ -197,7 +188,7 @@ function warnIfOverridden(terminal: Terminal): void {
   }
 }
 
-function list(options: CommonOptions, terminal: Terminal): number {
+function list(options: CommonOptions, terminal: Terminal): void {
   const profiles = readProfiles(terminal)
   const listed = [...profiles.sections.keys()].toSorted().map((name) => {
     const { password, ...profile } = requireProfile(profiles, name)
@@ -222,7 +213,6 @@ function list(options: CommonOptions, terminal: Terminal): number {
     terminal.stdout.write(table('NAME CURRENT BOOTSTRAP CA AUTHENTICATION', rows))
     if (profiles.current !== null) warnIfOverridden(terminal)
   }
-  return EXIT.done
 }
 
 function authenticationText(profile: Profile): string | null {
@@ -234,15 +224,14 @@ function authenticationText(profile: Profile): string | null {
   return tlsCert === undefined ? null : `the certificate in ${tlsCert}`
 }
 
-function current(options: CommonOptions, terminal: Terminal): number {
+function current(options: CommonOptions, terminal: Terminal): void {
   const { bootstrap, chosen } = resolveTarget({}, terminal)
   if (options.json === true)
     printJson(terminal, { name: chosen?.name ?? null, chosenBy: chosen?.chosenBy ?? null, bootstrap })
   else terminal.stdout.write(`${chosen?.name ?? NO_PROFILE}\n`)
-  return EXIT.done
 }
 
-async function remove(name: string, terminal: Terminal): Promise<number> {
+async function remove(name: string, _options: object, terminal: Terminal): Promise<void> {
   let wasCurrent = false
   await changeProfiles(terminal, (profiles) => {
     requireProfile(profiles, name)
@@ -251,5 +240,4 @@ async function remove(name: string, terminal: Terminal): Promise<number> {
   })
   printToStderr(terminal, `Removed profile ${name}.`)
   if (wasCurrent) reportCurrent(NO_PROFILE, terminal)
-  return EXIT.done
 }

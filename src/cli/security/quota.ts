@@ -11,10 +11,11 @@ import {
   toQuotaValueList,
 } from '../../model/quotas.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { jsonLine, table } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseChoice, parsePair } from '../terminal/text-options.ts'
 import { readQuotaValue } from './quota-value.ts'
 
@@ -32,7 +33,7 @@ Quotas, which each broker enforces separately:
   request_percentage                       share of the broker's time
   connection_creation_rate                 new connections per second, only for an ip`
 
-export function addQuotaCommands(quota: Command, terminal: Terminal, run: RunAction): void {
+export function addQuotaCommands(quota: Command, run: RunAction): void {
   const withEntity = (command: Command): Command =>
     withConnectionOptions(command)
       .option(
@@ -57,14 +58,12 @@ export function addQuotaCommands(quota: Command, terminal: Terminal, run: RunAct
         'vltava quota set --default ip connection_creation_rate=50',
       ),
     )
-    .action((pairs: readonly string[], options: QuotaOptions) =>
-      run(() => setQuotas(pairs, options, terminal)),
-    )
+    .action(run(setQuotas))
   withEntity(quota.command('describe').alias('list'))
     .description('show all quotas, or those of an entity')
     .option('--json', 'print one JSON array')
     .addHelpText('after', examples('vltava quota describe', 'vltava quota describe --name user=shop'))
-    .action((options: QuotaOptions) => run(() => describeQuotas(options, terminal)))
+    .action(run(describeQuotas))
 }
 
 function toUniqueRecord<Value>(
@@ -102,11 +101,7 @@ function parseQuota(pair: string): readonly [QuotaName, number] {
   return [name, read.value]
 }
 
-async function setQuotas(
-  pairs: readonly string[],
-  options: QuotaOptions,
-  terminal: Terminal,
-): Promise<number> {
+async function setQuotas(pairs: readonly string[], options: QuotaOptions, terminal: Terminal): Promise<void> {
   const entity = parseEntity(options)
   if (Object.keys(entity).length === 0)
     throw new UsageError(
@@ -129,10 +124,9 @@ async function setQuotas(
   await withClient(options, terminal, ({ admin }) => admin.quotas.set(entity, values))
   if (options.json === true) terminal.stdout.write(jsonLine({ entity, values }))
   else printToStderr(terminal, `Changed the quotas of ${Object.values(entity).join(' with client id ')}.`)
-  return EXIT.done
 }
 
-async function describeQuotas(options: QuotaOptions, terminal: Terminal): Promise<number> {
+async function describeQuotas(options: QuotaOptions, terminal: Terminal): Promise<void> {
   const filter = parseEntity(options)
   const quotas = await withClient(options, terminal, ({ admin }) => admin.quotas.describe(filter))
   const rows = quotas.flatMap(({ entity: { user, clientId, ip }, values }) =>
@@ -141,5 +135,4 @@ async function describeQuotas(options: QuotaOptions, terminal: Terminal): Promis
   if (options.json === true) terminal.stdout.write(jsonLine(quotas))
   else if (rows.length === 0) printToStderr(terminal, 'No quota matches.')
   else terminal.stdout.write(table('USER CLIENT-ID IP QUOTA VALUE', rows))
-  return EXIT.done
 }

@@ -3,10 +3,11 @@ import type { Command } from 'commander'
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import type { Scope } from '../../model/login.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { jsonLine } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseDuration } from '../terminal/text-options.ts'
 import { splitCommas } from './acl-options.ts'
 
@@ -19,7 +20,7 @@ interface TokenOptions extends CommonOptions {
   readonly lifetime: string
 }
 
-export function addTokenCommands(token: Command, terminal: Terminal, run: RunAction): void {
+export function addTokenCommands(token: Command, run: RunAction): void {
   withConnectionOptions(token.command('create'))
     .description('print a short-lived token that has a subset of your permissions')
     .option('--read <topic>', "a topic or 'prefix*' to read; may be repeated", collectRepeatedOption)
@@ -48,7 +49,7 @@ export function addTokenCommands(token: Command, terminal: Terminal, run: RunAct
         'vltava token create --read orders --key ada',
       ),
     )
-    .action((options: TokenOptions) => run(() => create(options, terminal)))
+    .action(run(create))
 }
 
 function parseScopes(
@@ -80,7 +81,7 @@ function limitToKeys(topicScopes: readonly Scope[], options: TokenOptions): read
   )
 }
 
-async function create(options: TokenOptions, terminal: Terminal): Promise<number> {
+async function create(options: TokenOptions, terminal: Terminal): Promise<void> {
   if (options.read === undefined && options.write === undefined)
     throw new UsageError('give --read <topic> or --write <topic>')
   const scopes = [
@@ -102,5 +103,4 @@ async function create(options: TokenOptions, terminal: Terminal): Promise<number
       terminal,
       `The token acts for ${created.principal} until ${new Date(created.expiresAtMs).toISOString()}.`,
     )
-  return EXIT.done
 }

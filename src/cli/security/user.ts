@@ -4,10 +4,11 @@ import { shellQuote } from '../../base/printable.ts'
 import { describeSchedule } from '../../model/timers/schedule.ts'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { expandHome, randomPassword, readPassword } from '../terminal/secret-file.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseChoice } from '../terminal/text-options.ts'
 
 interface UserOptions extends CommonOptions {
@@ -16,7 +17,7 @@ interface UserOptions extends CommonOptions {
   readonly yes?: boolean
 }
 
-export function addUserCommands(user: Command, terminal: Terminal, run: RunAction): void {
+export function addUserCommands(user: Command, run: RunAction): void {
   for (const [verb, description] of [
     ['create', 'create a user'],
     ['update', "change a password, which ends the user's connections and tokens"],
@@ -33,21 +34,19 @@ export function addUserCommands(user: Command, terminal: Terminal, run: RunActio
       )
       .option('--json', 'print one JSON object')
       .addHelpText('after', examples(`vltava user ${verb} alice --new-password-file alice.txt`))
-      .action((name: string, options: UserOptions) =>
-        run(() => createOrUpdate({ verb, name }, options, terminal)),
-      )
+      .action(run(createOrUpdate.bind(null, verb)))
   }
   withConnectionOptions(user.command('list'))
     .description('list the users')
     .option('--json', 'print one JSON array')
     .addHelpText('after', examples('vltava user list'))
-    .action((options: UserOptions) => run(() => list(options, terminal)))
+    .action(run(list))
   withConnectionOptions(user.command('delete').argument('<name>', 'the name of the user'))
     .description('delete a user, which ends its connections, tokens and schedules')
     .option('--yes', 'confirm that the clients of this user are disconnected; required')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava user delete alice --yes'))
-    .action((name: string, options: UserOptions) => run(() => remove(name, options, terminal)))
+    .action(run(remove))
 }
 
 async function readNewPassword(options: UserOptions, terminal: Terminal): Promise<string | null> {
@@ -68,10 +67,11 @@ async function readNewPassword(options: UserOptions, terminal: Terminal): Promis
 }
 
 async function createOrUpdate(
-  { verb, name }: { readonly verb: 'create' | 'update'; readonly name: string },
+  verb: 'create' | 'update',
+  name: string,
   options: UserOptions,
   terminal: Terminal,
-): Promise<number> {
+): Promise<void> {
   const mechanisms: readonly ScramMechanism[] =
     options.mechanism === undefined
       ? SCRAM_MECHANISMS
@@ -83,15 +83,14 @@ async function createOrUpdate(
   )
   if (options.json === true) {
     terminal.stdout.write(jsonLine(given === null ? user : { name, mechanisms }))
-    return EXIT.done
+    return
   }
   const done = verb === 'create' ? `Created user ${name}.` : `Changed the password of ${name}.`
   printToStderr(terminal, given === null ? `${done} The password is printed only this once.` : done)
   if (given === null) terminal.stdout.write(`${user.password}\n`)
-  return EXIT.done
 }
 
-async function list(options: UserOptions, terminal: Terminal): Promise<number> {
+async function list(options: UserOptions, terminal: Terminal): Promise<void> {
   const users = await withClient(options, terminal, ({ admin }) => admin.users.list())
   const rows = users.map(({ name, credentials }) => [
     name,
@@ -101,10 +100,9 @@ async function list(options: UserOptions, terminal: Terminal): Promise<number> {
   else if (rows.length === 0)
     printToStderr(terminal, 'There is no user. "vltava user create <name>" makes one.')
   else terminal.stdout.write(table('USER MECHANISMS', rows))
-  return EXIT.done
 }
 
-async function remove(name: string, options: UserOptions, terminal: Terminal): Promise<number> {
+async function remove(name: string, options: UserOptions, terminal: Terminal): Promise<void> {
   if (options.yes !== true)
     throw new UsageError(
       `deleting user ${JSON.stringify(name)} stops its clients and schedules; add --yes if you mean it`,
@@ -137,5 +135,4 @@ async function remove(name: string, options: UserOptions, terminal: Terminal): P
       terminal,
       `A new user of this name would get its ${plural(aclCount, 'rule')}; see "vltava acl remove --principal ${shellQuote(name)}".`,
     )
-  return EXIT.done
 }

@@ -1,20 +1,12 @@
 // The layout of `--help`, and its parts that Commander has no method for. docs/reference/cli.md is generated from the same text.
 import { type Command, Help, type HelpConfiguration } from 'commander'
-import { assert } from '../../base/assert.ts'
-import { type CommandGroup, commandName } from './command-entry.ts'
+import type { CommandGroup } from './command-entry.ts'
 
 export const CONNECTION_HEADING = 'Connection:'
 
 /** A section for `addHelpText('after', ...)`, which the help shows above the options. Tests demand one, and that its commands parse. */
 export function examples(...lines: readonly string[]): string {
   return `\nExamples:\n${lines.map((line) => `  ${line}`).join('\n')}`
-}
-
-/** Describes the arguments that a command got from its `usage` in the table of commands, in their order. */
-export function describeArguments(command: Command, ...descriptions: readonly string[]): Command {
-  assert(descriptions.length === command.registeredArguments.length, 'each argument has one description')
-  for (const [i, argument] of command.registeredArguments.entries()) argument.description = descriptions[i]!
-  return command
 }
 
 export function gatewayGreeting(url: string, topic = 'TOPIC'): string {
@@ -64,6 +56,8 @@ export const COMMAND_HELP: HelpConfiguration = {
   },
 }
 
+const PROGRAM_OPTIONS_WIDTH = 28
+
 const FIRST_STEPS = `
 Start here:
   vltava cluster up --detach       run three brokers on this machine
@@ -77,15 +71,12 @@ Start here:
  * stand below it, separated by lines that hold a space.
  */
 function formatGroups(groups: readonly CommandGroup[], help: Help): string {
-  const width = Math.max(
-    ...groups.flatMap(({ commands }) => commands.map((entry) => commandName(entry).length)),
-  )
+  const width = Math.max(...groups.flatMap(({ commands }) => commands.map((entry) => entry.name.length)))
   return groups
     .map(({ task, commands }) =>
-      [
-        ` ${task}`,
-        ...commands.map((entry) => help.formatItem(commandName(entry), width, entry.summary, help)),
-      ].join('\n'),
+      [` ${task}`, ...commands.map((entry) => help.formatItem(entry.name, width, entry.summary, help))].join(
+        '\n',
+      ),
     )
     .join('\n \n')
 }
@@ -93,6 +84,8 @@ function formatGroups(groups: readonly CommandGroup[], help: Help): string {
 /** Makes `vltava --help` list the commands, grouped by task. */
 export function configureProgramHelp(program: Command, groups: readonly CommandGroup[]): void {
   program.addHelpText('after', FIRST_STEPS).configureHelp({
+    // Commander would measure the commands' arguments, which are unknown until their modules are loaded.
+    padWidth: () => PROGRAM_OPTIONS_WIDTH,
     formatItemList: (heading, items, help) =>
       Help.prototype.formatItemList(
         heading,

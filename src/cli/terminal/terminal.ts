@@ -19,8 +19,6 @@ export interface Terminal {
   isOutputClosed(): boolean
 }
 
-export type RunAction = (action: () => Promise<number>) => Promise<void>
-
 export const EXIT = {
   done: 0,
   failed: 1,

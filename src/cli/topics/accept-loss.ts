@@ -6,13 +6,13 @@ import type { Admin } from '../../client/admin/admin.ts'
 import type { RecordLossPlan } from '../../client/admin/record-loss.ts'
 import type { TopicPartition } from '../../client/common/records.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import {
   EXIT,
   printJson,
   printLinesToStderr,
   printToStderr,
-  type RunAction,
   type Terminal,
   UsageError,
 } from '../terminal/terminal.ts'
@@ -22,7 +22,7 @@ interface AcceptLossOptions extends CommonOptions {
   readonly offsets?: string
 }
 
-export function addAcceptLossCommand(partition: Command, terminal: Terminal, run: RunAction): void {
+export function addAcceptLossCommand(partition: Command, run: RunAction): void {
   withConnectionOptions(
     partition
       .command('accept-loss')
@@ -41,8 +41,8 @@ export function addAcceptLossCommand(partition: Command, terminal: Terminal, run
         'vltava partition accept-loss orders/0 --offsets 120-135',
       ),
     )
-    .action((name: string, options: AcceptLossOptions) =>
-      run(() => {
+    .action(
+      run((name: string, options: AcceptLossOptions, terminal: Terminal) => {
         const target = parsePartitionName(name)
         return withClient(options, terminal, ({ admin }) => acceptLoss(admin, target, options, terminal))
       }),

@@ -4,24 +4,27 @@ import type { Command } from 'commander'
 import { operand } from '../../base/printable.ts'
 import type { InPlaceHistory } from '../../client/admin/object-storage/restore-types.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { formatByteSize, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+import { ADMIN_SPELLINGS, withSpellings } from '../terminal/spellings.ts'
+import { printToStderr, type Terminal } from '../terminal/terminal.ts'
 
 interface DownloadOptions extends CommonOptions {
   readonly detach?: boolean
   readonly cancel?: boolean
 }
 
-export function addDownloadCommand(command: Command, terminal: Terminal, run: RunAction): void {
+export function addDownloadCommand(command: Command, run: RunAction): void {
   withConnectionOptions(command.argument('<topic>', 'the name of the topic'))
     .description('download restored records that are only in the object store to all replicas')
     .option('--detach', 'do not wait for the download')
     .option('--cancel', 'stop the download, and keep the records in the object store')
     .addHelpText('after', '\nThe topic stays available. The download goes on if you interrupt the command.')
     .addHelpText('after', examples('vltava topic download orders'))
-    .action((name: string, options: DownloadOptions) => run(() => download(name, options, terminal)))
+    .action(run(download))
+  withSpellings(command, ADMIN_SPELLINGS)
 }
 
 export function inPlaceText({
@@ -34,7 +37,7 @@ export function inPlaceText({
   return `${where} ${action} with: vltava topic download ${operand(topic)}`
 }
 
-async function download(name: string, options: DownloadOptions, terminal: Terminal): Promise<number> {
+async function download(name: string, options: DownloadOptions, terminal: Terminal): Promise<void> {
   const outcome = await withClient(options, terminal, async ({ admin: { restores } }) => {
     if (options.cancel === true) {
       await restores.keepInPlace(name)
@@ -57,5 +60,4 @@ async function download(name: string, options: DownloadOptions, terminal: Termin
     return `Topic ${name} reads no restored records from the object store.`
   })
   printToStderr(terminal, outcome)
-  return EXIT.done
 }

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { COMMANDS } from '../../../src/cli/commands.ts'
 import { argumentKind, optionKind, type ValueKind } from '../../../src/cli/completion/cursor-position.ts'
-import { capture } from '../capture.ts'
+import { addCommands } from '../../../src/cli/terminal/command-entry.ts'
 
 interface Value {
   /** Such as `queue result --results` or `get topic`. */
@@ -47,12 +47,7 @@ describe('kinds of values', () => {
   let values: readonly Value[]
 
   beforeAll(async () => {
-    const program = new Command()
-    await capture(async (terminal) => {
-      for (const entry of COMMANDS)
-        (await entry.load())(program.command(entry.usage), terminal, async () => {})
-      return 0
-    })
+    const program = await addCommands(new Command(), COMMANDS)
     values = valuesOf(program, '')
   })
 

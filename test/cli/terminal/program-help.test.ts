@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest'
 import { COMMANDS } from '../../../src/cli/commands.ts'
 import { runCommand } from '../../../src/cli/main.ts'
-import { commandName } from '../../../src/cli/terminal/command-entry.ts'
 import { capture } from '../capture.ts'
 
 async function commandSection(...args: string[]): Promise<string> {
@@ -18,7 +17,7 @@ it.each(['--help', 'help'])(
     expect(section).toMatch(/^ Send and read records\n/)
     expect(section).toMatch(/^ Run brokers\n {2}cluster /m)
     expect(namesIn(section).slice(0, 2)).toEqual(['produce', 'consume'])
-    expect(namesIn(section)).toEqual(COMMANDS.map(commandName))
+    expect(namesIn(section)).toEqual(COMMANDS.map(({ name }) => name))
   },
 )
 

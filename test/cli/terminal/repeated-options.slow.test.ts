@@ -2,6 +2,7 @@ import { Command } from 'commander'
 import { expect, it } from 'vitest'
 import { COMMANDS } from '../../../src/cli/commands.ts'
 import { runCommand } from '../../../src/cli/main.ts'
+import { addCommands } from '../../../src/cli/terminal/command-entry.ts'
 import { checkRepeatedOptions } from '../../../src/cli/terminal/repeated-options.ts'
 import type { Terminal } from '../../../src/cli/terminal/terminal.ts'
 import { capture } from '../capture.ts'
@@ -14,8 +15,7 @@ const withSubcommands = (command: Command): Command[] => [
 it('every option of every command, given twice -> both values are kept, or a message names it', async () => {
   let said = ''
   const terminal = { env: {}, stderr: { write: (text: string) => (said += text) } } as unknown as Terminal
-  const program = new Command('vltava')
-  for (const { usage, load } of COMMANDS) (await load())(program.command(usage), terminal, async () => {})
+  const program = await addCommands(new Command('vltava'), COMMANDS)
   let count = 0
   for (const command of withSubcommands(program)) {
     checkRepeatedOptions(command, terminal)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { groupLagTable } from '../../../src/cli/group.ts'
 import { surveyWithGaps } from '../../../src/cli/terminal/incomplete-lists.ts'
-import { topicTable } from '../../../src/cli/topics/topic-list.ts'
+import { topicTable } from '../../../src/cli/topics/topic-describe.ts'
 import type { TopicListing } from '../../../src/client/admin/admin.ts'
 import type { BrokerResult, GroupLagSummary } from '../../../src/client/admin/cluster-summary-admin.ts'
 import { VltavaError } from '../../../src/model/errors.ts'

@@ -1,9 +1,8 @@
 // Checks shell samples without running them: their syntax with bash, and each call of vltava with the parser of the CLI.
 import { spawnSync } from 'node:child_process'
-import { PassThrough } from 'node:stream'
 import { Command, CommanderError } from 'commander'
 import { COMMANDS } from '../../../src/cli/commands.ts'
-import type { Terminal } from '../../../src/cli/terminal/terminal.ts'
+import { addCommands } from '../../../src/cli/terminal/command-entry.ts'
 import { problemAt, type Sample } from './sample.ts'
 import { shellCommands } from './shell-words.ts'
 
@@ -21,25 +20,12 @@ function argumentsOfVltava(words: readonly string[]): readonly string[] | null {
 
 /** The real commands, with actions that do nothing. Defining them all for each call is slow, so a known name gets only its own. */
 async function inertProgram(name: string | undefined): Promise<Command> {
-  const terminal: Terminal = {
-    stdin: new PassThrough(),
-    stdout: new PassThrough(),
-    stderr: new PassThrough(),
-    isErrorTty: false,
-    isInputTty: false,
-    env: {},
-    interrupted: new AbortController().signal,
-    requireGracefulStop: () => {},
-    isOutputClosed: () => false,
-  }
   const program = new Command('vltava')
     .version('', '-V, --version')
     .configureOutput({ writeOut: () => {}, writeErr: () => {} })
     .exitOverride()
-  const named = COMMANDS.filter(({ usage }) => usage.split(' ')[0] === name)
-  for (const { usage, load } of named.length > 0 ? named : COMMANDS)
-    (await load())(program.command(usage), terminal, async () => {})
-  return program
+  const named = COMMANDS.filter((entry) => entry.name === name)
+  return await addCommands(program, named.length > 0 ? named : COMMANDS)
 }
 
 async function problemOfCall(args: readonly string[]): Promise<string | null> {

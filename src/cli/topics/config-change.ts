@@ -1,6 +1,11 @@
-// The question that `vltava topic alter` and `vltava config alter` ask before a change of configs that deletes records.
+// What `vltava topic` and `vltava config` say about a change of configs: they ask before one that deletes records, and name the parts that
+// have no effect.
+
+import { printableLine } from '../../base/printable.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type { ConfigChange } from '../../client/admin/retention/configs-after.ts'
+import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { askForYes } from '../terminal/confirm.ts'
 import { printToStderr, type Terminal, UsageError, wallMs } from '../terminal/terminal.ts'
 
@@ -32,4 +37,22 @@ export async function confirmDeletion(admin: Admin, change: Change, terminal: Te
   if (!terminal.isInputTty || !terminal.isErrorTty)
     throw new UsageError(`${summary}; add --yes if you mean it. Nothing was changed.`)
   await askForYes(terminal, summary)
+}
+
+/** Names the parts of a change of topic configs that the cluster accepted, but that do less than they say. */
+export function noteIneffectiveConfigs(
+  terminal: Terminal,
+  { set = {}, delete: deleted = [] }: ConfigChange,
+): void {
+  for (const name of Object.keys(set)) {
+    const setting = topicSettingOf(name)
+    if (setting?.inert !== undefined)
+      printToStderr(terminal, `Note: ${name} is stored, but has no effect. ${setting.doc}`)
+  }
+  if (Number(set['max.message.bytes']) > BATCH_ABSOLUTE_MAX_BYTES)
+    printToStderr(terminal, 'Note: batches above 8 MiB are refused, however high max.message.bytes is.')
+  for (const name of deleted) {
+    if (topicSettingOf(name) === null)
+      printToStderr(terminal, `Note: ${printableLine(name)} is not a topic config; check its spelling.`)
+  }
 }
