@@ -14,9 +14,9 @@ import {
   makeTemporaryDirectory,
   removeTemporaryDirectory,
 } from '../dist/io/platform/node/temporary-directory.js'
-import { LOG_SETTINGS_DEFAULT } from '../dist/io/storage/append/log-settings.js'
 import { NodeFileSystem } from '../dist/io/storage/files/node-file-system.js'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, LogDirectory } from '../dist/io/storage/log-directory.js'
+import { LOG_SETTINGS_DEFAULT } from '../dist/io/storage/partition-log/log-context.js'
 import type { PartitionLog } from '../dist/io/storage/partition-log/partition-log.js'
 import type { BenchmarkOptions } from './benchmark.js'
 

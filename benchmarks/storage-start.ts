@@ -5,9 +5,9 @@ import { open, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { LOG_SETTINGS_DEFAULT } from '../dist/io/storage/append/log-settings.js'
 import { AtomicFile } from '../dist/io/storage/files/atomic-file.js'
 import { NodeFileSystem } from '../dist/io/storage/files/node-file-system.js'
+import { LOG_SETTINGS_DEFAULT } from '../dist/io/storage/partition-log/log-context.js'
 import type { BenchmarkOptions } from './benchmark.js'
 import {
   countingFileSystem,

@@ -17,7 +17,7 @@ import type {
 } from '../core/raft/raft.ts'
 import type { Snapshot, VoterSet } from '../core/raft/raft-log.ts'
 import type { RaftNode, Ready } from '../core/raft/raft-node.ts'
-import { isTransientFailure } from '../io/storage/files/storage-failure.ts'
+import { isTransientFailure } from '../io/storage/files/file-system.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 import { PendingReads } from './pending-reads.ts'

@@ -24,7 +24,7 @@ import {
   TOPIC_DEFAULTS,
   type TopicDefaultName,
 } from '../core/metadata/settings/topic-defaults.ts'
-import { JOURNAL_MIN_BYTES } from '../io/storage/journal/journal-format.ts'
+import { JOURNAL_MIN_BYTES } from '../io/storage/journal/journal-file.ts'
 import {
   type ConfigSources,
   checkSources,

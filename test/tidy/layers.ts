@@ -140,7 +140,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['core/metadata', ['settings', '.', 'placement', 'decisions', 'object-storage', 'recovery']],
   [
     'io/storage',
-    ['files', 'segment', 'journal', 'append', 'upkeep', 'partition-log', 'keys', 'directory', 'inspect', '.'],
+    ['files', 'segment', 'journal', 'state', 'partition-log', 'keys', 'directory', 'inspect', '.'],
   ],
   ['security', ['common', 'acl', 'authentication', 'quotas', '.']],
   [
@@ -311,7 +311,6 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
       'src/io/platform/node/',
       'src/io/storage/files/node-busy-files.ts',
       'src/io/storage/files/node-file-holds.ts',
-      'src/io/storage/files/node-flock-holds.ts',
       'src/io/storage/files/node-file-system.ts',
       'src/io/net/node/',
       'src/io/object-storage/node/',

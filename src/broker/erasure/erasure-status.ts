@@ -21,7 +21,7 @@ import {
   PENDING_ERASURES_MAX,
 } from '../../formats/protocol/keys/erasure-apis.ts'
 import { findStrayCopy } from '../../io/storage/directory/stray-copies.ts'
-import { JOURNAL_FILE } from '../../io/storage/journal/journal-format.ts'
+import { JOURNAL_FILE } from '../../io/storage/journal/journal-file.ts'
 import { type ErasureMarker, readErasureMarker } from '../../io/storage/keys/erasure-markers.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'

@@ -17,7 +17,7 @@ import {
 } from '../../formats/protocol/replica-fetch.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
-import { offsetAfter } from '../../io/storage/partition-log/read-ahead.ts'
+import { offsetAfter } from '../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../model/ids.ts'
 import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'

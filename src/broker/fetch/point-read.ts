@@ -12,7 +12,7 @@ import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../f
 import type { Connection } from '../../io/net/connection.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import type { MeteredResponse } from '../../io/net/quota-enforcer.ts'
-import { offsetAfter } from '../../io/storage/partition-log/read-ahead.ts'
+import { offsetAfter } from '../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'

@@ -15,8 +15,8 @@ import {
   type TopicImage,
 } from '../../core/metadata/cluster-image.ts'
 import { type TopicConfig, topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
-import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../io/storage/append/log-settings.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
+import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../io/storage/partition-log/log-context.ts'
 import { CorruptLogError } from '../../io/storage/segment/batch-scan.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'

@@ -18,7 +18,7 @@ import {
 import type { TruncationReport } from '../../core/metadata/decisions/decide-heartbeat.ts'
 import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
 import { type ImageDelta, imageDeltaForBroker } from '../../core/metadata/image-delta.ts'
-import { isOperatorFixable } from '../../io/storage/files/storage-failure.ts'
+import { isOperatorFixable } from '../../io/storage/files/file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   type BrokerEpoch,

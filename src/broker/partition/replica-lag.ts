@@ -2,7 +2,7 @@
 import type { ReplicaDescription } from '../../core/replication/partition-leader.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
-import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'
+import { SegmentRemovedError } from '../../io/storage/files/file-pool.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LeaderRole } from './leader-role.ts'
 

@@ -10,7 +10,7 @@ import {
 } from '../../core/log/aborted-transactions.ts'
 import type { OpenTransactionReport } from '../../formats/protocol/fetch.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
-import { offsetAfter } from '../../io/storage/partition-log/read-ahead.ts'
+import { offsetAfter } from '../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'

@@ -1,7 +1,10 @@
 // Finds records by time in a log whose older part may be in the object store. That part is searched first, and then the local disk.
 
 import { batchSizeOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
-import { firstMatchingRecord, type TimestampAndOffset } from '../../io/storage/append/timestamp-lookup.ts'
+import {
+  firstMatchingRecord,
+  type TimestampAndOffset,
+} from '../../io/storage/partition-log/timestamp-lookup.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { RemoteSearch } from '../object-storage/reads/remote-reads.ts'

@@ -1,7 +1,7 @@
 // Lets a feature take over the appends to one of its topics, so that the produce path need not know the feature. The topic's limits
 // name the converter. It checks each produced batch, changes it into the form that the topic stores, and appends it. The only
 // converter is that of the timer topic.
-import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
+import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'
 import type { TransactionVersion } from '../../model/transactions/transaction.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'

@@ -6,7 +6,7 @@ import { type EpochEnd, startOfLaterEpochs } from '../../core/log/epoch-history.
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { listOffsets } from '../../formats/protocol/list-offsets.ts'
-import type { TimestampAndOffset } from '../../io/storage/append/timestamp-lookup.ts'
+import type { TimestampAndOffset } from '../../io/storage/partition-log/timestamp-lookup.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type LeaderEpoch, type Offset, partitionKey } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'

@@ -6,7 +6,7 @@ import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { baseOffsetOf, batchSizeOf } from '../../formats/record/batch-format.ts'
 import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
-import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
+import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Replica } from '../partition/replica-read.ts'
 

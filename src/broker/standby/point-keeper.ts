@@ -15,7 +15,7 @@ import {
 import { isHeldByPoint } from '../../core/replication/deletion-limits.ts'
 import { checkPoint, type PointCheck } from '../../core/replication/log-position.ts'
 import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
-import { isOperatorFixable } from '../../io/storage/files/storage-failure.ts'
+import { isOperatorFixable } from '../../io/storage/files/file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, PartitionKey } from '../../model/ids.ts'
 import { newBackupToken } from '../../model/object-storage/backup-state.ts'

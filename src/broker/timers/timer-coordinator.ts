@@ -5,7 +5,7 @@
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { restoreTimers } from '../../formats/protocol/object-storage/restore-apis.ts'
 import type { countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers/timers.ts'
-import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
+import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'

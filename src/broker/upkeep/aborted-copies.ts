@@ -5,7 +5,7 @@ import { AbortedBatches, type AbortedTransaction } from '../../core/log/aborted-
 import { nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { type ErasureMarker, pendingMarkers } from '../../io/storage/keys/erasure-markers.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
-import type { RecordRemoval } from '../../io/storage/upkeep/log-compaction.ts'
+import type { RecordRemoval } from '../../io/storage/partition-log/log-compaction.ts'
 import type { Offset } from '../../model/ids.ts'
 
 /** The records of each key that are examined. A replay has a few hundred in a transaction, and sends them within seconds of the marker. */

@@ -12,8 +12,8 @@ import {
   mayBeErased,
   sourceName,
 } from '../../formats/protocol/keys/erasure-queries.ts'
+import type { RecordRemoval, RewriteOptions } from '../../io/storage/partition-log/log-compaction.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
-import type { RecordRemoval, RewriteOptions } from '../../io/storage/upkeep/log-compaction.ts'
 import type { Offset } from '../../model/ids.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
 import type { CopySource } from '../../model/queues/dead-letter-format.ts'

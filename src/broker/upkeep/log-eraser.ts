@@ -13,7 +13,7 @@ import type {
   CompactionRunOptions,
   ErasedKeys,
   ErasureRunOptions,
-} from '../../io/storage/upkeep/log-compaction.ts'
+} from '../../io/storage/partition-log/log-compaction.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../model/keys.ts'

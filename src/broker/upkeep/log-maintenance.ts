@@ -1,7 +1,7 @@
 // Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction and checkpoints.
 
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
-import { LogScrub } from '../../io/storage/upkeep/log-scrub.ts'
+import { LogScrub } from '../../io/storage/partition-log/log-scrub.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'

@@ -10,7 +10,7 @@ import {
 } from '../../core/metadata/cluster-image.ts'
 import { isGivenUpTail } from '../../io/storage/directory/saved-tails.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
-import type { LogScrub } from '../../io/storage/upkeep/log-scrub.ts'
+import type { LogScrub } from '../../io/storage/partition-log/log-scrub.ts'
 import { deleteRecordsCommand } from '../../model/delete-records-command.ts'
 import { type NodeId, partitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
 import { electionCommand } from '../../model/offline-cause.ts'

@@ -9,7 +9,7 @@ import {
   segmentSpanMs,
   type TimedRetentionLimits,
 } from '../../core/log/retention.ts'
-import type { TimestampAndOffset } from '../../io/storage/append/timestamp-lookup.ts'
+import type { TimestampAndOffset } from '../../io/storage/partition-log/timestamp-lookup.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'

@@ -9,9 +9,9 @@ import {
   describeCorruptRanges,
   LOST_RANGES_MAX,
 } from '../../formats/protocol/record-loss.ts'
+import type { CorruptRange } from '../../io/storage/partition-log/log-corruption.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { eraseRange, findEndangeredTransaction } from '../../io/storage/partition-log/range-erasure.ts'
-import type { CorruptRange } from '../../io/storage/upkeep/corrupt-ranges.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'

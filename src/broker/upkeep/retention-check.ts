@@ -13,7 +13,7 @@ import {
   type TimedRetentionLimits,
   wallTimeAt,
 } from '../../core/log/retention.ts'
-import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'
+import { SegmentRemovedError } from '../../io/storage/files/file-pool.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'

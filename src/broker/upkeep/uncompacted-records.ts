@@ -5,7 +5,7 @@
 // can be much earlier.
 import { maxTimestampOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
-import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'
+import { SegmentRemovedError } from '../../io/storage/files/file-pool.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Partition } from '../partition/partition.ts'
 import { confirmedEpoch } from './compaction-peers.ts'

@@ -4,9 +4,8 @@
 //   - files/: the file system interface, its implementations, and disk failure handling
 //   - segment/: LocalLog and its segments, indexes and recovery
 //   - journal/: the write-ahead journal that all logs share
-//   - append/: the write path (queue, write, roll, fsync) and derived state
-//   - upkeep/: retention, compaction, corruption and repair
-//   - partition-log/: PartitionLog, which combines the layers above
+//   - state/: what a log stores beside its segments, such as leader epochs and producers
+//   - partition-log/: PartitionLog and its parts, which append, read, truncate, compact and repair
 //   - keys/: the key index of a log
 //   - directory/: the lock, the state files, the creation of logs, and the creation and replay of the journal
 //   - inspect/: read-only access for `log dump` and `log verify`
@@ -34,7 +33,6 @@ import {
 } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import { generationOf } from '../../model/recovery.ts'
-import { LOG_SETTINGS_DEFAULT, type LogObserver, type LogSettings } from './append/log-settings.ts'
 import { DirectoryFiles } from './directory/directory-files.ts'
 import { DirectoryLock } from './directory/directory-lock.ts'
 import { writeDiskProbe } from './directory/disk-probe.ts'
@@ -45,23 +43,32 @@ import { checkClusterId, type DirectoryRecovery } from './directory/meta-file.ts
 import { missingLogError } from './directory/missing-log-error.ts'
 import { type DeletedPartition, TopicDirectories } from './directory/topic-directories.ts'
 import { DelayedRemovals } from './files/delayed-removals.ts'
-import { DiskMeter } from './files/disk-meter.ts'
 import {
   DISK_SPACE_SETTINGS_DEFAULT,
+  DiskMeter,
   DiskSpaceMonitor,
   type DiskSpaceSettings,
   NO_SPACE_LIMIT,
-} from './files/disk-space-monitor.ts'
-import { makeDurableDirectory, syncAncestors } from './files/file-io.ts'
-import { type DiskSpace, type FileSystem, isNotFound, joinPath } from './files/file-system.ts'
+  StorageFailure,
+} from './files/disk-health.ts'
+import { FilePool } from './files/file-pool.ts'
+import {
+  type DiskSpace,
+  type FileSystem,
+  isNotFound,
+  isOperatorFixable,
+  isTransientFailure,
+  joinPath,
+  makeDurableDirectory,
+  syncAncestors,
+} from './files/file-system.ts'
 import { FlushLimiter, guardFileSystemFsyncs } from './files/fsync-guarded-file-system.ts'
-import { isOperatorFixable, isTransientFailure, StorageFailure } from './files/storage-failure.ts'
 import { JOURNAL_SETTINGS_DEFAULT, type JournalSettings, type JournalStats } from './journal/journal.ts'
-import { type OpenLogOptions, openLog } from './partition-log/log-loader.ts'
-import type { LogEnvironment, PartitionLog } from './partition-log/partition-log.ts'
-import { FilePool } from './segment/pooled-files.ts'
+import { LOG_SETTINGS_DEFAULT, type LogObserver, type LogSettings } from './partition-log/log-context.ts'
+import { type LogEnvironment, type OpenLogOptions, openLog } from './partition-log/log-loader.ts'
+import type { PartitionLog } from './partition-log/partition-log.ts'
 import { ReadBuffers } from './segment/read-buffers.ts'
-import { SegmentCache } from './segment/segment-cache.ts'
+import { SegmentCache } from './segment/segment.ts'
 import { TailCacheBudget } from './segment/tail-cache.ts'
 
 export interface LogDirectorySettings {
@@ -208,11 +215,7 @@ export class LogDirectory {
       const cleanShutdownBrokerEpoch = await files.consumeCleanShutdownMarker()
       await files.load()
       const { partitions: found, deleted } = await topics.scan()
-      const removals = new DelayedRemovals({
-        clock,
-        log,
-        isDiskFull: () => diskSpace.rejectionReason !== null,
-      })
+      const removals = new DelayedRemovals(clock, log, (): boolean => diskSpace.rejectionReason !== null)
       const onFull = (): void => removals.removeAllNow()
       const diskSpace = new DiskSpaceMonitor({
         ...options,

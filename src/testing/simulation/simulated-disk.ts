@@ -10,7 +10,7 @@ import {
   posixError,
   randomPowerLoss,
 } from '../../io/storage/files/memory-file-system.ts'
-import { JOURNAL_FILE } from '../../io/storage/journal/journal-format.ts'
+import { JOURNAL_FILE } from '../../io/storage/journal/journal-file.ts'
 import { randomChance, randomExponential } from '../process/random-choices.ts'
 
 export interface DiskFaults {

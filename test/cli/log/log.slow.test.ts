@@ -13,8 +13,8 @@ import { encodeWire } from '../../../src/formats/protocol/wire/codec.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { stampLogAppendTime } from '../../../src/formats/record/batch-format.ts'
 import { packValues } from '../../../src/formats/record/batch-values.ts'
-import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/append/log-settings.ts'
 import { NodeFileSystem } from '../../../src/io/storage/files/node-file-system.ts'
+import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/partition-log/log-context.ts'
 import { accessContext, userChange } from '../../core/metadata/security/fixtures.ts'
 import { openDirectory, P0 } from '../../io/storage/directory-fixtures.ts'
 import { cpu, segmentPath, TOPIC_ID } from '../../io/storage/fixtures.ts'
@@ -88,7 +88,7 @@ describe('vltava log dump', () => {
     const opened = await directory.openPartition(P0, { create: false, settings: LOG_SETTINGS_DEFAULT })
     await replicate(opened, [...aborts(700), commit(2, { coordinatorEpoch: 8 })], 4)
     await opened.transactions.maintain()
-    await opened.producers.snapshotManager.saveNow()
+    await opened.producers.saveNow()
     await directory.close({ cleanBrokerEpoch: 9, highWatermarks: new Map() })
     const dumpFrom = async (path: string, ...args: string[]) =>
       (await run(['dump', path, '--from', ...args])).stdout

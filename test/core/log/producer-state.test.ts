@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { ProducerState } from '../../../src/core/log/producer-state.ts'
 import { stampLogAppendTime } from '../../../src/formats/record/batch-format.ts'
-import { decodeProducers, encodeProducers } from '../../../src/io/storage/append/producer-snapshot.ts'
+import { decodeProducers, encodeProducers } from '../../../src/io/storage/state/producer-snapshot.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { PRODUCERS_PER_PARTITION_MAX } from '../../../src/model/limits.ts'
 import { type BatchSpec, batchOf, cpu, joined, stamped } from '../../io/storage/fixtures.ts'

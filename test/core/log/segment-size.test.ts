@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { segmentRollBytes, segmentRollMs } from '../../../src/core/log/retention.ts'
-import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/append/log-settings.ts'
+import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/partition-log/log-context.ts'
 
 const MIB = 2 ** 20
 const GIB = 2 ** 30

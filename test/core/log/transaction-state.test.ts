@@ -10,7 +10,7 @@ import {
   writeProducerFields,
   writeRecordsCount,
 } from '../../../src/formats/record/batch-format.ts'
-import { decodeProducers, encodeProducers } from '../../../src/io/storage/append/producer-snapshot.ts'
+import { decodeProducers, encodeProducers } from '../../../src/io/storage/state/producer-snapshot.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import {
   OPEN_TRANSACTIONS_PER_PARTITION_MAX,

@@ -2,13 +2,13 @@
 import { silentLog } from '../../../src/base/log.ts'
 import type { Process } from '../../../src/base/process.ts'
 import { seededRandom } from '../../../src/base/random.ts'
-import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/append/log-settings.ts'
 import type { FileSystem } from '../../../src/io/storage/files/file-system.ts'
 import {
   LOG_DIRECTORY_SETTINGS_DEFAULT,
   LogDirectory,
   type LogDirectoryOptions,
 } from '../../../src/io/storage/log-directory.ts'
+import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/partition-log/log-context.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { batchOf, cpu, TOPIC_ID } from './fixtures.ts'

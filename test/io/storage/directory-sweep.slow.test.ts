@@ -1,8 +1,8 @@
 // A random life of a data directory, cut off at every one of its file operations, against a model of what it was told.
 import { describe, expect, it } from 'vitest'
-import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/append/log-settings.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import type { LogDirectory } from '../../../src/io/storage/log-directory.ts'
+import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/partition-log/log-context.ts'
 import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
 import { sweepSeeds } from '../../support/sweeps.ts'
 import { sweepCrashes } from './crash-sweep.ts'

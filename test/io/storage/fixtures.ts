@@ -11,25 +11,25 @@ import {
 } from '../../../src/formats/record/batch-format.ts'
 import { visitRecords } from '../../../src/formats/record/batch-reader.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
-import {
-  LOG_SETTINGS_DEFAULT,
-  type LogObserver,
-  type LogSettings,
-} from '../../../src/io/storage/append/log-settings.ts'
 import { DelayedRemovals } from '../../../src/io/storage/files/delayed-removals.ts'
+import { StorageFailure } from '../../../src/io/storage/files/disk-health.ts'
+import { FilePool } from '../../../src/io/storage/files/file-pool.ts'
 import type { FileSystem } from '../../../src/io/storage/files/file-system.ts'
 import {
   FlushLimiter,
   guardFileSystemFsyncs,
 } from '../../../src/io/storage/files/fsync-guarded-file-system.ts'
-import { StorageFailure } from '../../../src/io/storage/files/storage-failure.ts'
-import { openLog } from '../../../src/io/storage/partition-log/log-loader.ts'
-import type { LogEnvironment, PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
-import { FilePool } from '../../../src/io/storage/segment/pooled-files.ts'
+import {
+  LOG_SETTINGS_DEFAULT,
+  type LogObserver,
+  type LogSettings,
+  type LogStartCheckpoint,
+} from '../../../src/io/storage/partition-log/log-context.ts'
+import { type LogEnvironment, openLog } from '../../../src/io/storage/partition-log/log-loader.ts'
+import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
 import { ReadBuffers } from '../../../src/io/storage/segment/read-buffers.ts'
-import { SegmentCache } from '../../../src/io/storage/segment/segment-cache.ts'
+import { SegmentCache } from '../../../src/io/storage/segment/segment.ts'
 import { TailCacheBudget } from '../../../src/io/storage/segment/tail-cache.ts'
-import type { LogStartCheckpoint } from '../../../src/io/storage/upkeep/log-start-trimmer.ts'
 import type { Offset } from '../../../src/model/ids.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
@@ -171,7 +171,7 @@ export async function openTestLog(fileSystem: FileSystem, options: TestLogOption
   const tailCacheBudget = new TailCacheBudget(options.tailCacheBytes ?? 1024 * 1024)
   const environment: LogEnvironment = {
     clock,
-    removals: new DelayedRemovals({ clock, log, isDiskFull: () => false }),
+    removals: new DelayedRemovals(clock, log, () => false),
     fileSystem: new FilePool({ fileSystem: guarded, openFilesMax: options.openFilesMax ?? 1_000, log }),
     cpu,
     log,

@@ -1,8 +1,8 @@
 // Samples of every file of a data directory, as version 1 writes them. They must never change: a later release reads
 // what this one wrote (STO-44). A new version gets samples of its own beside these.
 import { describe, expect, it } from 'vitest'
-import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/append/log-settings.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
+import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/partition-log/log-context.ts'
 import { openDirectory, P0, PATH } from './directory-fixtures.ts'
 import { batchOf, readAll, writeFile } from './fixtures.ts'
 import { memoryDisk } from './memory-disk.ts'

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import type { Client } from '../../../src/client/client.ts'
 import { createClient, text } from '../../../src/client/node.ts'
 import { emptyBatch } from '../../../src/formats/record/empty-batch.ts'
-import { offsetAfter } from '../../../src/io/storage/partition-log/read-ahead.ts'
+import { offsetAfter } from '../../../src/io/storage/segment/tail-cache.ts'
 import { KAFKA_ERRORS } from '../../../src/kafka/serving/kafka-errors.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'

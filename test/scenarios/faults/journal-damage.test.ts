@@ -1,7 +1,7 @@
 // A bit flips in the journal of a crashed broker, where its acknowledged records are. That broker must not lead with a short log.
 import { afterEach, describe, expect, it } from 'vitest'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
-import { RING_POSITION } from '../../../src/io/storage/journal/journal-format.ts'
+import { RING_POSITION } from '../../../src/io/storage/journal/journal-file.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
 import { readAll, send, TOPIC } from '../text-topic.ts'

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { baseOffsetOf } from '../../../src/formats/record/batch-format.ts'
-import { offsetAfter } from '../../../src/io/storage/partition-log/read-ahead.ts'
+import { offsetAfter } from '../../../src/io/storage/segment/tail-cache.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
 const PARTITIONS = Array.from({ length: 100 }, (_, partition) => partition)

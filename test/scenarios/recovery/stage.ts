@@ -4,8 +4,7 @@ import { seededRandom } from '../../../src/base/random.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
-import { readSmallFile } from '../../../src/io/storage/files/file-io.ts'
-import type { FileSystem } from '../../../src/io/storage/files/file-system.ts'
+import { type FileSystem, readSmallFile } from '../../../src/io/storage/files/file-system.ts'
 import { type JoinReport, joinRecoveredCluster } from '../../../src/server/recovery/join-recovered-cluster.ts'
 import {
   type RecoverOptions,

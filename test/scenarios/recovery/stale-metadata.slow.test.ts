@@ -1,7 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { recoveryPlanText } from '../../../src/cli/cluster/recover-text.ts'
-import { readSmallFile, removeTree, writeFully } from '../../../src/io/storage/files/file-io.ts'
-import type { FileSystem } from '../../../src/io/storage/files/file-system.ts'
+import {
+  type FileSystem,
+  readSmallFile,
+  removeTree,
+  writeFully,
+} from '../../../src/io/storage/files/file-system.ts'
 import { lines, VirtualTopic } from '../virtual-topic.ts'
 import { outcomesOf, Stage } from './stage.ts'
 

@@ -12,8 +12,7 @@ import {
 import { isEmptyBatch } from '../../../src/formats/record/empty-batch.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
-import { baseOffsetOfLogFile } from '../../../src/io/storage/segment/segment-files.ts'
-import { swapRangeOf } from '../../../src/io/storage/segment/segment-swap.ts'
+import { baseOffsetOfLogFile, swapRangeOf } from '../../../src/io/storage/segment/segment-files.ts'
 import type { TopicPartition } from '../../../src/model/ids.ts'
 
 export interface StoredBatch {

@@ -11,8 +11,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     item: 'STO-05, JEP-18',
     edit: {
       file: 'src/io/storage/segment/segment-recovery.ts',
-      text: 'if (later === null) return',
-      replacement: 'if (later === null || later.baseOffset >= 0) return',
+      text: 'if (later === null) return {',
+      replacement: 'if (later === null || later.baseOffset >= 0) return {',
     },
     killer: {
       kind: 'tests',
@@ -58,7 +58,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     item: 'STO-14',
     edit: {
       file: 'src/io/storage/files/atomic-file.ts',
-      text: `      await this.#fileSystem.syncDirectory(directoryOf(this.path))
+      text: `      await fileSystem.syncDirectory(directoryOf(this.path))
     } finally {
 `,
       replacement: '    } finally {\n',
@@ -75,7 +75,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'an fsync counts for what was written while it ran',
     item: 'STO-31',
     edit: {
-      file: 'src/io/storage/append/flusher.ts',
+      file: 'src/io/storage/partition-log/flusher.ts',
       text: `          coveredOffset = this.#writtenOffset
         })
 `,
@@ -154,9 +154,9 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'a journal write counts as a flush',
     item: 'ADR 40',
     edit: {
-      file: 'src/io/storage/journal/journal-writer.ts',
-      text: 'await file.writeSectors(sectors, sequence, isWriteThrough)',
-      replacement: 'await file.writeSectors(sectors, sequence, false)',
+      file: 'src/io/storage/journal/journal.ts',
+      text: 'await this.#file.writeSectors(sectors, sequence, isWriteThrough)',
+      replacement: 'await this.#file.writeSectors(sectors, sequence, false)',
     },
     killer: journalTest(/counts as flushed/),
   },
@@ -166,8 +166,8 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     item: 'ADR 40',
     edit: {
       file: 'src/io/storage/partition-log/log-truncation.ts',
-      text: 'await writer.journalAppender.syncAndFence()',
-      replacement: 'await writer.journalAppender.syncSegment()',
+      text: 'await this.#writer.syncAndFence()',
+      replacement: 'await this.#writer.syncSegment()',
     },
     killer: journalTest(/truncated records do not come back/, HIDDEN_BY_REPLICATION),
   },
@@ -177,7 +177,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     item: 'ADR 40',
     edit: {
       file: 'src/io/storage/partition-log/partition-log.ts',
-      text: 'await this.#writer.journalAppender.fence().catch(() => {})',
+      text: 'await this.#writer.fence().catch(() => {})',
       replacement: '',
     },
     killer: journalTest(/recreated partition/, HIDDEN_BY_REPLICATION),
@@ -198,7 +198,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'replay takes sectors of an earlier generation',
     item: 'ADR 40',
     edit: {
-      file: 'src/io/storage/journal/journal-format.ts',
+      file: 'src/io/storage/journal/journal-file.ts',
       text: "if (getSequence(view, CRC_BYTES) !== sequence) return { state: 'stale' }",
       replacement: '',
     },
@@ -231,7 +231,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'a journaled record counts as flushed before the large batch ahead of it',
     item: 'ADR 40',
     edit: {
-      file: 'src/io/storage/append/flusher.ts',
+      file: 'src/io/storage/partition-log/flusher.ts',
       text: 'Math.min(this.#journalSyncedOffset, this.#bypassedStartOffset)',
       replacement: 'this.#journalSyncedOffset',
     },

@@ -228,7 +228,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       ['src/client/common/options.ts', 'node:process'],
     ].map(([path, name]) => {
       const node =
-        'src/io/platform/node/, src/io/storage/files/node-busy-files.ts, src/io/storage/files/node-file-holds.ts, src/io/storage/files/node-flock-holds.ts, src/io/storage/files/node-file-system.ts, src/io/net/node/, src/io/object-storage/node/, src/server/, src/cli/, src/client/node.ts'
+        'src/io/platform/node/, src/io/storage/files/node-busy-files.ts, src/io/storage/files/node-file-holds.ts, src/io/storage/files/node-file-holds.ts, src/io/storage/files/node-file-system.ts, src/io/net/node/, src/io/object-storage/node/, src/server/, src/cli/, src/client/node.ts'
       return `${path}:1 packages: '${name}' may be imported only by ${name === 'ws' ? 'src/io/net/node/' : node}`
     }),
   },

@@ -16,7 +16,7 @@ import type {
 import { type ManifestContext, updateRange } from '../../../io/object-storage/log/manifest-writer.ts'
 import type { WrittenObject } from '../../../io/object-storage/log/object-writer.ts'
 import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
-import { offsetAfter } from '../../../io/storage/partition-log/read-ahead.ts'
+import { offsetAfter } from '../../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, partitionKey } from '../../../model/ids.ts'
 import type { PartitionCut } from '../../../model/object-storage/backup-partition.ts'

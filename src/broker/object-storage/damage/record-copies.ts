@@ -29,7 +29,7 @@ import type { PartitionObjects } from '../../../io/object-storage/log/partition-
 import { asDamage, leavesOf } from '../../../io/object-storage/log/range-check.ts'
 import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
 import { listDataObjects, UnindexedObjects } from '../../../io/object-storage/log/unindexed-objects.ts'
-import { offsetAfter } from '../../../io/storage/partition-log/read-ahead.ts'
+import { offsetAfter } from '../../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../../model/ids.ts'
 import type { OffsetRange } from '../../../model/object-storage/offset-ranges.ts'

@@ -10,7 +10,7 @@ import {
   type KeptLog,
   verifyReplica,
 } from '../../../formats/protocol/replica-removal.ts'
-import { storageError } from '../../../io/storage/files/storage-failure.ts'
+import { storageError } from '../../../io/storage/files/file-system.ts'
 import type { PartitionLog } from '../../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { partitionKey } from '../../../model/ids.ts'

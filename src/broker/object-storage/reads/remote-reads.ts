@@ -13,7 +13,7 @@ import { batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.
 import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'
 import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
-import type { TimestampAndOffset } from '../../../io/storage/append/timestamp-lookup.ts'
+import type { TimestampAndOffset } from '../../../io/storage/partition-log/timestamp-lookup.ts'
 import type { ReadRange } from '../../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'

@@ -17,7 +17,7 @@ import { downloadableBytes } from '../../../core/metadata/object-storage/restore
 import { UNKNOWN } from '../../../core/replication/isr.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
 import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
-import { RELATIVE_OFFSET_MAX } from '../../../io/storage/segment/offset-index.ts'
+import { RELATIVE_OFFSET_MAX } from '../../../io/storage/segment/segment-indexes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, partitionKey, type TopicId } from '../../../model/ids.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'

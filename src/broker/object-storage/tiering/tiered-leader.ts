@@ -11,7 +11,7 @@ import { type ConfigMap, isTiered, isUploadEnabled } from '../../../core/metadat
 import { type KnownObjects, updateKnownObjects } from '../../../core/object-storage/remote-retention.ts'
 import { UploadBacklog, type UploadPolicy } from '../../../core/object-storage/upload-backlog.ts'
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'
-import { SegmentRemovedError } from '../../../io/storage/segment/pooled-file.ts'
+import { SegmentRemovedError } from '../../../io/storage/files/file-pool.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { RETENTION_OBJECTS_MAX } from '../../../model/object-storage/upload-limits.ts'

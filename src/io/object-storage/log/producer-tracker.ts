@@ -6,8 +6,8 @@ import { ProducerState } from '../../../core/log/producer-state.ts'
 import { batchSizeOf, leaderEpochOf, producerIdOf } from '../../../formats/record/batch-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../../model/ids.ts'
-import { decodeProducers, encodeProducers } from '../../storage/append/producer-snapshot.ts'
 import { isNonNegativeInteger, isObject } from '../../storage/files/atomic-file.ts'
+import { decodeProducers, encodeProducers } from '../../storage/state/producer-snapshot.ts'
 
 /** An idle producer is kept for at least this number of objects, so that one jump of the wall clock does not expire it. */
 const OBJECTS_BEFORE_EXPIRY_MIN = 4

@@ -20,7 +20,7 @@ import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../../formats/record
 import { clipEmptyBatch, isEmptyBatch } from '../../../formats/record/empty-batch.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import type { TimestampAndOffset } from '../../storage/append/timestamp-lookup.ts'
+import type { TimestampAndOffset } from '../../storage/partition-log/timestamp-lookup.ts'
 import { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import { TailCacheBudget } from '../../storage/segment/tail-cache.ts'
 import { type CachedChunk, CachedObjects } from './cached-objects.ts'

@@ -14,7 +14,7 @@ import { RecordCursor } from '../../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import { firstMatchingRecord, type TimestampAndOffset } from '../../storage/append/timestamp-lookup.ts'
+import { firstMatchingRecord, type TimestampAndOffset } from '../../storage/partition-log/timestamp-lookup.ts'
 import type { CachedObjects } from './cached-objects.ts'
 
 export interface OffsetBounds {

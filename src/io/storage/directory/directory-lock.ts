@@ -20,8 +20,14 @@ import type { Process } from '../../../base/process.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { FileDependencies } from '../files/atomic-file.ts'
-import { readSmallFile, removeIfPresent, writeFully } from '../files/file-io.ts'
-import { type FileSystem, fileErrorCodeOf, joinPath } from '../files/file-system.ts'
+import {
+  type FileSystem,
+  fileErrorCodeOf,
+  joinPath,
+  readSmallFile,
+  removeIfPresent,
+  writeFully,
+} from '../files/file-system.ts'
 import { leasedFileSystem } from '../files/leased-file-system.ts'
 import { LockLease, PROBE_WAIT_MS } from './lock-lease.ts'
 import {

@@ -1,6 +1,5 @@
 // A test write, which shows how quick a disk is that has no other work. The directory's DiskMeter takes its times.
-import { readRange, writeFully } from '../files/file-io.ts'
-import { type FileSystem, joinPath, SECTOR_BYTES } from '../files/file-system.ts'
+import { type FileSystem, joinPath, readRange, SECTOR_BYTES, writeFully } from '../files/file-system.ts'
 
 /** Its content means nothing. Every release ignores the files of a data directory whose names end in `.tmp`. */
 const PROBE_FILE = 'disk-probe.tmp'

@@ -10,16 +10,27 @@ import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Log } from '../../../base/log.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { PartitionKey } from '../../../model/ids.ts'
-import type { DiskSpaceMonitor } from '../files/disk-space-monitor.ts'
-import { fillFile, removeIfPresent } from '../files/file-io.ts'
-import { type FileHandle, type FileSystem, isOutOfSpace, joinPath } from '../files/file-system.ts'
-import type { StorageFailure } from '../files/storage-failure.ts'
-import { DiskReserve, JOURNAL_RESERVE_FILE } from '../journal/disk-reserve.ts'
+import type { DiskSpaceMonitor, StorageFailure } from '../files/disk-health.ts'
+import {
+  type FileHandle,
+  type FileSystem,
+  fillFile,
+  isOutOfSpace,
+  joinPath,
+  removeIfPresent,
+} from '../files/file-system.ts'
 import { Journal, type JournalSettings } from '../journal/journal.ts'
-import { JournalFile, ringSectorsOf, writeHeader } from '../journal/journal-file.ts'
-import { JOURNAL_FILE, type JournalHeader } from '../journal/journal-format.ts'
+import {
+  DiskReserve,
+  JOURNAL_FILE,
+  JOURNAL_RESERVE_FILE,
+  JournalFile,
+  type JournalHeader,
+  ringSectorsOf,
+  writeHeader,
+} from '../journal/journal-file.ts'
 import { newestHeader, readHeaderCopies, summarizeJournal } from '../journal/journal-scan.ts'
-import { CorruptRangesFile, type StoredCorruption } from '../upkeep/corrupt-ranges.ts'
+import { CorruptRangesFile, type StoredCorruption } from '../partition-log/log-corruption.ts'
 import { replayJournal } from './journal-replay.ts'
 
 /**
@@ -67,10 +78,9 @@ export class JournalManager {
 
   constructor(options: JournalManagerOptions) {
     const { path, fileSystem, settings } = options
-    const reservePath = joinPath(path, JOURNAL_RESERVE_FILE)
     this.#options = options
     this.#path = joinPath(path, JOURNAL_FILE)
-    this.#reserve = new DiskReserve({ fileSystem, path: reservePath, sizeBytes: settings.bufferBytes })
+    this.#reserve = new DiskReserve(fileSystem, path, settings.bufferBytes)
     this.journal = new Journal({ ...options, reserve: this.#reserve })
   }
 

@@ -5,9 +5,8 @@
 // truncation. Large appends bypass the journal, so a segment also has bytes that no entry holds.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { Offset, PartitionKey } from '../../../model/ids.ts'
-import { readRange, writeFully } from '../files/file-io.ts'
-import type { FileHandle, FileSystem } from '../files/file-system.ts'
-import type { JournalBatches } from '../journal/journal-format.ts'
+import { type FileHandle, type FileSystem, readRange, writeFully } from '../files/file-system.ts'
+import type { JournalBatches } from '../journal/journal-file.ts'
 import { type JournalSource, type JournalSummary, readEntries } from '../journal/journal-scan.ts'
 import { lastBaseOffsetOf, segmentFiles } from '../segment/segment-files.ts'
 
@@ -22,7 +21,7 @@ interface ReplayOptions {
   readonly logDirectories: ReadonlyMap<PartitionKey, string>
 }
 
-export interface ReplayResult {
+interface ReplayResult {
   readonly entries: number
   readonly logs: number
   /** Logs with entries that have no place in their files any more, because someone removed or shortened a segment. */

@@ -4,8 +4,7 @@
 // If neither decides, the process that wants the lock creates a probe file and waits whether the owner removes it (lock-lease.ts).
 import type { Process, ProcessIdentity } from '../../../base/process.ts'
 import { type FileDependencies, isObject } from '../files/atomic-file.ts'
-import { readSmallFile } from '../files/file-io.ts'
-import { joinPath } from '../files/file-system.ts'
+import { joinPath, readSmallFile } from '../files/file-system.ts'
 
 export interface LockOwner extends ProcessIdentity {
   /** Random; unique to one attempt to take the lock. */
@@ -17,7 +16,7 @@ export interface LockOwner extends ProcessIdentity {
   readonly hostName?: string | undefined
 }
 
-export interface LockReader extends FileDependencies {
+interface LockReader extends FileDependencies {
   readonly process: Pick<Process, 'isRunning'> & Partial<Pick<Process, 'identity' | 'pidNamespace'>>
 }
 

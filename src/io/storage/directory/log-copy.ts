@@ -2,10 +2,9 @@
 // this before it discards records that may still be needed (saved-tails.ts, point-copies.ts).
 import { totalBytes } from '../../../base/bytes.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { removeIfPresent, writeFully } from '../files/file-io.ts'
-import type { FileHandle, FileSystem } from '../files/file-system.ts'
+import { type FileHandle, type FileSystem, removeIfPresent, writeFully } from '../files/file-system.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
-import { offsetAfter } from '../partition-log/read-ahead.ts'
+import { offsetAfter } from '../segment/tail-cache.ts'
 
 export const COPY_CHUNK_BYTES = 1024 * 1024
 

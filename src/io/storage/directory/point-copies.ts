@@ -4,8 +4,13 @@
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { baseOffsetOf } from '../../../formats/record/batch-format.ts'
 import { type Offset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
-import { makeDurableDirectory, removeTree } from '../files/file-io.ts'
-import { type FileHandle, type FileSystem, joinPath } from '../files/file-system.ts'
+import {
+  type FileHandle,
+  type FileSystem,
+  joinPath,
+  makeDurableDirectory,
+  removeTree,
+} from '../files/file-system.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
 import { hasValidCrc, type ScanResult, scanBatches } from '../segment/batch-scan.ts'
 import { COPY_CHUNK_BYTES, copyTail, sizeOfTail, type Tail } from './log-copy.ts'
@@ -29,7 +34,7 @@ export interface PointCopy {
   readonly removedBelow: Offset
 }
 
-export interface PointCopiesOptions {
+interface PointCopiesOptions {
   readonly path: string
   readonly fileSystem: FileSystem
   /** null if the free space is unknown. */

@@ -10,8 +10,7 @@ import {
   partitionKey,
   type TopicId,
 } from '../../../model/ids.ts'
-import { removeIfPresent } from '../files/file-io.ts'
-import { directoryOf, type FileSystem, isOutOfSpace } from '../files/file-system.ts'
+import { directoryOf, type FileSystem, isOutOfSpace, removeIfPresent } from '../files/file-system.ts'
 import { copyTail, sizeOfTail, type Tail } from './log-copy.ts'
 
 /**

@@ -5,8 +5,14 @@ import { assert } from '../../../base/assert.ts'
 import type { Log } from '../../../base/log.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { TopicId, TopicPartition } from '../../../model/ids.ts'
-import { makeDurableDirectory, removeTree } from '../files/file-io.ts'
-import { type FileSystem, fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
+import {
+  type FileSystem,
+  fileErrorCodeOf,
+  isNotFound,
+  joinPath,
+  makeDurableDirectory,
+  removeTree,
+} from '../files/file-system.ts'
 import { firstOffsetOfSavedTail, isPartialTail, SavedTails } from './saved-tails.ts'
 
 const TOPIC_ID_PATTERN = /^[A-Za-z0-9_-]{22}$/

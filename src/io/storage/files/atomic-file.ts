@@ -6,8 +6,7 @@
 // follows it.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { readSmallFile, removeIfPresent, writeFully } from './file-io.ts'
-import { directoryOf, type FileSystem } from './file-system.ts'
+import { directoryOf, type FileSystem, readSmallFile, removeIfPresent, writeFully } from './file-system.ts'
 
 export type AtomicFileContent =
   | { readonly status: 'absent' }
@@ -38,21 +37,15 @@ const CRC_COVERAGE_START = CRC_FIELD_PREFIX.length + CRC_DIGITS + CRC_FIELD_SUFF
 /** Calls of `write` must not overlap. */
 export class AtomicFile {
   readonly path: string
-  readonly #fileSystem: FileSystem
-  readonly #cpu: ChecksumsAndCodecs
-  readonly #format: string
-  readonly #version: number
+  readonly #options: AtomicFileOptions
 
   constructor(options: AtomicFileOptions) {
     this.path = options.path
-    this.#fileSystem = options.fileSystem
-    this.#cpu = options.cpu
-    this.#format = options.format
-    this.#version = options.version
+    this.#options = options
   }
 
   async read(): Promise<AtomicFileContent> {
-    const bytes = await readSmallFile(this.#fileSystem, this.path)
+    const bytes = await readSmallFile(this.#options.fileSystem, this.path)
     return bytes === null ? { status: 'absent' } : this.#parse(bytes)
   }
 
@@ -61,17 +54,18 @@ export class AtomicFile {
    * @param data a JSON value.
    */
   async write(data: unknown): Promise<void> {
+    const { fileSystem } = this.#options
     const temporary = `${this.path}.tmp`
     const content = this.#serialize(data)
-    const handle = await this.#fileSystem.open(temporary, 'create')
+    const handle = await fileSystem.open(temporary, 'create')
     try {
       await writeFully(handle, [content], 0)
       // A crash may have left a longer temporary file under this name.
       if ((await handle.size()) > content.length) await handle.truncate(content.length)
       await handle.sync()
-      await this.#fileSystem.rename(temporary, this.path)
+      await fileSystem.rename(temporary, this.path)
       // Sync the directory before closing the file, so that the FilePool can reclaim this descriptor if none is left.
-      await this.#fileSystem.syncDirectory(directoryOf(this.path))
+      await fileSystem.syncDirectory(directoryOf(this.path))
     } finally {
       await handle.close()
     }
@@ -79,38 +73,39 @@ export class AtomicFile {
 
   /** Removes the file durably. If it is already gone, this still makes the earlier removal durable. */
   async remove(): Promise<void> {
-    await removeIfPresent(this.#fileSystem, this.path)
-    await this.#fileSystem.syncDirectory(directoryOf(this.path))
+    await removeIfPresent(this.#options.fileSystem, this.path)
+    await this.#options.fileSystem.syncDirectory(directoryOf(this.path))
   }
 
   /** The error to throw when `read` returns the status `newer`: a newer release wrote the file. */
   unsupportedVersionError(version: number): VltavaError {
     return new VltavaError(
       'UNSUPPORTED_VERSION',
-      `${this.path} has format version ${version}; this release reads up to ${this.#version}. ` +
+      `${this.path} has format version ${version}; this release reads up to ${this.#options.version}. ` +
         'Start the release that wrote it or a later one.',
     )
   }
 
   #serialize(data: unknown): Uint8Array {
-    const document = JSON.stringify({ format: this.#format, version: this.#version, data })
+    const { cpu, format, version } = this.#options
+    const document = JSON.stringify({ format, version, data })
     const covered = `${document.slice(1)}\n`
-    const crc = this.#cpu.crc32c(this.#cpu.encodeUtf8(covered))
-    return this.#cpu.encodeUtf8(`${CRC_FIELD_PREFIX}${toHex(crc)}${CRC_FIELD_SUFFIX}${covered}`)
+    const crc = cpu.crc32c(cpu.encodeUtf8(covered))
+    return cpu.encodeUtf8(`${CRC_FIELD_PREFIX}${toHex(crc)}${CRC_FIELD_SUFFIX}${covered}`)
   }
 
   #parse(bytes: Uint8Array): AtomicFileContent {
     if (bytes.length <= CRC_COVERAGE_START) return corruptFileContent(`it has ${bytes.length} bytes`)
-    const crc = toHex(this.#cpu.crc32c(bytes.subarray(CRC_COVERAGE_START)))
-    const json = this.#cpu.decodeUtf8(bytes)
+    const crc = toHex(this.#options.cpu.crc32c(bytes.subarray(CRC_COVERAGE_START)))
+    const json = this.#options.cpu.decodeUtf8(bytes)
     if (!json.startsWith(`${CRC_FIELD_PREFIX}${crc}${CRC_FIELD_SUFFIX}`))
       return corruptFileContent('its checksum is wrong')
     const document: unknown = JSON.parse(json)
     if (!isObject(document)) return corruptFileContent('it is no object')
     const { format, version, data } = document
-    if (format !== this.#format || typeof version !== 'number')
-      return corruptFileContent(`it is no ${this.#format}`)
-    return version > this.#version ? { status: 'newer', version } : { status: 'ok', data }
+    if (format !== this.#options.format || typeof version !== 'number')
+      return corruptFileContent(`it is no ${this.#options.format}`)
+    return version > this.#options.version ? { status: 'newer', version } : { status: 'ok', data }
   }
 }
 

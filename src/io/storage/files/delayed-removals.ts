@@ -18,12 +18,6 @@ interface PendingRemoval {
   timer: Timer | null
 }
 
-interface DelayedRemovalsOptions {
-  readonly clock: Clock
-  readonly log: Log
-  readonly isDiskFull: () => boolean
-}
-
 export class DelayedRemovals {
   readonly #clock: Clock
   readonly #log: Log
@@ -32,10 +26,10 @@ export class DelayedRemovals {
   readonly #runningRemovals = new Set<Promise<void>>()
   #isClosed = false
 
-  constructor(options: DelayedRemovalsOptions) {
-    this.#clock = options.clock
-    this.#log = options.log
-    this.#isDiskFull = options.isDiskFull
+  constructor(clock: Clock, log: Log, isDiskFull: () => boolean) {
+    this.#clock = clock
+    this.#log = log
+    this.#isDiskFull = isDiskFull
   }
 
   shouldRemoveNow(delayMs: number): boolean {
@@ -58,18 +52,18 @@ export class DelayedRemovals {
     this.#pendingRemovals.clear()
   }
 
-  #startLater(removal: Removal, delayMs: number): void {
-    const pending: PendingRemoval = { removal, dueMs: this.#clock.monotonicMs() + delayMs, timer: null }
-    this.#pendingRemovals.add(pending)
-    this.#armTimer(pending)
-  }
-
   /** Cancels pending removals, which the next startup redoes, and waits for running ones. */
   async close(): Promise<void> {
     this.#isClosed = true
     for (const { timer } of this.#pendingRemovals) timer?.cancel()
     this.#pendingRemovals.clear()
     await Promise.all(this.#runningRemovals)
+  }
+
+  #startLater(removal: Removal, delayMs: number): void {
+    const pending: PendingRemoval = { removal, dueMs: this.#clock.monotonicMs() + delayMs, timer: null }
+    this.#pendingRemovals.add(pending)
+    this.#armTimer(pending)
   }
 
   /** Re-arms the timer until the removal is due: the delay may exceed the maximum timer delay. */

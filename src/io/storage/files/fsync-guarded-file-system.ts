@@ -1,7 +1,7 @@
 // Wraps the file system of a data directory: limits concurrent fsyncs, and marks the directory as failed if an fsync fails.
 import { assert } from '../../../base/assert.ts'
+import type { StorageFailure } from './disk-health.ts'
 import { type FileHandle, type FileSystem, isOutOfDescriptors, type OpenMode } from './file-system.ts'
-import type { StorageFailure } from './storage-failure.ts'
 
 export interface FsyncGuardedFileHandle extends FileHandle {
   /** `onStart` is called when the fsync starts; the fsync covers everything written by then. */
@@ -12,7 +12,7 @@ export interface FsyncGuardedFileSystem extends FileSystem {
   open(path: string, mode: OpenMode): Promise<FsyncGuardedFileHandle>
 }
 
-export interface FsyncGuard {
+interface FsyncGuard {
   /** Marked as failed by the first failed fsync; no fsync runs after that. */
   readonly failure: StorageFailure
   readonly limiter: FlushLimiter

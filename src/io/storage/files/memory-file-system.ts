@@ -1,10 +1,20 @@
 // An in-memory FileSystem with the durability of a disk: power loss drops some or all unsynced bytes and directory entries. Tests
 // can delay or fail any operation, shorten writes and limit the space. The synchronous test helpers (`peek`, `flip`, `plant` and
 // so on) bypass `onOperation` and are not counted as operations.
+
+import { assert } from '../../../base/assert.ts'
 import type { Random } from '../../../base/random.ts'
-import type { DirectoryEntry, DiskSpace, FileHandle, FileSystem, OpenMode } from './file-system.ts'
-import { baseNameOf, directoryOf, pathComponents, SECTOR_BYTES } from './file-system.ts'
-import { type FilePowerLoss, MemoryFile, type SectorOutcome } from './memory-file.ts'
+import {
+  baseNameOf,
+  type DirectoryEntry,
+  type DiskSpace,
+  directoryOf,
+  type FileHandle,
+  type FileSystem,
+  type OpenMode,
+  pathComponents,
+  SECTOR_BYTES,
+} from './file-system.ts'
 import { WindowsRules, windowsRefusal } from './windows-rules.ts'
 
 export type FileOperationKind =
@@ -30,9 +40,13 @@ export interface MemoryFileSystemOptions {
   readonly onOperation?: (operation: FileOperation) => InjectedFault | Promise<InjectedFault>
 }
 
+/** What power loss does to an unsynced sector. Garbage is possible only where the file has grown. */
+type SectorOutcome = 'lost' | 'kept' | 'garbage'
+
 /** Decides which unsynced changes survive power loss. If a method is omitted, all changes of that kind are lost. */
 export interface PowerLoss {
   sector?(path: string, index: number): SectorOutcome
+  /** The size of the file afterwards, between the two given sizes (inclusive). */
   size?(path: string, durableBytes: number, writtenBytes: number): number
   /** How many of the unsynced changes to a directory survive, oldest first. */
   names?(path: string, changes: number): number
@@ -62,32 +76,6 @@ export function posixError(code: string, path: string): Error {
 type FileTreeNode = MemoryFile | MemoryDirectory
 /** Directory entries that change atomically; null removes an entry. */
 type DirectoryEntryChange = readonly (readonly [name: string, node: FileTreeNode | null])[]
-
-class MemoryDirectory {
-  readonly entriesByName = new Map<string, FileTreeNode>()
-  /** The directory entries that survive power loss. */
-  readonly durableEntries = new Map<string, FileTreeNode>()
-  readonly unsyncedChanges: { readonly version: number; readonly change: DirectoryEntryChange }[] = []
-  version = 0
-
-  change(change: DirectoryEntryChange): void {
-    this.unsyncedChanges.push({ version: ++this.version, change })
-    applyChange(this.entriesByName, change)
-  }
-
-  completeSync(version: number): void {
-    while (this.unsyncedChanges.length > 0 && this.unsyncedChanges[0]!.version <= version) {
-      applyChange(this.durableEntries, this.unsyncedChanges.shift()!.change)
-    }
-  }
-}
-
-function applyChange(names: Map<string, FileTreeNode>, change: DirectoryEntryChange): void {
-  for (const [name, node] of change) {
-    if (node === null) names.delete(name)
-    else names.set(name, node)
-  }
-}
 
 /** The reported size of a disk whose `capacityBytes` is null. */
 const UNLIMITED_BYTES = 2 ** 46
@@ -195,7 +183,7 @@ export class MemoryFileSystem implements FileSystem {
 
   /** Halts this file system, and returns the disk after power loss. May be called again for another outcome. */
   afterPowerLoss(loss: PowerLoss = {}, options: MemoryFileSystemOptions = {}): MemoryFileSystem {
-    return this.#afterCrash(options, treeAfterPowerLoss(this.#root, { loss, path: '', copies: new Map() }))
+    return this.#afterCrash(options, treeAfterPowerLoss(this.#root, loss, '', new Map()))
   }
 
   /** A copy with everything that was written so far. This file system goes on. */
@@ -404,6 +392,32 @@ export class MemoryFileSystem implements FileSystem {
   }
 }
 
+class MemoryDirectory {
+  readonly entriesByName = new Map<string, FileTreeNode>()
+  /** The directory entries that survive power loss. */
+  readonly durableEntries = new Map<string, FileTreeNode>()
+  readonly unsyncedChanges: { readonly version: number; readonly change: DirectoryEntryChange }[] = []
+  version = 0
+
+  change(change: DirectoryEntryChange): void {
+    this.unsyncedChanges.push({ version: ++this.version, change })
+    applyChange(this.entriesByName, change)
+  }
+
+  completeSync(version: number): void {
+    while (this.unsyncedChanges.length > 0 && this.unsyncedChanges[0]!.version <= version) {
+      applyChange(this.durableEntries, this.unsyncedChanges.shift()!.change)
+    }
+  }
+}
+
+function applyChange(names: Map<string, FileTreeNode>, change: DirectoryEntryChange): void {
+  for (const [name, node] of change) {
+    if (node === null) names.delete(name)
+    else names.set(name, node)
+  }
+}
+
 class MemoryFileHandle implements FileHandle {
   isWriteThrough = false
   readonly #fileSystem: MemoryFileSystem
@@ -537,16 +551,12 @@ function copyTree(directory: MemoryDirectory, copies: Map<FileTreeNode, FileTree
   return copy
 }
 
-interface PowerLossContext {
-  readonly loss: PowerLoss
-  readonly path: string
-  /** Maps each processed file to its copy, so that hard links stay one file. */
-  readonly copies: Map<MemoryFile, MemoryFile>
-}
-
+/** @param copies maps each processed file to its copy, so that hard links stay one file. */
 function treeAfterPowerLoss(
   directory: MemoryDirectory,
-  { loss, path, copies }: PowerLossContext,
+  loss: PowerLoss,
+  path: string,
+  copies: Map<MemoryFile, MemoryFile>,
 ): MemoryDirectory {
   const names = new Map(directory.durableEntries)
   const kept = loss.names?.(path === '' ? '/' : path, directory.unsyncedChanges.length) ?? 0
@@ -556,8 +566,8 @@ function treeAfterPowerLoss(
     const child = `${path}/${name}`
     const survivor =
       node instanceof MemoryDirectory
-        ? treeAfterPowerLoss(node, { loss, path: child, copies })
-        : (copies.get(node) ?? node.afterPowerLoss(powerLossForFile(loss, child)))
+        ? treeAfterPowerLoss(node, loss, child, copies)
+        : (copies.get(node) ?? node.afterPowerLoss(loss, child))
     if (node instanceof MemoryFile) copies.set(node, survivor as MemoryFile)
     left.entriesByName.set(name, survivor)
     left.durableEntries.set(name, survivor)
@@ -565,14 +575,230 @@ function treeAfterPowerLoss(
   return left
 }
 
-function powerLossForFile(loss: PowerLoss, path: string): FilePowerLoss {
-  return {
-    sectorOutcome: (index) => loss.sector?.(path, index) ?? 'lost',
-    resultingSizeBytes: (durableBytes, writtenBytes) =>
-      loss.size?.(path, durableBytes, writtenBytes) ?? durableBytes,
-    fillWithGarbage(target) {
-      if (loss.random === undefined) throw new Error('a power loss with garbage needs a random source')
-      loss.random.fill(target)
-    },
+/** The content at the start of a sync, which is durable once the sync completes. */
+interface SyncSnapshot {
+  readonly version: number
+  readonly sizeBytes: number
+  readonly dirtyRuns: readonly (SectorRun & { readonly bytes: Uint8Array })[]
+}
+
+/** Adjacent sectors (`end` exclusive) that the same change made dirty. */
+interface SectorRun {
+  readonly first: number
+  end: number
+  readonly version: number
+}
+
+/** One file of MemoryFileSystem: its current bytes, its durable bytes, and the dirty 512-byte sectors in which they differ. */
+export class MemoryFile {
+  /** The buffer may be longer than the file; bytes beyond the file size are zero. */
+  #content = new Uint8Array(0)
+  #sizeBytes = 0
+  /** A view of the start of its buffer, the rest of which is zero. */
+  #durableContent = new Uint8Array(0)
+  /** Counts changes, so that overlapping syncs that complete out of order never restore older bytes. */
+  #changeCount = 0
+  #durableChangeCount = 0
+  readonly #dirtySectorVersions = new Map<number, number>()
+  readonly #durableSectorVersions = new Map<number, number>()
+  /** Injected bit flips by position: the byte as written, and as it reads now. */
+  readonly #bitFlips = new Map<number, { readonly written: number; readonly flipped: number }>()
+
+  get sizeBytes(): number {
+    return this.#sizeBytes
   }
+
+  /** A view of the current content; the next write may change it. */
+  get view(): Uint8Array {
+    return this.#content.subarray(0, this.#sizeBytes)
+  }
+
+  get contentWithoutBitFlips(): Uint8Array {
+    const flips = this.flippedPositions
+    if (flips.length === 0) return this.view
+    const bytes = this.view.slice()
+    for (const position of flips) bytes[position] = this.#bitFlips.get(position)!.written
+    return bytes
+  }
+
+  get hasBitFlips(): boolean {
+    return this.flippedPositions.length > 0
+  }
+
+  flipBits(position: number, mask: number): boolean {
+    const isSynced =
+      position < this.#durableContent.length &&
+      !this.#dirtySectorVersions.has(Math.floor(position / SECTOR_BYTES))
+    if (position >= this.#sizeBytes || !isSynced) return false
+    const written = this.#content[position]!
+    const flipped = written ^ mask
+    this.#bitFlips.set(position, { written, flipped })
+    this.#content[position] = flipped
+    this.#durableContent[position] = flipped
+    return true
+  }
+
+  get flippedPositions(): readonly number[] {
+    return [...this.#bitFlips.keys()].filter(
+      (position) =>
+        position < this.#sizeBytes && this.#content[position] === this.#bitFlips.get(position)!.flipped,
+    )
+  }
+
+  isDurable({ start, end }: { readonly start: number; readonly end: number }): boolean {
+    if (end > this.#durableContent.length || end > this.#sizeBytes) return false
+    for (let i = start; i < end; i++) if (this.#content[i] !== this.#durableContent[i]) return false
+    return true
+  }
+
+  read(target: Uint8Array, position: number): number {
+    const found = this.#content.subarray(position, Math.min(position + target.length, this.#sizeBytes))
+    target.set(found)
+    return found.length
+  }
+
+  write(bytes: Uint8Array, position: number): void {
+    const end = position + bytes.length
+    this.#ensureCapacity(end)
+    // The gap left by a write beyond the end of the file is dirty too.
+    this.#markDirty(Math.min(position, this.#sizeBytes), end)
+    this.#content.set(bytes, position)
+    this.#sizeBytes = Math.max(this.#sizeBytes, end)
+  }
+
+  truncate(sizeBytes: number): void {
+    this.#ensureCapacity(sizeBytes)
+    for (const position of this.#bitFlips.keys()) if (position >= sizeBytes) this.#bitFlips.delete(position)
+    const before = this.#sizeBytes
+    if (sizeBytes < before) {
+      this.#content.fill(0, sizeBytes, before)
+      for (const sector of this.#dirtySectorVersions.keys()) {
+        if (sector * SECTOR_BYTES >= sizeBytes) this.#dirtySectorVersions.delete(sector)
+      }
+      if (sizeBytes % SECTOR_BYTES !== 0) this.#markDirty(sizeBytes - 1, sizeBytes)
+    } else this.#markDirty(before, sizeBytes)
+    this.#changeCount++
+    this.#sizeBytes = sizeBytes
+  }
+
+  /** @param range only the sectors of these bytes are synced; by default, all. */
+  beginSync({ start, end } = { start: 0, end: Number.POSITIVE_INFINITY }): SyncSnapshot {
+    const runs: SectorRun[] = []
+    for (const [sector, version] of this.#dirtySectorVersions) {
+      if ((sector + 1) * SECTOR_BYTES <= start || sector * SECTOR_BYTES >= end) continue
+      const last = runs.at(-1)
+      if (last?.end === sector && last.version === version) last.end++
+      else runs.push({ first: sector, end: sector + 1, version })
+    }
+    const dirtyRuns = runs.map((run) => ({ ...run, bytes: this.#copyOfSectors(run.first, run.end) }))
+    return { version: this.#changeCount, sizeBytes: this.#sizeBytes, dirtyRuns }
+  }
+
+  completeSync(snapshot: SyncSnapshot): void {
+    if (snapshot.version >= this.#durableChangeCount) {
+      this.#durableChangeCount = snapshot.version
+      if (snapshot.sizeBytes !== this.#durableContent.length) this.#resizeDurableContent(snapshot.sizeBytes)
+    }
+    this.#markClean(snapshot)
+    for (const { first, end, version, bytes } of snapshot.dirtyRuns) {
+      for (let sector = first; sector < end; sector++) {
+        if ((this.#durableSectorVersions.get(sector) ?? -1) >= version) continue
+        this.#durableSectorVersions.set(sector, version)
+        const start = sector * SECTOR_BYTES
+        const startInRun = (sector - first) * SECTOR_BYTES
+        const length = Math.min(SECTOR_BYTES, this.#durableContent.length - start)
+        if (length > 0) this.#durableContent.set(bytes.subarray(startInRun, startInRun + length), start)
+      }
+    }
+  }
+
+  /** Simulates a failed fsync on Linux: the bytes stay readable and are marked clean, but never reach the disk. */
+  failSync(snapshot: SyncSnapshot): void {
+    this.#markClean(snapshot)
+  }
+
+  /** A copy including unsynced bytes, as the next process would see the file after a kill. */
+  copy(): MemoryFile {
+    const file = new MemoryFile()
+    file.#content = this.#content.slice(0, this.#sizeBytes)
+    file.#sizeBytes = this.#sizeBytes
+    file.#durableContent = this.#durableContent.slice()
+    this.#copyBitFlips(file)
+    file.#changeCount = this.#changeCount
+    file.#durableChangeCount = this.#durableChangeCount
+    for (const [sector, version] of this.#dirtySectorVersions) file.#dirtySectorVersions.set(sector, version)
+    for (const [sector, version] of this.#durableSectorVersions)
+      file.#durableSectorVersions.set(sector, version)
+    return file
+  }
+
+  afterPowerLoss(loss: PowerLoss, path: string): MemoryFile {
+    const sizeBytes =
+      this.#sizeBytes === this.#durableContent.length
+        ? this.#sizeBytes
+        : (loss.size?.(path, this.#durableContent.length, this.#sizeBytes) ?? this.#durableContent.length)
+    const content = resizedCopy(this.#durableContent, sizeBytes)
+    for (const sector of [...this.#dirtySectorVersions.keys()].sort((a, b) => a - b)) {
+      const start = sector * SECTOR_BYTES
+      if (start >= sizeBytes) continue
+      const target = content.subarray(start, start + SECTOR_BYTES)
+      const outcome = loss.sector?.(path, sector) ?? 'lost'
+      if (outcome === 'kept') target.set(this.#copyOfSectors(sector, sector + 1).subarray(0, target.length))
+      if (outcome !== 'garbage') continue
+      if (loss.random === undefined) throw new Error('a power loss with garbage needs a random source')
+      // Garbage affects only appended bytes; overwritten synced bytes keep their old or new value.
+      loss.random.fill(target.subarray(Math.max(0, this.#durableContent.length - start)))
+    }
+    const file = new MemoryFile()
+    file.#content = content
+    file.#sizeBytes = sizeBytes
+    file.#durableContent = content.slice()
+    this.#copyBitFlips(file)
+    return file
+  }
+
+  #copyBitFlips(to: MemoryFile): void {
+    for (const [position, flip] of this.#bitFlips) to.#bitFlips.set(position, flip)
+  }
+
+  #copyOfSectors(first: number, end: number): Uint8Array {
+    return this.#content.slice(first * SECTOR_BYTES, Math.min(end * SECTOR_BYTES, this.#sizeBytes))
+  }
+
+  /** A sector that has changed since the snapshot stays dirty. */
+  #markClean(snapshot: SyncSnapshot): void {
+    for (const { first, end, version } of snapshot.dirtyRuns) {
+      for (let sector = first; sector < end; sector++) {
+        if (this.#dirtySectorVersions.get(sector) === version) this.#dirtySectorVersions.delete(sector)
+      }
+    }
+  }
+
+  #markDirty(start: number, end: number): void {
+    this.#changeCount++
+    for (let sector = Math.floor(start / SECTOR_BYTES); sector * SECTOR_BYTES < end; sector++) {
+      this.#dirtySectorVersions.set(sector, this.#changeCount)
+    }
+  }
+
+  /** The buffer doubles, because a copy at every sync would make appending to a file quadratic. */
+  #resizeDurableContent(sizeBytes: number): void {
+    const old = this.#durableContent.fill(0, sizeBytes)
+    const capacityBytes = old.buffer.byteLength
+    const { buffer } =
+      sizeBytes > capacityBytes ? resizedCopy(old, Math.max(sizeBytes, 2 * capacityBytes)) : old
+    this.#durableContent = new Uint8Array(buffer, 0, sizeBytes)
+  }
+
+  #ensureCapacity(bytes: number): void {
+    if (bytes > this.#content.length)
+      this.#content = resizedCopy(this.#content, Math.max(bytes, 2 * this.#content.length))
+  }
+}
+
+function resizedCopy(bytes: Uint8Array, length: number): Uint8Array<ArrayBuffer> {
+  assert(length >= 0, `a file cannot have ${length} bytes`)
+  const copy = new Uint8Array(length)
+  copy.set(bytes.subarray(0, length))
+  return copy
 }

@@ -1,6 +1,5 @@
 // A copy-on-write view of a file system: it reads the real files, and keeps every change in memory. So a dry run can replay the
 // journal and recover the logs with the code that a start uses, and leave the disk as it was.
-import { readFully } from './file-io.ts'
 import {
   baseNameOf,
   type DirectoryEntry,
@@ -10,6 +9,7 @@ import {
   type FileHolds,
   type FileSystem,
   type OpenMode,
+  readFully,
 } from './file-system.ts'
 
 const PAGE_BYTES = 4096

@@ -1,10 +1,9 @@
 // Iterates over a whole log file for `log dump` and `log verify`, with the scan that recovery uses. Where that scan stops at
 // invalid bytes, this one reports them and continues with the next valid batch.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { readRange } from '../files/file-io.ts'
-import type { ReadableFile } from '../files/file-system.ts'
+import { type ReadableFile, readRange } from '../files/file-system.ts'
 import { type BatchScanPosition, hasValidCrc, type ScannedBatch, scanBatches } from '../segment/batch-scan.ts'
-import { findHeaders } from '../segment/batch-search.ts'
+import { findHeaders } from '../segment/batch-verifier.ts'
 
 /** A batch with a plausible header that fits into the file. */
 export interface CrcCheckedBatch extends ScannedBatch {

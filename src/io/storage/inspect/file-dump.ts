@@ -14,11 +14,9 @@ import { readMarker } from '../../../formats/record/transaction-marker.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { TransactionMarker } from '../../../model/transactions/transaction.ts'
-import { ABORTED_INDEX_FORMAT, decodeAborts } from '../append/transaction-snapshot.ts'
 import { isLockName } from '../directory/lock-owner.ts'
 import { firstOffsetOfSavedTail } from '../directory/saved-tails.ts'
 import { AtomicFile, type FileDependencies } from '../files/atomic-file.ts'
-import { readSmallFile } from '../files/file-io.ts'
 import {
   baseNameOf,
   directoryOf,
@@ -26,11 +24,12 @@ import {
   type FileSystem,
   fileErrorCodeOf,
   joinPath,
+  readSmallFile,
 } from '../files/file-system.ts'
-import { JOURNAL_FILE, type JournalBatches } from '../journal/journal-format.ts'
-import type { OffsetPosition } from '../segment/offset-index.ts'
+import { JOURNAL_FILE, type JournalBatches } from '../journal/journal-file.ts'
 import { lastBaseOffsetOf, segmentFiles } from '../segment/segment-files.ts'
-import type { TimeIndexEntry } from '../segment/time-index.ts'
+import type { OffsetPosition, TimeIndexEntry } from '../segment/segment-indexes.ts'
+import { ABORTED_INDEX_FORMAT, decodeAborts } from '../state/producer-snapshot.ts'
 import { type CrcCheckedBatch, walkBatches } from './batch-walk.ts'
 import { logDirectoryLayout } from './directory-layout.ts'
 import { type DirectoryOverview, readOverview } from './directory-overview.ts'

@@ -3,13 +3,14 @@
 import { viewOf } from '../../../base/bytes.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { ScannedBatch } from '../segment/batch-scan.ts'
-import { OFFSET_INDEX_ENTRY_BYTES, type OffsetPosition } from '../segment/offset-index.ts'
 import {
   isTrailer,
+  OFFSET_INDEX_ENTRY_BYTES,
+  type OffsetPosition,
   TIME_INDEX_ENTRY_BYTES,
   type TimeIndexEntry,
   verifiedEntryBytes,
-} from '../segment/time-index.ts'
+} from '../segment/segment-indexes.ts'
 
 export interface InvalidIndexEntry {
   readonly position: number

@@ -5,11 +5,9 @@ import { batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.
 import type { Offset, PartitionKey } from '../../../model/ids.ts'
 import type { FileDependencies } from '../files/atomic-file.ts'
 import { SECTOR_BYTES } from '../files/file-system.ts'
-import { JOURNAL_RESERVE_FILE } from '../journal/disk-reserve.ts'
-import { JOURNAL_FILE } from '../journal/journal-format.ts'
+import { JOURNAL_FILE, JOURNAL_RESERVE_FILE, positionOfSector } from '../journal/journal-file.ts'
 import {
   newestHeader,
-  positionOfSector,
   readEntries,
   readHeaderCopies,
   type ScannedEntry,

@@ -4,11 +4,9 @@
 import { runIdOfFile } from '../../../core/keys/run-format.ts'
 import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { decodeEpochs } from '../append/leader-epochs-file.ts'
-import { TRANSACTIONS_FLAG_FILE } from '../append/transactions-flag.ts'
 import { fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
-import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
-import { swapRangeOf } from '../segment/segment-swap.ts'
+import { baseOffsetOfLogFile, segmentFiles, swapRangeOf } from '../segment/segment-files.ts'
+import { decodeEpochs, TRANSACTIONS_FLAG_FILE } from '../state/write-ahead-state.ts'
 import {
   type CheckedSegment,
   type LeaderEpochBatchRange,

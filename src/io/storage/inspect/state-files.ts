@@ -1,17 +1,16 @@
 // Reads and validates the JSON state files of data directories and logs, for `log dump` and `log verify`.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { ARRIVALS_FILE, ARRIVALS_VERSION, decodeArrivals } from '../append/arrivals-file.ts'
-import { decodeEpochs } from '../append/leader-epochs-file.ts'
-import { decodeProducers, PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
-import { decodeSegmentTimes, SEGMENT_TIMES_FILE, SEGMENT_TIMES_VERSION } from '../append/segment-times.ts'
 import { DIRECTORY_FORMAT_VERSION } from '../directory/meta-file.ts'
 import { parsePosition } from '../directory/metadata-checkpoint.ts'
 import { CHANGES_SUFFIX, CHECKPOINT_VERSION, parseChanges } from '../directory/offset-checkpoint.ts'
 import { AtomicFile, type AtomicFileContent, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
-import { COMPACTION_VERSION, decodeCompaction } from '../upkeep/compaction-state.ts'
-import { decodeCorruptRanges } from '../upkeep/corrupt-ranges.ts'
+import { decodeCorruptRanges } from '../partition-log/log-corruption.ts'
+import { COMPACTION_VERSION, decodeCompaction } from '../state/compaction-state.ts'
+import { decodeProducers, PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../state/producer-snapshot.ts'
+import { decodeSegmentTimes, SEGMENT_TIMES_FILE, SEGMENT_TIMES_VERSION } from '../state/segment-times.ts'
+import { ARRIVALS_FILE, ARRIVALS_VERSION, decodeArrivals, decodeEpochs } from '../state/write-ahead-state.ts'
 
 interface StateFileKind {
   readonly format: string

@@ -12,9 +12,13 @@ import { TransactionScan } from '../../../core/log/transaction-state.ts'
 import { isControl } from '../../../formats/record/batch-format.ts'
 import { readMarker } from '../../../formats/record/transaction-marker.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { decodeProducers, PRODUCER_STATE_FILE } from '../append/producer-snapshot.ts'
-import { abortedIndexFile, readAbortedIndexFile } from '../append/transaction-snapshot.ts'
 import { joinPath } from '../files/file-system.ts'
+import {
+  abortedIndexFile,
+  decodeProducers,
+  PRODUCER_STATE_FILE,
+  readAbortedIndexFile,
+} from '../state/producer-snapshot.ts'
 import type { CrcCheckedBatch } from './batch-walk.ts'
 import { RESTORE_REPLICA_ADVICE, type VerifyContext } from './segment-check.ts'
 import { readStateFile } from './state-files.ts'

@@ -8,8 +8,7 @@
 import { concatBytes } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { PartitionKey } from '../../../model/ids.ts'
-import { readRange } from '../files/file-io.ts'
-import { type ReadableFile, SECTOR_BYTES } from '../files/file-system.ts'
+import { type ReadableFile, readRange, SECTOR_BYTES } from '../files/file-system.ts'
 import {
   decodeEntries,
   decodeHeader,
@@ -17,9 +16,10 @@ import {
   HEADER_POSITIONS,
   type JournalEntry,
   type JournalHeader,
+  positionOfSector,
   RING_POSITION,
   syncedSequenceOf,
-} from './journal-format.ts'
+} from './journal-file.ts'
 
 const READ_CHUNK_SECTORS = 2048
 
@@ -74,10 +74,6 @@ export async function readHeaderCopies(
 export function newestHeader(copies: readonly (JournalHeader | null)[]): JournalHeader | null {
   const valid = copies.filter((header) => header !== null)
   return valid.toSorted((a, b) => b.startSequence - a.startSequence)[0] ?? null
-}
-
-export function positionOfSector(sequence: number, ringSectors: number): number {
-  return RING_POSITION + (sequence % ringSectors) * SECTOR_BYTES
 }
 
 /** Scans the whole ring, because only the rounds after a gap can show that the gap is corruption. */

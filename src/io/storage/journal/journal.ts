@@ -1,6 +1,7 @@
 // The write-ahead journal of a data directory (ADR 40). Small appends of all logs go into this one file, so that one fsync makes them all
-// durable; their segments are written later. This class decides which appends the journal takes, knows which logs have live entries
-// (entries that a replay would apply), and frees space with checkpoints. Until `start`, it takes no appends.
+// durable; their segments are written later. Journal decides which appends the journal takes, knows which logs have live entries
+// (entries that a replay would apply), and frees space with checkpoints. Until `start`, it takes no appends. JournalWriter writes and
+// fsyncs the entries.
 //
 // The file is a ring of sectors with ascending sequence numbers, and one write of it is a round. A fence is an entry that voids the earlier
 // entries of one log. The reserve is disk space that is set aside for writing the journaled records to their segments.
@@ -10,20 +11,24 @@
 //
 // Freed sectors still hold records that may be deleted or erased later. A busy journal overwrites them by itself. A journal that reaches
 // its checkpoint interval, or closes, wipes them with zeros.
+
+import { type Deferred, deferred } from '../../../base/async/deferred.ts'
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { MemoryUse } from '../../../model/memory-budgets.ts'
-import type { DiskSpaceLimit } from '../files/disk-space-monitor.ts'
-import { isOutOfSpace, SECTOR_BYTES } from '../files/file-system.ts'
-import { isTransientFailure, type StorageFailure } from '../files/storage-failure.ts'
-import type { WriteBufferUsage } from '../segment/write-buffer.ts'
-import type { DiskReserve } from './disk-reserve.ts'
-import type { JournalFile } from './journal-file.ts'
-import { ENTRY_OVERHEAD_MAX_BYTES, type JournalBatches } from './journal-format.ts'
-import { type JournalCounters, type JournalProgress, JournalWriter } from './journal-writer.ts'
+import type { DiskSpaceLimit, StorageFailure } from '../files/disk-health.ts'
+import { isOutOfSpace, isTransientFailure, SECTOR_BYTES } from '../files/file-system.ts'
+import type { WriteBufferUsage } from '../segment/open-segment.ts'
+import {
+  type DiskReserve,
+  ENTRY_OVERHEAD_MAX_BYTES,
+  type JournalBatches,
+  type JournalFile,
+  RoundEncoder,
+} from './journal-file.ts'
 
 export interface JournalSettings {
   /** `log.journal.bytes`: the size of the journal file; 0 turns the journal off. Default 64 MiB. */
@@ -51,18 +56,47 @@ const ROUND_BUFFER_DIVISOR = 8
 const CHECKPOINT_CONCURRENCY = 2
 const CHECKPOINT_RETRY_MS = 1_000
 
-/** The journal's view of a log. */
+const NO_OFFSET = -1
+
+/** The journal's view of a log. It calls `onJournalWritten` and `onJournalSynced` in one loop for all logs, so they must not throw. */
 export interface JournaledLog {
-  readonly progress: JournalProgress
-  /** The round of the log's last entry; -1 if it has no live entries. Only the journal sets it. */
-  lastSequence: number
+  onJournalWritten(endOffset: Offset): void
+  onJournalSynced(endOffset: Offset): void
   /** Writes the buffered bytes to the segment file. */
   writeBack(): Promise<void>
   /** Like `writeBack`, and fsyncs the segment. */
   syncSegment(): Promise<void>
 }
 
-export interface JournalStats extends Readonly<JournalCounters> {
+/** How far the entries of one log have come. Each offset is NO_OFFSET while the log has no entries in that stage. */
+export class JournalProgress {
+  /** The partition key in UTF-8. */
+  readonly encodedKey: Uint8Array
+  readonly owner: JournaledLog
+  /** The round of the log's last entry; -1 if it has no live entries. Only the journal sets it. */
+  lastSequence = -1
+  queuedEndOffset: Offset = NO_OFFSET
+  writingEndOffset: Offset = NO_OFFSET
+  writtenEndOffset: Offset = NO_OFFSET
+  syncingEndOffset: Offset = NO_OFFSET
+
+  constructor(encodedKey: Uint8Array, owner: JournaledLog) {
+    this.encodedKey = encodedKey
+    this.owner = owner
+  }
+
+  /** Call before a truncation: a later fsync must not report offsets that other records have taken by then. */
+  forgetUnsynced(): void {
+    this.writtenEndOffset = NO_OFFSET
+    this.syncingEndOffset = NO_OFFSET
+  }
+}
+
+export interface JournalStats {
+  readonly rounds: number
+  readonly writtenBytes: number
+  readonly syncs: number
+  readonly checkpoints: number
   readonly isActive: boolean
   /** The part of the file that a checkpoint has not freed yet. */
   readonly usedBytes: number
@@ -84,10 +118,10 @@ interface JournalOptions {
 export class Journal {
   readonly writeBuffers: WriteBufferUsage = { usedBytes: 0 }
   readonly #options: JournalOptions
-  readonly #counters: JournalCounters = { rounds: 0, writtenBytes: 0, syncs: 0, checkpoints: 0 }
-  readonly #liveLogs = new Set<JournaledLog>()
+  readonly #liveLogs = new Set<JournalProgress>()
   readonly #writeBuffersMaxBytes: number
   readonly #roundMaxSectors: number
+  #checkpoints = 0
   #overflowAppends = 0
   #active: { readonly file: JournalFile; readonly writer: JournalWriter } | null = null
   #startSequence = 0
@@ -111,10 +145,7 @@ export class Journal {
 
   /** @param startSequence as in the durable header of the file, which has no entries. */
   start(file: JournalFile, startSequence: number): void {
-    const { clock, cpu, failure } = this.#options
-    const onRoundWritten = (): void => this.#maintainIfDue()
-    const counters = this.#counters
-    const writer = new JournalWriter({ file, startSequence, clock, cpu, failure, counters, onRoundWritten })
+    const writer = new JournalWriter(this.#options, file, startSequence, () => this.#maintainIfDue())
     this.#startSequence = startSequence
     this.#active = { file, writer }
     this.#maintainIfDue()
@@ -130,8 +161,12 @@ export class Journal {
   }
 
   get stats(): JournalStats {
+    const writer = this.#active?.writer
     return {
-      ...this.#counters,
+      rounds: writer?.rounds ?? 0,
+      writtenBytes: writer?.writtenBytes ?? 0,
+      syncs: writer?.syncs ?? 0,
+      checkpoints: this.#checkpoints,
       isActive: this.isStarted && this.#options.reserve.isHeld,
       usedBytes: this.#usedSectors * SECTOR_BYTES,
       sizeBytes: (this.#active?.file.ringSectors ?? 0) * SECTOR_BYTES,
@@ -168,11 +203,11 @@ export class Journal {
   }
 
   /** Call only if `accepts` has just returned true. Resolves when the entry is written. */
-  append(log: JournaledLog, batches: JournalBatches, endOffset: Offset): Promise<void> {
+  append(log: JournalProgress, batches: JournalBatches, endOffset: Offset): Promise<void> {
     const { writer } = this.#active!
     if (log.lastSequence < 0) this.#liveLogs.add(log)
     log.lastSequence = writer.nextSequence
-    return writer.addBatches(log.progress, batches, endOffset)
+    return writer.addBatches(log, batches, endOffset)
   }
 
   requestSync(): void {
@@ -185,12 +220,12 @@ export class Journal {
   }
 
   /** Durably voids the entries of a log. They must all be written, and the log must not append meanwhile. */
-  async fence(log: JournaledLog): Promise<void> {
-    log.progress.forgetUnsynced()
+  async fence(log: JournalProgress): Promise<void> {
+    log.forgetUnsynced()
     for (let copy = 0; copy < FENCE_SECTORS && log.lastSequence >= 0; copy++) {
       const { writer } = this.#active!
       this.#options.failure.throwIfFailed()
-      await writer.addFence(log.progress)
+      await writer.addFence(log)
       await writer.sync()
     }
     this.#removeLiveLog(log)
@@ -295,7 +330,7 @@ export class Journal {
     })
     this.#startSequence = startSequence
     for (const log of this.#liveLogs) if (log.lastSequence < startSequence) this.#removeLiveLog(log)
-    this.#counters.checkpoints++
+    this.#checkpoints++
   }
 
   async #checkpointAndWipe(): Promise<void> {
@@ -311,12 +346,240 @@ export class Journal {
 
   #forEachLiveLog(work: (log: JournaledLog) => Promise<void>): Promise<void> {
     return forEachConcurrently([...this.#liveLogs], CHECKPOINT_CONCURRENCY, async (log) => {
-      if (this.#liveLogs.has(log)) await work(log)
+      if (this.#liveLogs.has(log)) await work(log.owner)
     })
   }
 
-  #removeLiveLog(log: JournaledLog): void {
+  #removeLiveLog(log: JournalProgress): void {
     this.#liveLogs.delete(log)
     log.lastSequence = -1
+  }
+}
+
+/** After an append whose producer waits only for the write, this many rounds keep write and fsync apart. */
+const SEPARATE_SYNC_ROUNDS = 256
+
+interface Round {
+  readonly encoder: RoundEncoder
+  readonly logs: JournalProgress[]
+  readonly written: Deferred<void>
+}
+
+/**
+ * Writes the journal with group commit. One write is called a round, and fills sectors that have ascending sequence numbers. One round is
+ * in flight at a time, and the entries that arrive meanwhile share the next one. An fsync may overlap later writes, and covers the rounds
+ * that were written before it started. Where possible, a round is written through (O_DSYNC), which writes and syncs it in one call.
+ */
+class JournalWriter {
+  rounds = 0
+  writtenBytes = 0
+  syncs = 0
+  readonly #options: JournalOptions
+  readonly #file: JournalFile
+  readonly #onRoundWritten: () => void
+  /** The first encoder collects the next round, while the second holds the round in flight. */
+  readonly #encoders = [new RoundEncoder(), new RoundEncoder()]
+  #queuedRound: Round | null = null
+  #roundInFlight: Round | null = null
+  #isWritingThrough = false
+  #separateSyncRoundsLeft = 0
+  /** Sequence numbers: synced <= written <= next. The queued round will start at `next`. */
+  #nextSequence: number
+  #writtenSequence: number
+  #syncedSequence: number
+  /** An fsync is due until the sectors below this sequence number are synced. */
+  #requestedSyncSequence = 0
+  #isSyncing = false
+  #unsyncedLogs: JournalProgress[] = []
+  /** Sorted by ascending sequence number. */
+  readonly #syncWaiters: { readonly sequence: number; readonly done: Deferred<void> }[] = []
+
+  constructor(options: JournalOptions, file: JournalFile, startSequence: number, onRoundWritten: () => void) {
+    this.#options = options
+    this.#file = file
+    this.#onRoundWritten = onRoundWritten
+    this.#nextSequence = startSequence
+    this.#writtenSequence = startSequence
+    this.#syncedSequence = startSequence
+    options.failure.onFailure(() => this.#rejectAll())
+  }
+
+  get nextSequence(): number {
+    return this.#nextSequence
+  }
+
+  /** Whether an entry that is added now would have to wait for an fsync before its own write can start. */
+  get isWritingThrough(): boolean {
+    return this.#isWritingThrough
+  }
+
+  get memoryBytes(): number {
+    return this.#encoders[0]!.memoryBytes + this.#encoders[1]!.memoryBytes
+  }
+
+  queuedSectorsWith(addedBytes: number): number {
+    return this.#encoders[0]!.sectorsWith(addedBytes)
+  }
+
+  /** Resolves when the round is written. All entries of a round share the promise. */
+  addBatches(log: JournalProgress, batches: JournalBatches, endOffset: Offset): Promise<void> {
+    const round = this.#queuedRound ?? this.#beginRound()
+    round.encoder.addBatches(log.encodedKey, batches)
+    if (log.queuedEndOffset === NO_OFFSET) round.logs.push(log)
+    log.queuedEndOffset = endOffset
+    return round.written.promise
+  }
+
+  /** Adds a fence, an entry that voids the log's earlier entries in the journal. Resolves when the round is written. */
+  addFence(log: JournalProgress): Promise<void> {
+    const round = this.#queuedRound ?? this.#beginRound()
+    round.encoder.addFence(log.encodedKey)
+    return round.written.promise
+  }
+
+  /** Call for an append that is acknowledged after its write, and so must not share a file call with an fsync. */
+  keepSyncsSeparate(): void {
+    this.#separateSyncRoundsLeft = SEPARATE_SYNC_ROUNDS
+  }
+
+  /** Requests an fsync of all entries added so far. */
+  requestSync(): void {
+    this.#requestedSyncSequence = this.#nextSequence + (this.#queuedRound === null ? 0 : 1)
+    if (this.#queuedRound === null) this.#startSyncLoop()
+  }
+
+  /** Resolves when all entries added so far are durable; rejects with STORAGE_ERROR if the directory fails first. */
+  sync(): Promise<void> {
+    const { failure } = this.#options
+    if (failure.hasFailed) return Promise.reject(failure.unknownOutcomeError())
+    this.requestSync()
+    if (this.#syncedSequence >= this.#requestedSyncSequence) return Promise.resolve()
+    const waiter = { sequence: this.#requestedSyncSequence, done: deferred<void>() }
+    this.#syncWaiters.push(waiter)
+    return waiter.done.promise
+  }
+
+  #beginRound(): Round {
+    const round: Round = { encoder: this.#encoders[0]!, logs: [], written: deferred() }
+    this.#queuedRound = round
+    if (this.#roundInFlight === null) this.#scheduleWrite()
+    return round
+  }
+
+  /** Waits for pending socket reads, so that their appends join the round. */
+  #scheduleWrite(): void {
+    this.#options.clock.afterPendingIo(this.#startWrite)
+  }
+
+  readonly #startWrite = (): void => {
+    if (!this.#options.failure.hasFailed) this.#writeRound().catch(this.#failDirectory)
+  }
+
+  readonly #failDirectory = (error: unknown): void => this.#options.failure.markFailed(error)
+
+  async #writeRound(): Promise<void> {
+    const { cpu, failure } = this.#options
+    const round = this.#queuedRound!
+    const sequence = this.#nextSequence
+    const sectors = round.encoder.finish(sequence, this.#syncedSequence, cpu)
+    this.#queuedRound = null
+    this.#roundInFlight = round
+    this.#encoders.reverse()
+    this.#nextSequence += sectors.length / SECTOR_BYTES
+    for (const log of round.logs) {
+      log.writingEndOffset = log.queuedEndOffset
+      log.queuedEndOffset = NO_OFFSET
+    }
+    const isWriteThrough = this.#mayWriteThrough(sequence)
+    this.#isWritingThrough = isWriteThrough
+    if (this.#separateSyncRoundsLeft > 0) this.#separateSyncRoundsLeft--
+    await this.#file.writeSectors(sectors, sequence, isWriteThrough)
+    if (failure.hasFailed) return
+    this.rounds++
+    this.writtenBytes += sectors.length
+    this.#roundInFlight = null
+    this.#isWritingThrough = false
+    this.#writtenSequence = this.#nextSequence
+    if (this.#queuedRound !== null) this.#scheduleWrite()
+    this.#completeRound(round, isWriteThrough)
+    this.#onRoundWritten()
+  }
+
+  /** A write-through makes only its own sectors durable, so all earlier ones must be synced already. */
+  #mayWriteThrough(sequence: number): boolean {
+    return (
+      this.#file.canWriteThrough &&
+      this.#requestedSyncSequence > sequence &&
+      this.#syncedSequence === sequence &&
+      this.#separateSyncRoundsLeft === 0
+    )
+  }
+
+  #completeRound({ logs, written }: Round, isSynced: boolean): void {
+    const endSequence = this.#writtenSequence
+    for (const log of logs) {
+      const endOffset = log.writingEndOffset
+      log.writingEndOffset = NO_OFFSET
+      if (!isSynced) {
+        if (log.writtenEndOffset === NO_OFFSET) this.#unsyncedLogs.push(log)
+        log.writtenEndOffset = endOffset
+      }
+      log.owner.onJournalWritten(endOffset)
+      if (isSynced) log.owner.onJournalSynced(endOffset)
+    }
+    written.resolve()
+    if (isSynced) this.#onSynced(endSequence)
+    else this.#startSyncLoop()
+  }
+
+  /** An fsync starts only once it would cover something for which one was requested. */
+  get #isSyncDue(): boolean {
+    const coveredSequence = Math.min(this.#requestedSyncSequence, this.#writtenSequence)
+    return this.#syncedSequence < coveredSequence && !this.#options.failure.hasFailed
+  }
+
+  #startSyncLoop(): void {
+    if (this.#isSyncing || !this.#isSyncDue) return
+    this.#isSyncing = true
+    this.#syncLoop().catch(this.#failDirectory)
+  }
+
+  async #syncLoop(): Promise<void> {
+    const { failure } = this.#options
+    while (this.#isSyncDue) {
+      const sequence = this.#writtenSequence
+      const logs = this.#unsyncedLogs
+      this.#unsyncedLogs = []
+      for (const log of logs) {
+        log.syncingEndOffset = Math.max(log.syncingEndOffset, log.writtenEndOffset)
+        log.writtenEndOffset = NO_OFFSET
+      }
+      await this.#file.sync()
+      if (failure.hasFailed) return
+      for (const log of logs) {
+        const endOffset = log.syncingEndOffset
+        log.syncingEndOffset = NO_OFFSET
+        if (endOffset !== NO_OFFSET) log.owner.onJournalSynced(endOffset)
+      }
+      this.#onSynced(sequence)
+    }
+    this.#isSyncing = false
+  }
+
+  #onSynced(sequence: number): void {
+    this.syncs++
+    this.#syncedSequence = sequence
+    while (this.#syncWaiters.length > 0 && this.#syncWaiters[0]!.sequence <= sequence)
+      this.#syncWaiters.shift()!.done.resolve()
+  }
+
+  #rejectAll(): void {
+    const error = this.#options.failure.unknownOutcomeError()
+    for (const round of [this.#roundInFlight, this.#queuedRound]) {
+      // A producer with acks=0 does not await the promise; its rejection must not count as unhandled.
+      round?.written.promise.catch(() => {})
+      round?.written.reject(error)
+    }
+    for (const { done } of this.#syncWaiters.splice(0)) done.reject(error)
   }
 }

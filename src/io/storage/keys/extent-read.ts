@@ -7,8 +7,8 @@ import { extentMaxBytes, extentPosition, NO_EXTENT, verifyExtent } from '../../.
 import { bytesOfWords } from '../../../core/keys/run-format.ts'
 import { fitHeaderToRecords } from '../../../formats/record/batch-cut.ts'
 import { batchSizeOf, HEADER_BYTES, nextOffsetOf } from '../../../formats/record/batch-format.ts'
-import { readFully } from '../files/file-io.ts'
-import type { SegmentView } from '../segment/log-segment.ts'
+import { readFully } from '../files/file-system.ts'
+import type { SegmentView } from '../segment/open-segment.ts'
 import type { KeyIndex } from './key-index.ts'
 
 /** With the default index.interval.bytes, the batch header is in the first or second block after the offset index's position. */

@@ -19,26 +19,25 @@ import { baseOffsetOf, batchSizeOf } from '../../../formats/record/batch-format.
 import { isErasureMarker } from '../../../formats/record/erasure-marker.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import type { Append } from '../append/append-queue.ts'
-import type { AppendListener } from '../append/log-writer.ts'
-import { storageError } from '../files/storage-failure.ts'
+import { storageError } from '../files/file-system.ts'
+import type { Append, AppendListener } from '../partition-log/log-writer.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
 import type { EntrySource } from './key-index-budget.ts'
 import { type RunContext, type RunFile, UnreadableRunError } from './run-file.ts'
 
-export interface KeyHistoryQuery extends OffsetRange {
+interface KeyHistoryQuery extends OffsetRange {
   readonly keys: readonly Uint8Array[]
   readonly limit: number
 }
 
-export interface KeyHistoryPage {
+interface KeyHistoryPage {
   /** Ascending. These are candidates: a record may be aborted, removed by compaction, or have another key with the same hash. */
   readonly offsets: readonly Offset[]
   /** No other record of the keys lies between the query's start and this offset. */
   readonly endOffset: Offset
 }
 
-export interface KeyIndexOptions {
+interface KeyIndexOptions {
   readonly log: PartitionLog
   readonly context: RunContext
   readonly events: Log

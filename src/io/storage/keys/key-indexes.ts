@@ -67,7 +67,7 @@ interface IndexFailure {
   readonly retryAtMs: number
 }
 
-export interface KeyIndexesOptions {
+interface KeyIndexesOptions {
   readonly environment: { readonly clock: Clock; readonly random: Random; readonly log: Log }
   readonly tasks: TaskScope
   readonly maxBytes: number

@@ -25,9 +25,14 @@ import {
 } from '../../../core/keys/run-format.ts'
 import { RunSearch } from '../../../core/keys/run-search.ts'
 import type { Offset } from '../../../model/ids.ts'
-import type { DiskSpaceLimit } from '../files/disk-space-monitor.ts'
-import { readFully, removeIfPresent } from '../files/file-io.ts'
-import { type FileHandle, type FileSystem, isOutOfDescriptors } from '../files/file-system.ts'
+import type { DiskSpaceLimit } from '../files/disk-health.ts'
+import {
+  type FileHandle,
+  type FileSystem,
+  isOutOfDescriptors,
+  readFully,
+  removeIfPresent,
+} from '../files/file-system.ts'
 import type { KeyIndexBudget } from './key-index-budget.ts'
 import type { SpareBlocks } from './spare-blocks.ts'
 

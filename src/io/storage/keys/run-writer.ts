@@ -21,9 +21,8 @@ import {
 import { entryCountOf } from '../../../core/keys/run-plan.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import type { ReserveUser } from '../files/disk-space-monitor.ts'
-import { removeIfPresent, writeFully } from '../files/file-io.ts'
-import { type FileHandle, joinPath } from '../files/file-system.ts'
+import type { ReserveUser } from '../files/disk-health.ts'
+import { type FileHandle, joinPath, removeIfPresent, writeFully } from '../files/file-system.ts'
 import { type RunContext, RunFile, SCAN_BLOCKS } from './run-file.ts'
 
 const WRITE_BLOCKS = 128

@@ -1,37 +1,69 @@
 // Loads a log from its directory (Kafka: LogLoader): finishes operations that a crash interrupted, recovers the active segment,
-// and reconciles the state files with the segments.
+// reconciles the state files with the segments, and replays the batches after the snapshot of the producers.
 //
 // Two flags about the log's end are stored with its corrupt ranges. `tailDropped`: recovery has cut off the end after an unclean stop.
 // `endLost`: after such a stop, the active segment was corrupt up to the end of its file. The recovery of the journal can set both too.
 
+import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'
+import type { ProducerBudget } from '../../../core/log/producer-state.ts'
 import { wholeLogStart } from '../../../core/log/remote-part.ts'
-import type { Offset } from '../../../model/ids.ts'
-import { ARRIVALS_FILE, ARRIVALS_VERSION, ArrivalsFile } from '../append/arrivals-file.ts'
-import { decodeEpochs, encodeEpochs, LeaderEpochsFile } from '../append/leader-epochs-file.ts'
-import { LogProducers } from '../append/log-producers.ts'
-import { PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
-import { SEGMENT_TIMES_FILE, SEGMENT_TIMES_VERSION, SegmentTimes } from '../append/segment-times.ts'
-import { TRANSACTIONS_FLAG_FILE, TransactionsFlag } from '../append/transactions-flag.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset, TopicPartition } from '../../../model/ids.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import { AtomicFile } from '../files/atomic-file.ts'
+import { type DiskSpaceLimit, NO_SPACE_LIMIT } from '../files/disk-health.ts'
 import { joinPath } from '../files/file-system.ts'
+import type { Journal } from '../journal/journal.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
-import { LocalLog } from '../segment/local-log.ts'
-import { findLogFiles } from '../segment/segment-files.ts'
+import { LocalLog, type LocalLogContext } from '../segment/local-log.ts'
+import type { SegmentView } from '../segment/open-segment.ts'
+import type { ReadBuffers } from '../segment/read-buffers.ts'
+import { findLogFiles, recoverSwaps } from '../segment/segment-files.ts'
 import type { RecoveredSegment } from '../segment/segment-recovery.ts'
-import { recoverSwaps } from '../segment/segment-swap.ts'
-import { COMPACTION_FILE, COMPACTION_VERSION, CompactionState } from '../upkeep/compaction-state.ts'
-import { CorruptRangesFile, NO_CORRUPTION, type StoredCorruption } from '../upkeep/corrupt-ranges.ts'
+import { offsetAfter, TailCache, type TailCacheBudget } from '../segment/tail-cache.ts'
+import { COMPACTION_FILE, COMPACTION_VERSION, CompactionState } from '../state/compaction-state.ts'
+import { LogProducers, SNAPSHOT_INTERVAL_BYTES } from '../state/log-producers.ts'
+import { PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../state/producer-snapshot.ts'
+import { SEGMENT_TIMES_FILE, SEGMENT_TIMES_VERSION, SegmentTimes } from '../state/segment-times.ts'
 import {
+  ARRIVALS_FILE,
+  ARRIVALS_VERSION,
+  ArrivalsFile,
+  decodeEpochs,
+  encodeEpochs,
+  LeaderEpochsFile,
+} from '../state/write-ahead-state.ts'
+import type { LogContext, LogObserver, LogSettings, LogStartCheckpoint } from './log-context.ts'
+import {
+  CorruptRangesFile,
   findCorruption,
+  NO_CORRUPTION,
   type PersistedCorruptionState,
+  type StoredCorruption,
   toCorruptRange,
-} from '../upkeep/log-corruption-tracker.ts'
-import { type LogEnvironment, PartitionLog, type PartitionLogOptions } from './partition-log.ts'
-import { replayState } from './state-replay.ts'
+} from './log-corruption.ts'
+import { PartitionLog } from './partition-log.ts'
 
-export interface OpenLogOptions extends PartitionLogOptions {
+/** Shared by all logs of a data directory. A failed fsync on its `fileSystem` marks the whole directory as failed. */
+export interface LogEnvironment
+  extends Omit<LocalLogContext, 'directory' | 'indexIntervalBytes' | 'writeBuffers'> {
+  readonly clock: Clock
+  readonly tailCacheBudget: TailCacheBudget
+  readonly readBuffers: ReadBuffers
+  readonly producerBudget: ProducerBudget
+}
+
+export interface OpenLogOptions extends TopicPartition {
+  readonly settings: LogSettings
+  readonly lowerRecoveryPoint: LogContext['lowerRecoveryPoint']
+  readonly logStart: LogStartCheckpoint
+  readonly observer?: LogObserver
+  readonly diskSpace?: DiskSpaceLimit
+  readonly journal?: Journal
+  /** The committed objects of a tiered partition. Recovery keeps their leader epochs. */
+  readonly remoteRange?: RemoteRange | null
   /** The log directory, which must exist. Unknown files in it are left alone. */
   readonly path: string
   /** All records below this offset were flushed; 0 if unknown. */
@@ -82,10 +114,10 @@ class LogLoader {
   async load(): Promise<PartitionLog> {
     const names = await this.#fileNames()
     const compactionState = await this.#readCompactionState(names)
-    const localLog = this.#createLocalLog(names)
-    const log = await this.#recover(localLog, compactionState, names)
+    const segments = this.#createLocalLog(names)
+    const log = await this.#recover(segments, compactionState, names)
     try {
-      await replayState(log.producers.snapshotManager, log, localLog)
+      await replayState(log)
       await log.transactions.onLoaded(names)
       return log
     } catch (error) {
@@ -95,113 +127,123 @@ class LogLoader {
   }
 
   async #recover(
-    localLog: LocalLog,
+    segments: LocalLog,
     compactionState: CompactionState,
     names: readonly string[],
   ): Promise<PartitionLog> {
-    const isNew = names.length === 0 && localLog.active.baseOffset === 0
+    const isNew = names.length === 0 && segments.active.baseOffset === 0
     // A new log needs no directory fsync: without its segment it opens as empty again. Before its first record is written, it saves
     // the leader epochs, which fsyncs the directory.
-    await localLog.open({ syncsDirectory: !isNew })
+    await segments.open({ syncsDirectory: !isNew })
     try {
       const storedEpochs = isNew ? null : await this.#readEpochs()
       const storedCorruption = isNew ? NO_CORRUPTION : await this.#corruptRangesFile.read()
       let { tailDropped } = storedCorruption
       const recovered = isNew
         ? NEW_SEGMENT
-        : await localLog.recover({
+        : await segments.recover({
             recoveryPoint: this.#options.recoveryPoint,
             epochs: storedEpochs === null ? null : new EpochHistory(storedEpochs),
             cpu: this.#environment.cpu,
             toleratesCorruption: this.#options.toleratesCorruption,
             beforeTruncate: async () => {
-              if (!this.#mustReportRecoveryTruncation) return
+              // The controller must learn of a cut that may have taken acknowledged records. That is not needed after a clean shutdown, nor
+              // for the metadata log, which has no ISR.
+              if (!this.#options.toleratesCorruption || this.#options.wasClosedCleanly) return
               tailDropped = true
               // Persist `tailDropped` before truncating: afterwards nothing else shows that a tail was dropped.
               await this.#corruptRangesFile.write({ ...storedCorruption, tailDropped })
             },
           })
       this.#logRecoveryTruncation(recovered)
-      const startOffset = Math.max(localLog.first.baseOffset, this.#options.logStart.offset)
+      const startOffset = Math.max(segments.first.baseOffset, this.#options.logStart.offset)
       if (startOffset > recovered.endOffset) {
         // The records between the log's end and its start offset were never flushed and are lost; those on disk count as deleted.
         this.#log.warn('log-lost-above-start', { startOffset, logEndOffset: recovered.endOffset })
-        await localLog.restartAt(startOffset)
+        await segments.restartAt(startOffset)
       }
-      const epochs = await this.#reconcileEpochs(localLog, storedEpochs, startOffset)
+      const epochs = await this.#reconcileEpochs(segments, storedEpochs, startOffset)
       await compactionState.rewriteIfCorrupt(recovered.endOffset)
-      const corruption = await this.#loadCorruption(localLog, {
-        epochs,
-        recovered,
-        startOffset,
-        storedCorruption: { ...storedCorruption, tailDropped },
+      const corruption = await this.#loadCorruption(segments, epochs, recovered, startOffset, {
+        ...storedCorruption,
+        tailDropped,
       })
-      if (recovered.isCorruptToEndOfFile) await localLog.rollCorruptActiveSegment()
-      const { recoveryTruncation } = recovered
-      const producers = this.#createProducers(localLog, epochs, names)
-      const loaded = {
-        localLog,
-        epochs,
-        arrivals: await this.#readArrivals(names),
-        segmentTimes: this.#createSegmentTimes(localLog, epochs, names),
-        producers,
-        compactionState,
-        startOffset,
-        corruption,
-        recoveryTruncation,
-      }
-      return new PartitionLog(this.#environment, this.#options, loaded)
+      if (recovered.isCorruptToEndOfFile) await segments.rollCorruptActiveSegment()
+      segments.startOffset = startOffset
+      segments.remoteRange = this.#options.remoteRange ?? null
+      const producers = this.#createProducers(segments, epochs, names)
+      const arrivals = await this.#readArrivals(names)
+      const context = this.#createContext(names, { segments, epochs, producers, arrivals, compactionState })
+      return new PartitionLog(context, corruption, recovered.recoveryTruncation)
     } catch (error) {
-      await localLog.close()
+      await segments.close()
       throw error
     }
   }
 
-  #createProducers(localLog: LocalLog, epochs: LeaderEpochsFile, names: readonly string[]): LogProducers {
+  #createProducers(segments: LocalLog, epochs: LeaderEpochsFile, names: readonly string[]): LogProducers {
+    const { clock, producerBudget: budget } = this.#environment
     const { hasProducers = true } = this.#options
-    const snapshotOptions = {
-      segments: localLog,
-      epochs: epochs.view,
-      clock: this.#environment.clock,
-      file: hasProducers ? this.#atomicFile(PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION) : null,
-      hasSnapshotFile: names.includes(PRODUCER_STATE_FILE),
-    }
-    const flag = new TransactionsFlag(localLog.context, names.includes(TRANSACTIONS_FLAG_FILE))
-    return new LogProducers(this.#environment.producerBudget, snapshotOptions, flag)
+    const file = hasProducers ? this.#atomicFile(PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION) : null
+    return new LogProducers({ segments, epochs: epochs.view, clock, budget, file, names })
   }
 
-  /**
-   * Whether to tell the controller that recovery has cut off the log's end, which may have had acknowledged records. That is not needed
-   * after a clean shutdown, nor for the metadata log, which has no ISR.
-   */
-  get #mustReportRecoveryTruncation(): boolean {
-    return this.#options.toleratesCorruption && !this.#options.wasClosedCleanly
+  /** Uses no spread, which would give the context of each log its own V8 hidden class. */
+  #createContext(
+    names: readonly string[],
+    loaded: Pick<LogContext, 'segments' | 'epochs' | 'producers' | 'arrivals' | 'compactionState'>,
+  ): LogContext {
+    const { clock, cpu, failure, readBuffers, tailCacheBudget } = this.#environment
+    const { topicId, partition, settings, logStart, lowerRecoveryPoint } = this.#options
+    const { diskSpace = NO_SPACE_LIMIT, journal = null, observer = {} } = this.#options
+    const { segments, epochs, producers, arrivals, compactionState } = loaded
+    const timesFile = this.#atomicFile(SEGMENT_TIMES_FILE, SEGMENT_TIMES_VERSION)
+    return {
+      topicId,
+      partition,
+      clock,
+      cpu,
+      log: this.#log,
+      failure,
+      diskSpace,
+      journal,
+      readBuffers,
+      segments,
+      tailCache: new TailCache(tailCacheBudget),
+      epochs,
+      arrivals,
+      segmentTimes: new SegmentTimes(segments, epochs.view, timesFile, names.includes(SEGMENT_TIMES_FILE)),
+      producers,
+      compactionState,
+      logStart,
+      lowerRecoveryPoint,
+      observer,
+      settings,
+      isClosed: false,
+    }
   }
 
   /** Collects the corruption found by recovery, and re-verifies the segments that were corrupt before. */
   async #loadCorruption(
-    localLog: LocalLog,
-    opened: {
-      readonly epochs: LeaderEpochsFile
-      readonly recovered: RecoveredSegment
-      readonly startOffset: Offset
-      readonly storedCorruption: StoredCorruption
-    },
+    segments: LocalLog,
+    epochs: LeaderEpochsFile,
+    recovered: RecoveredSegment,
+    startOffset: Offset,
+    storedCorruption: StoredCorruption,
   ): Promise<PersistedCorruptionState> {
-    const { epochs, recovered, startOffset, storedCorruption } = opened
     const { tailDropped } = storedCorruption
     const { cpu } = this.#environment
-    const { active } = localLog
+    const { active } = segments
     const found = recovered.corruptions.map((corruption) => toCorruptRange(active, corruption))
     const endLost =
       storedCorruption.endLost || (recovered.isCorruptToEndOfFile && !this.#options.wasClosedCleanly)
-    for (const segment of localLog.all) {
-      const wasCorrupt = storedCorruption.ranges.some(([offset]) => localLog.floor(offset) === segment)
+    for (const segment of segments.all) {
+      const wasCorrupt = storedCorruption.ranges.some(([offset]) => segments.floor(offset) === segment)
       if (!wasCorrupt || (segment === active && found.length > 0)) continue
       found.push(...(await findCorruption(segment, { cpu, epochs: epochs.view })))
     }
     // Keep corrupt ranges below the log start offset if their segment still exists: reads must skip them.
-    const firstBase = localLog.floor(startOffset)?.baseOffset ?? startOffset
+    const firstBase = segments.floor(startOffset)?.baseOffset ?? startOffset
     const ranges = found.filter(({ endOffset }) => endOffset > firstBase)
     ranges.sort((a, b) => a.offset - b.offset)
     const stored = ranges.map((range) => [range.offset, range.endOffset] as const)
@@ -221,16 +263,14 @@ class LogLoader {
     const list = async (): Promise<string[]> =>
       (await fileSystem.list(path)).filter(({ isDirectory }) => !isDirectory).map(({ name }) => name)
     const names = await list()
-    const changed = await recoverSwaps(fileSystem, { directory: path, names })
+    const changed = await recoverSwaps(fileSystem, path, names)
     return changed ? list() : names
   }
 
   async #readCompactionState(names: readonly string[]): Promise<CompactionState> {
     const file = this.#atomicFile(COMPACTION_FILE, COMPACTION_VERSION)
     // Most logs have no such file; skipping the read speeds up a startup with thousands of logs.
-    return names.includes(COMPACTION_FILE)
-      ? CompactionState.load(file, this.#log)
-      : CompactionState.neverCompacted(file)
+    return names.includes(COMPACTION_FILE) ? CompactionState.load(file, this.#log) : new CompactionState(file)
   }
 
   async #readArrivals(names: readonly string[]): Promise<ArrivalsFile> {
@@ -240,18 +280,10 @@ class LogLoader {
       : new ArrivalsFile(file)
   }
 
-  #createSegmentTimes(segments: LocalLog, epochs: LeaderEpochsFile, names: readonly string[]): SegmentTimes {
-    const file = this.#atomicFile(SEGMENT_TIMES_FILE, SEGMENT_TIMES_VERSION)
-    return new SegmentTimes({ segments, epochs, file, hasFile: names.includes(SEGMENT_TIMES_FILE) })
-  }
-
   #createLocalLog(names: readonly string[]): LocalLog {
     const { fileSystem, cache, cpu, failure, removals } = this.#environment
     const { path, recoveryPoint, logStart, settings, journal } = this.#options
-    const { baseOffsets, leftoverPaths } = findLogFiles(names, {
-      path,
-      startOffset: logStart.offset,
-    })
+    const { baseOffsets, leftoverPaths } = findLogFiles(path, names, logStart.offset)
     if (baseOffsets.length === 0 && recoveryPoint > 0) {
       const reason = `there is no segment, but all below offset ${recoveryPoint} had been flushed`
       throw new CorruptLogError(path, { position: 0, offset: 0 }, reason)
@@ -269,9 +301,9 @@ class LogLoader {
       writeBuffers: journal?.writeBuffers,
     }
     // Without segments the log is new, or a crash interrupted a full truncation.
-    const localLog = new LocalLog(context, baseOffsets.length === 0 ? [logStart.offset] : baseOffsets)
-    localLog.removeFilesLater(leftoverPaths, 0)
-    return localLog
+    const segments = new LocalLog(context, baseOffsets.length === 0 ? [logStart.offset] : baseOffsets)
+    segments.removeFilesLater(leftoverPaths, 0)
+    return segments
   }
 
   /** Returns null if the file is absent or corrupt; the epochs can be rebuilt from the batches. */
@@ -302,14 +334,14 @@ class LogLoader {
   }
 
   async #reconcileEpochs(
-    localLog: LocalLog,
+    segments: LocalLog,
     stored: EpochEntry[] | null,
     startOffset: Offset,
   ): Promise<LeaderEpochsFile> {
-    const entries = stored ?? (await this.#rebuildEpochs(localLog))
+    const entries = stored ?? (await this.#rebuildEpochs(segments))
     const history = new EpochHistory(entries)
     history.truncateFromStart(wholeLogStart(this.#options.remoteRange ?? null, startOffset))
-    history.truncateFromEnd(localLog.active.endOffset)
+    history.truncateFromEnd(segments.active.endOffset)
     const isLost = stored === null && history.entries.length > 0
     if (isLost || !sameEntries(history.entries, entries)) {
       await this.#epochsFile.write(encodeEpochs(history.entries))
@@ -317,9 +349,9 @@ class LogLoader {
     return new LeaderEpochsFile(this.#epochsFile, history.entries)
   }
 
-  async #rebuildEpochs(localLog: LocalLog): Promise<EpochEntry[]> {
+  async #rebuildEpochs(segments: LocalLog): Promise<EpochEntry[]> {
     const entries: EpochEntry[] = []
-    for (const segment of localLog.all) {
+    for (const segment of segments.all) {
       if (segment.endOffset === segment.baseOffset) continue
       await segment.use(async (open) => {
         const { end, corruption } = await scanBatches({
@@ -346,4 +378,95 @@ function sameEntries(a: readonly EpochEntry[], b: readonly EpochEntry[]): boolea
     a.length === b.length &&
     a.every(({ epoch, startOffset }, i) => epoch === b[i]!.epoch && startOffset === b[i]!.startOffset)
   )
+}
+
+const REPLAY_READ_BYTES = 1024 * 1024
+
+/**
+ * How far back a log without a snapshot is replayed. Current releases write a snapshot before a log is this long. A log from
+ * release 0.1.0 can hold terabytes, but no idempotent batches. A log with transactions is replayed whole.
+ */
+const REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
+
+/**
+ * Rebuilds the idempotent producers and the transactions: restores their snapshot, and replays the batches after it (STO-35). Where that
+ * cannot give the right transactions, as after a corrupt batch, it marks them as invalid from that offset on, and LogTransactions rebuilds
+ * them later. Corrupt ranges are skipped until they are repaired. Throws file system errors.
+ */
+async function replayState(log: PartitionLog): Promise<void> {
+  const { localLogStartOffset: logStartOffset, logEndOffset: endOffset, producers } = log
+  const { segments } = log.files
+  const { state, transactionsFlag } = producers
+  // Start after the snapshot. Without one, replay the whole log if it has ever had transactions (the flag), and otherwise only its end.
+  const replayStart =
+    (await producers.load(logStartOffset)) ?? (transactionsFlag.isSet ? logStartOffset : null)
+  let offset = replayStart ?? Math.max(logStartOffset, await findReplayStart(segments))
+  let firstSkippedOffset = replayStart === null && offset > logStartOffset ? logStartOffset : null
+  if (transactionsFlag.isSet || state.transactions !== null) reconcileTransactions(log, offset)
+  while (offset < endOffset) {
+    const parts = await readValidBatches(log, offset)
+    if (parts.length === 0) {
+      firstSkippedOffset ??= offset
+      if (transactionsFlag.isSet || state.transactions !== null)
+        state.useTransactions().invalidateFrom(offset)
+      const corrupt = log.health.corruptRangeAt(offset)
+      offset = corrupt?.endOffset ?? segments.floor(offset)!.endOffset
+    }
+    for (const bytes of parts) {
+      offset = offsetAfter([bytes])
+      // A transactional batch without the file `has-transactions` means that the file was lost. So the skipped batches may be transactional
+      // after all.
+      if (firstSkippedOffset !== null && transactionsFlag.mustSetBefore(bytes))
+        state.useTransactions().invalidateFrom(firstSkippedOffset)
+      producers.apply(bytes, offset)
+    }
+    await log.transactions.writeDueIndexFiles()
+  }
+}
+
+/** Requires a rebuild if the log has changed since the snapshot in a way that a replay would not notice. */
+function reconcileTransactions(log: PartitionLog, replayStart: Offset): void {
+  const { localLogStartOffset: logStartOffset, logEndOffset, compaction } = log
+  const transactions = log.producers.state.useTransactions()
+  // Deleted records reappear if the `log-start-offsets` file is lost.
+  if (transactions.aborted.startOffset > logStartOffset) transactions.invalidateFrom(logStartOffset)
+  transactions.aborted.startOffset = logStartOffset
+  // Compaction may have removed the marker of a transaction that is open in the snapshot.
+  if (transactions.open.size > 0 && replayStart < Math.min(compaction.compactedBelow, logEndOffset))
+    transactions.invalidateFrom(replayStart)
+}
+
+/** @returns no batches if the offset is in a corrupt range. */
+async function readValidBatches(log: PartitionLog, offset: Offset): Promise<readonly Uint8Array[]> {
+  try {
+    return await log.read({
+      offset,
+      endOffset: log.logEndOffset,
+      maxBytes: REPLAY_READ_BYTES,
+      atLeastOneBatch: true,
+    })
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    if (error.code === 'CORRUPT_MESSAGE') return []
+    // The caller needs the file system error to distinguish a transient failure from a lost log.
+    throw error.cause ?? error
+  }
+}
+
+async function findReplayStart(segments: LocalLog): Promise<Offset> {
+  let leftBytes = REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES
+  for (const segment of segments.all.toReversed()) {
+    const found = await segment.use(async (open) => {
+      leftBytes -= open.sizeBytes
+      return leftBytes > 0 ? null : indexedOffsetAtOrBefore(open, -leftBytes)
+    })
+    if (found !== null) return found
+  }
+  return segments.first.baseOffset
+}
+
+function indexedOffsetAtOrBefore({ offsetIndex }: SegmentView, position: number): Offset {
+  let entry = offsetIndex.last
+  while (entry.position > position) entry = offsetIndex.floor(entry.offset - 1)
+  return entry.offset
 }

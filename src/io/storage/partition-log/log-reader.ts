@@ -1,70 +1,53 @@
-// Reads one log, from the tail cache (its latest batches, in memory) or else from the segments. Segment reads stop before corrupt ranges,
-// and are retried if a truncation, deletion or compaction changed the files meanwhile.
-// A tiered log has a gap if some offsets are neither in the object store nor in the local segments. Reading them is an error.
+// Reads the segments of one log, for the reads that the tail cache cannot serve. A read stops before corrupt ranges, and is retried if a
+// truncation, deletion or compaction changed the files meanwhile.
+//
+// A tiered log has a *gap* if some offsets are neither in the object store nor in the local segments. Reading them is an error.
+
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, TopicPartition } from '../../../model/ids.ts'
-import type { LogWriter } from '../append/log-writer.ts'
-import type { SegmentTimes } from '../append/segment-times.ts'
-import { findTimestamp, type TimestampAndOffset, type TimestampSearch } from '../append/timestamp-lookup.ts'
-import { storageError } from '../files/storage-failure.ts'
-import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
-import { SegmentRemovedError } from '../segment/pooled-file.ts'
-import { LARGE_READ_BYTES, type ReadBuffers } from '../segment/read-buffers.ts'
+import { SegmentRemovedError } from '../files/file-pool.ts'
+import { storageError } from '../files/file-system.ts'
+import { type HeldBuffer, LARGE_READ_BYTES, type ReadBuffers } from '../segment/read-buffers.ts'
+import type { LogSegment } from '../segment/segment.ts'
 import { readFromSegment } from '../segment/segment-reader.ts'
-import type { ReadRange, TailCache } from '../segment/tail-cache.ts'
-import type { LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
-import type { LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
-import { offsetAfter, type PrefetchedRead, ReadAhead } from './read-ahead.ts'
+import { offsetAfter, type ReadRange } from '../segment/tail-cache.ts'
+import type { LogContext } from './log-context.ts'
+import type { LogCorruptionTracker } from './log-corruption.ts'
+import type { LogWriter } from './log-writer.ts'
+import { findTimestamp, type TimestampAndOffset, type TimestampSearch } from './timestamp-lookup.ts'
 
 /** A read that hits corruption records it and retries; each attempt can find one more corrupt range. */
 const READ_ATTEMPTS_MAX = 3
 
-interface LogReaderOptions extends TopicPartition {
-  readonly segments: LogSegments
-  readonly segmentTimes: SegmentTimes
-  readonly tailCache: TailCache
-  readonly readBuffers: ReadBuffers
-  readonly writer: LogWriter
-  readonly trimmer: LogStartTrimmer
-  readonly corruptionTracker: LogCorruptionTracker
-}
-
 export class LogReader {
-  readonly #options: LogReaderOptions
+  readonly #context: LogContext
+  readonly #writer: LogWriter
+  readonly #health: LogCorruptionTracker
   /** Created by the first large file read, which most logs never have. */
   #readAhead: ReadAhead | null = null
 
-  constructor(options: LogReaderOptions) {
-    this.#options = options
+  constructor(context: LogContext, writer: LogWriter, health: LogCorruptionTracker) {
+    this.#context = context
+    this.#writer = writer
+    this.#health = health
   }
 
-  read(range: ReadRange): Uint8Array[] | Promise<Uint8Array[]> {
-    const cached = this.#options.tailCache.read(range)
-    if (cached !== null) return cached
+  read(range: ReadRange): Promise<Uint8Array[]> {
     return range.maxBytes < LARGE_READ_BYTES ? this.#readFiles(range, null) : this.#readFilesAndAhead(range)
   }
 
   offsetForTimestamp(search: TimestampSearch): Promise<TimestampAndOffset | null> {
-    const { trimmer } = this.#options
+    const { segments } = this.#context
     const found = this.#retryIfSegmentsChange(search.endOffset, (endOffset) => {
-      const startOffset = Math.max(search.startOffset ?? 0, trimmer.firstReadableOffset)
-      return findTimestamp(this.#options, { ...search, startOffset, endOffset })
+      const startOffset = Math.max(search.startOffset ?? 0, segments.firstReadableOffset)
+      return findTimestamp(this.#context, this.#health, { ...search, startOffset, endOffset })
     })
-    if (!trimmer.isInGap(trimmer.startOffset - 1)) return found
+    if (!segments.isInGap(segments.startOffset - 1)) return found
     return found.then((record) => {
       // The gap lies just before this record, and a record in the gap may have been the first to reach the timestamp.
-      if (record !== null && trimmer.isInGap(record.offset - 1)) throw gapError(trimmer)
+      if (record !== null && segments.isInGap(record.offset - 1)) throw segments.gapError()
       return record
     })
-  }
-
-  checkOffset(offset: Offset): void {
-    const { trimmer, writer } = this.#options
-    const { firstReadableOffset } = trimmer
-    if (offset >= firstReadableOffset && offset <= writer.endOffset) return
-    if (trimmer.isInGap(offset)) throw gapError(trimmer)
-    const holds = `holds ${firstReadableOffset} to ${writer.endOffset} (exclusive)`
-    throw new VltavaError('OFFSET_OUT_OF_RANGE', `Offset ${offset} is outside of the log, which ${holds}.`)
   }
 
   close(): void {
@@ -76,12 +59,12 @@ export class LogReader {
    * it. That range is prefetched only if this read was expected too, which shows a sequential reader.
    */
   async #readFilesAndAhead(range: ReadRange): Promise<Uint8Array[]> {
-    const { tailCache, writer } = this.#options
+    const { tailCache } = this.#context
     this.#readAhead ??= this.#createReadAhead()
     const expected = this.#readAhead.claim(range)
     const batches = await this.#readFiles(range, expected?.prefetched ?? null)
     if (batches.length === 0) return batches
-    const endOffset = Math.min(range.endOffset, writer.endOffset)
+    const endOffset = Math.min(range.endOffset, this.#writer.endOffset)
     const next = { offset: offsetAfter(batches), endOffset, maxBytes: range.maxBytes, atLeastOneBatch: false }
     if (next.offset < endOffset && tailCache.read({ ...next, maxBytes: 0 }) === null)
       this.#readAhead.expect(next, expected !== null)
@@ -89,18 +72,18 @@ export class LogReader {
   }
 
   #createReadAhead(): ReadAhead {
-    const { segments, corruptionTracker, readBuffers } = this.#options
-    return new ReadAhead({
-      buffers: readBuffers,
-      revision: () => segments.generation + corruptionTracker.corruptRangeChangeCount,
-      read: async (range, buffer) =>
+    const { segments, readBuffers } = this.#context
+    return new ReadAhead(
+      readBuffers,
+      () => segments.generation + this.#health.corruptRangeChangeCount,
+      async (range, buffer) =>
         await this.#readOnce(this.#segmentOf(range), range, (sizeBytes) => buffer.subarray(0, sizeBytes)),
-    })
+    )
   }
 
   #readFiles(range: ReadRange, prefetched: PrefetchedRead | null): Promise<Uint8Array[]> {
     return this.#retryIfSegmentsChange(range.endOffset, (endOffset) => {
-      this.checkOffset(range.offset)
+      this.#context.segments.checkOffset(range.offset, this.#writer.endOffset)
       if (range.offset >= endOffset) return Promise.resolve([])
       const read = (): Promise<Uint8Array[]> => this.#readSegment({ ...range, endOffset })
       if (prefetched === null) return read()
@@ -110,7 +93,7 @@ export class LogReader {
 
   /** Records the corruption that it finds, and reads again. */
   async #readSegment(range: ReadRange): Promise<Uint8Array[]> {
-    const { corruptionTracker, readBuffers } = this.#options
+    const { readBuffers } = this.#context
     for (let attempt = 1; ; attempt++) {
       const segment = this.#segmentOf(range)
       let buffer: Uint8Array | undefined
@@ -126,13 +109,13 @@ export class LogReader {
       } catch (error) {
         const isCorruption = error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE'
         if (!isCorruption || attempt === READ_ATTEMPTS_MAX) throw error
-        await corruptionTracker.verifySegment(segment)
+        await this.#health.verifySegment(segment)
       }
     }
   }
 
   #segmentOf({ offset }: ReadRange): LogSegment {
-    const segment = this.#options.segments.floor(offset)
+    const segment = this.#context.segments.floor(offset)
     if (segment === undefined) throw new VltavaError('OFFSET_OUT_OF_RANGE')
     return segment
   }
@@ -143,46 +126,147 @@ export class LogReader {
     range: ReadRange,
     allocate: (sizeBytes: number) => Uint8Array,
   ): Promise<Uint8Array[]> {
-    const { segments, corruptionTracker } = this.#options
+    const { segments } = this.#context
     const segmentEndOffset = segments.next(segment)?.baseOffset ?? Number.POSITIVE_INFINITY
-    const nextCorruptOffset = corruptionTracker.nextCorruptOffset(range.offset)
+    const nextCorruptOffset = this.#health.nextCorruptOffset(range.offset)
     return readFromSegment(segment, {
       range: { ...range, endOffset: Math.min(range.endOffset, segmentEndOffset, nextCorruptOffset) },
       segmentEndOffset,
-      validation: corruptionTracker.validationContext,
-      startAfterCorruption: corruptionTracker.positionAfterCorruption(segment, range.offset),
+      validation: this.#health.validationContext,
+      startAfterCorruption: this.#health.positionAfterCorruption(segment, range.offset),
       allocate,
     })
   }
 
   /** Repeats the read until `generation`, which changes when segments are removed or replaced, has stayed the same throughout. */
   async #retryIfSegmentsChange<T>(endOffset: Offset, read: (endOffset: Offset) => Promise<T>): Promise<T> {
-    const { segments, writer } = this.#options
+    const { segments } = this.#context
     for (;;) {
       const { generation } = segments
       try {
-        const found = await read(Math.min(endOffset, writer.endOffset))
+        const found = await read(Math.min(endOffset, this.#writer.endOffset))
         if (generation === segments.generation) return found
       } catch (error) {
         if (generation !== segments.generation) continue
         // No segment was removed or replaced during the read, so SegmentRemovedError means that the log was closed.
-        throw error instanceof SegmentRemovedError ? logClosedError(this.#options) : storageError(error)
+        throw error instanceof SegmentRemovedError ? logClosedError(this.#context) : storageError(error)
       }
     }
   }
-}
-
-/** The error for an offset in the gap. OFFSET_OUT_OF_RANGE would make consumers skip records that nobody has deleted. */
-function gapError({ remoteRange, startOffset }: LogStartTrimmer): VltavaError {
-  return new VltavaError(
-    'CORRUPT_MESSAGE',
-    `Offsets ${remoteRange!.endOffset} to ${startOffset - 1} are neither in the object store nor on this broker's disk. ` +
-      `Start a replica that has them, or seek to offset ${startOffset}.`,
-  )
 }
 
 /** The error of a closed log: its topic was deleted, the replica was reassigned, or the broker is stopping. */
 export function logClosedError(log: TopicPartition): VltavaError {
   const message = `The log of partition ${log.partition} of topic ${log.topicId} is closed on this broker.`
   return new VltavaError('NOT_LEADER_OR_FOLLOWER', message, { definite: true })
+}
+
+/** The number of readers that one log remembers. */
+const READERS_MAX = 8
+
+type ReadInto = (range: ReadRange, buffer: Uint8Array) => Promise<Uint8Array[]>
+
+interface PrefetchedRead {
+  readonly revision: number
+  readonly endOffset: Offset
+  /** Empty if the read failed. */
+  readonly batches: Promise<Uint8Array[]>
+  readonly held: HeldBuffer
+  readonly buffer: Uint8Array
+}
+
+/** The read that a reader is expected to make next. */
+interface ExpectedRead {
+  readonly offset: Offset
+  readonly maxBytes: number
+  prefetched: PrefetchedRead | null
+}
+
+/**
+ * Reads and verifies the next batches of a log while its reader is still busy with the previous ones. A reader is recognized by
+ * a read that starts where an earlier one of the same size ended.
+ *
+ * A read-ahead is only a guess: it is dropped if it fails, or if the log has changed since it began. The reader then reads the
+ * file itself, and gets any error from there.
+ */
+class ReadAhead {
+  readonly #buffers: ReadBuffers
+  /** Changes with every truncation, deletion, compaction and repair, and when corruption is found. */
+  readonly #revision: () => number
+  /** Reads the range from its segment into the buffer, without side effects. */
+  readonly #read: ReadInto
+  /** Oldest first. */
+  readonly #expectedReads: ExpectedRead[] = []
+  #isClosed = false
+
+  constructor(buffers: ReadBuffers, revision: () => number, read: ReadInto) {
+    this.#buffers = buffers
+    this.#revision = revision
+    this.#read = read
+  }
+
+  /**
+   * Takes the expected read for this range, with its prefetched batches if there are any. Returns null unless the range continues an
+   * earlier read. The size must match too, because the reader has reserved memory for only that much. From here on the reader accounts for
+   * the buffer.
+   */
+  claim({ offset, maxBytes }: ReadRange): ExpectedRead | null {
+    const index = this.#expectedReads.findIndex((expected) => expected.offset === offset)
+    if (index === -1) return null
+    const expected = this.#remove(index)
+    if (expected.maxBytes === maxBytes) return expected
+    this.#discard(expected)
+    return null
+  }
+
+  /** Returns null unless the batches are what a read up to `endOffset` would find now. */
+  async batchesOf(prefetched: PrefetchedRead, endOffset: Offset): Promise<Uint8Array[] | null> {
+    const batches = await prefetched.batches
+    if (batches.length === 0 || this.#isClosed || prefetched.revision !== this.#revision()) return null
+    const nextOffset = offsetAfter(batches)
+    const wasCutShort = nextOffset === prefetched.endOffset && nextOffset < endOffset
+    return nextOffset > endOffset || wasCutShort ? null : batches
+  }
+
+  /** Expects a read of this range, and starts it now if `prefetches` is set and there is memory for it. */
+  expect(range: ReadRange, prefetches: boolean): void {
+    if (this.#isClosed) return
+    const { offset, endOffset, maxBytes } = range
+    if (this.#expectedReads.length === READERS_MAX) this.#discard(this.#remove(0))
+    const expected: ExpectedRead = { offset, maxBytes, prefetched: null }
+    this.#expectedReads.push(expected)
+    if (!prefetches) return
+    const held = this.#buffers.holdForReadAhead(maxBytes, () => this.#discard(expected))
+    if (held === null) return
+    expected.prefetched = {
+      revision: this.#revision(),
+      endOffset,
+      // A batch above `maxBytes` is left to the reader, because it would not fit into the buffer.
+      batches: this.#read({ offset, endOffset, maxBytes, atLeastOneBatch: false }, held.bytes).catch(
+        () => [],
+      ),
+      held,
+      buffer: held.bytes,
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    while (this.#expectedReads.length > 0) this.#remove(0)
+  }
+
+  /** Gives up the buffer of a read-ahead that no reader will use, once its file read has ended. */
+  #discard(expected: ExpectedRead): void {
+    const { prefetched } = expected
+    expected.prefetched = null
+    if (prefetched === null) return
+    const discard = (): void => this.#buffers.discard(prefetched.buffer)
+    prefetched.batches.then(discard, discard)
+  }
+
+  #remove(index: number): ExpectedRead {
+    const expected = this.#expectedReads.splice(index, 1)[0]!
+    if (expected.prefetched !== null) this.#buffers.release(expected.prefetched.held)
+    return expected
+  }
 }

@@ -9,21 +9,18 @@
 //   6. If the log was emptied, remove its compaction state.
 //
 // The recovery point is the offset below which the segments are fsynced. A fence is a journal entry that voids the log's earlier entries.
-// `derived` is the state that a replica computes from its batches, such as its producers, and `trimmer` keeps the log start offset.
 
 import { assert } from '../../../base/assert.ts'
 import type { EpochEntry } from '../../../core/log/epoch-history.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import type { LogProducers } from '../append/log-producers.ts'
-import type { LogComponents, LogWriter } from '../append/log-writer.ts'
-import { storageError } from '../files/storage-failure.ts'
+import { storageError } from '../files/file-system.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
-import type { SegmentView } from '../segment/log-segment.ts'
-import type { OffsetPosition } from '../segment/offset-index.ts'
-import type { CompactionState } from '../upkeep/compaction-state.ts'
-import type { LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
-import type { LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
+import type { SegmentView } from '../segment/open-segment.ts'
+import type { OffsetPosition } from '../segment/segment-indexes.ts'
+import type { LogContext } from './log-context.ts'
+import type { LogCorruptionTracker } from './log-corruption.ts'
+import type { LogWriter } from './log-writer.ts'
 
 /**
  * A tiered replica may start its local log where an object in the store ends. This is the state that it would have derived from the batches
@@ -37,25 +34,16 @@ export interface LocalStart {
   readonly producerSnapshot: unknown
 }
 
-interface LogTruncationOptions extends LogComponents {
-  readonly producers: LogProducers
-  readonly compactionState: CompactionState
-  readonly writer: LogWriter
-  readonly trimmer: LogStartTrimmer
-  readonly corruptionTracker: LogCorruptionTracker
-  readonly lowerRecoveryPoint: (offset: Offset) => Promise<void>
-}
-
 export class LogTruncation {
-  readonly #options: LogTruncationOptions
-  #isRunning = false
+  readonly #context: LogContext
+  readonly #writer: LogWriter
+  readonly #health: LogCorruptionTracker
+  isRunning = false
 
-  constructor(options: LogTruncationOptions) {
-    this.#options = options
-  }
-
-  get isRunning(): boolean {
-    return this.#isRunning
+  constructor(context: LogContext, writer: LogWriter, health: LogCorruptionTracker) {
+    this.#context = context
+    this.#writer = writer
+    this.#health = health
   }
 
   /**
@@ -65,26 +53,25 @@ export class LogTruncation {
    */
   truncateTo(offset: Offset): Promise<void> {
     return this.#runWithWritesPaused(async () => {
-      const { epochs, compactionState, trimmer, writer } = this.#options
-      if (offset < writer.endOffset) {
+      const { epochs, compactionState, segments } = this.#context
+      if (offset < this.#writer.endOffset) {
         const boundary =
           offset < compactionState.compactedBelow ? null : await this.#findBatchBoundary(offset)
-        if (boundary === null || boundary.offset < trimmer.startOffset) {
-          await this.#emptyLog(trimmer.startOffset)
+        if (boundary === null || boundary.offset < segments.startOffset) {
+          await this.#emptyLog(segments.startOffset)
           return
         }
         await this.#truncateAt(boundary, offset)
       }
-      await epochs.truncateFromEnd(Math.min(offset, writer.endOffset))
-      writer.onEpochsChanged()
+      await epochs.truncateFromEnd(Math.min(offset, this.#writer.endOffset))
+      this.#writer.onEpochsChanged()
     })
   }
 
   /** Empties the log, which then ends at `offset`. `keepsStart` durably keeps a log start offset that is above `offset`. */
-  truncateFully(offset: Offset, { keepsStart }: { readonly keepsStart: boolean }): Promise<void> {
+  truncateFully(offset: Offset, keepsStart: boolean): Promise<void> {
     return this.#runWithWritesPaused(async () => {
-      const { trimmer } = this.#options
-      if (keepsStart) await trimmer.checkpointLogStartOffset()
+      if (keepsStart) await this.#checkpointStartOffset()
       await this.#emptyLog(offset, keepsStart)
     })
   }
@@ -96,22 +83,22 @@ export class LogTruncation {
    */
   startAfterObjects(start: LocalStart): Promise<void> {
     return this.#runWithWritesPaused(async () => {
-      const { localLog, trimmer, writer, flusher } = this.#options
+      const { segments } = this.#context
       await this.#emptyLog(0)
       await this.#installState(start)
-      writer.resetEndOffset(start.offset)
-      await localLog.truncateFully(start.offset, () => trimmer.resetStartOffsetTo(start.offset))
-      flusher.reset(start.offset)
-      writer.onEpochsChanged()
+      this.#writer.resetEndOffset(start.offset)
+      await segments.truncateFully(start.offset, () => this.#resetStartOffsetTo(start.offset))
+      this.#writer.flusher.reset(start.offset)
+      this.#writer.onEpochsChanged()
     })
   }
 
   /** If this fails, such as on a full disk, the log is still a valid empty one. */
   async #installState({ offset, epochs: entries, producerSnapshot }: LocalStart): Promise<void> {
-    const { epochs, derived, producers } = this.#options
+    const { epochs, producers } = this.#context
     try {
       await epochs.prepend(entries, offset, offset)
-      if (!(await derived.install(producerSnapshot, offset)))
+      if (!(await producers.install(producerSnapshot, offset)))
         throw new VltavaError(
           'STORAGE_ERROR',
           'The producer state could not be saved; check the free disk space.',
@@ -119,61 +106,60 @@ export class LogTruncation {
       if (producers.state.transactions !== null) await producers.transactionsFlag.set()
     } catch (error) {
       epochs.discardBeyond(-1)
-      await derived.truncateFully(0)
+      await producers.truncateFully(0)
       throw error
     }
   }
 
   /** Runs a truncation with writes and fsyncs paused. */
   async #runWithWritesPaused(truncate: () => Promise<void>): Promise<void> {
-    const { failure, flusher, writer } = this.#options
-    assert(!this.#isRunning, 'a truncation during another')
+    const { failure } = this.#context
+    assert(!this.isRunning, 'a truncation during another')
     failure.throwIfFailed()
-    this.#isRunning = true
+    this.isRunning = true
     try {
-      await writer.runBetweenWrites(async () => {
+      await this.#writer.runBetweenWrites(async () => {
         try {
-          await writer.journalAppender.syncAndFence()
-          await flusher.pause()
+          await this.#writer.syncAndFence()
+          await this.#writer.flusher.pause()
           await truncate()
         } catch (error) {
           throw storageError(error)
         } finally {
-          flusher.resume()
+          this.#writer.flusher.resume()
         }
       })
     } finally {
-      this.#isRunning = false
+      this.isRunning = false
     }
   }
 
   /** @param boundary the start of the batch that contains the requested `offset`. */
   async #truncateAt(boundary: OffsetPosition, offset: Offset): Promise<void> {
-    const { localLog, derived, corruptionTracker, flusher } = this.#options
-    const lastKept = localLog.floor(offset)!
+    const { segments, producers } = this.#context
+    const lastKept = segments.floor(offset)!
     // Wait for producer snapshot writes: one could take the last file descriptor, and a truncation that fails midway takes the
     // data directory offline.
-    await derived.waitForSnapshotSaves()
+    await producers.waitForSnapshotSaves()
     await this.#lowerRecoveryPoint(boundary.offset)
-    corruptionTracker.truncateTo(boundary.offset)
+    this.#health.truncateTo(boundary.offset)
     this.#lowerEndOffset(boundary.offset)
-    derived.truncateTo(boundary.offset)
-    await localLog.truncateTo(lastKept, boundary)
-    flusher.reset(boundary.offset)
-    await derived.checkpoint()
+    producers.truncateTo(boundary.offset)
+    await segments.truncateTo(lastKept, boundary)
+    this.#writer.flusher.reset(boundary.offset)
+    await producers.saveIfDue()
   }
 
   async #emptyLog(endOffset: Offset, keepsStart = false): Promise<void> {
-    const { localLog, epochs, derived, compactionState, tailCache } = this.#options
-    const { writer, flusher, trimmer, corruptionTracker, failure } = this.#options
+    const { segments, epochs, producers, compactionState, tailCache, failure } = this.#context
     await this.#lowerRecoveryPoint(0)
-    corruptionTracker.truncateTo(0)
+    this.#health.truncateTo(0)
     this.#lowerEndOffset(endOffset)
     tailCache.truncate(0)
-    flusher.lowerOffsets(0)
-    await localLog.truncateFully(endOffset, async () => {
-      await derived.truncateFully(endOffset)
-      if (!keepsStart) await trimmer.resetStartOffsetTo(endOffset)
+    this.#writer.flusher.lowerOffsets(0)
+    await segments.truncateFully(endOffset, async () => {
+      await producers.truncateFully(endOffset)
+      if (!keepsStart) await this.#resetStartOffsetTo(endOffset)
     })
     try {
       await epochs.truncateFromEnd(0)
@@ -182,41 +168,54 @@ export class LogTruncation {
       failure.markFailed(error)
       throw error
     }
-    flusher.reset(endOffset)
-    writer.onEpochsChanged()
+    this.#writer.flusher.reset(endOffset)
+    this.#writer.onEpochsChanged()
     await compactionState.reset()
+  }
+
+  /** The new segment will start below the log start offset, so its name no longer records that offset. */
+  async #checkpointStartOffset(): Promise<void> {
+    const { segments, logStart } = this.#context
+    if (logStart.offset < segments.startOffset) await logStart.save(segments.startOffset)
+  }
+
+  /** A checkpointed start above `offset` must be lowered before the log restarts there, or the new records would count as deleted. */
+  async #resetStartOffsetTo(offset: Offset): Promise<void> {
+    const { segments, logStart } = this.#context
+    if (logStart.offset > offset) await logStart.save(offset)
+    segments.startOffset = offset
   }
 
   /** If this fails, such as on a full disk, the log is unchanged and the truncation can be retried. */
   async #lowerRecoveryPoint(offset: Offset): Promise<void> {
-    const { flusher, lowerRecoveryPoint } = this.#options
-    const before = flusher.offsets
+    const { lowerRecoveryPoint } = this.#context
+    const before = this.#writer.flusher.offsets
     // Lower it in memory first: every checkpoint stores it, including one that another log triggers concurrently.
-    flusher.lowerOffsets(offset)
+    this.#writer.flusher.lowerOffsets(offset)
     try {
       await lowerRecoveryPoint(offset)
     } catch (error) {
-      flusher.restoreOffsets(before)
+      this.#writer.flusher.restoreOffsets(before)
       throw error
     }
   }
 
   #lowerEndOffset(endOffset: Offset): void {
-    const { writer, flusher, tailCache } = this.#options
-    writer.resetEndOffset(endOffset)
-    flusher.lowerOffsets(endOffset)
+    const { tailCache } = this.#context
+    this.#writer.resetEndOffset(endOffset)
+    this.#writer.flusher.lowerOffsets(endOffset)
     tailCache.truncate(endOffset)
   }
 
   /** Finds the start of the batch that contains the offset. A corrupt range counts as one batch. */
   async #findBatchBoundary(offset: Offset): Promise<OffsetPosition> {
-    const { localLog, corruptionTracker } = this.#options
-    const segment = localLog.floor(offset)
+    const { segments } = this.#context
+    const segment = segments.floor(offset)
     assert(segment !== undefined, `offset ${offset} is below the start of the log`)
     for (let isChecked = false; ; isChecked = true) {
-      const corrupt = corruptionTracker.corruptRangeAt(offset)
+      const corrupt = this.#health.corruptRangeAt(offset)
       if (corrupt !== undefined && corrupt.segmentBaseOffset === segment.baseOffset) return corrupt
-      const resume = corruptionTracker.positionAfterCorruption(segment, offset)
+      const resume = this.#health.positionAfterCorruption(segment, offset)
       try {
         const boundary = await segment.use((open) => findBatchStart(open, offset, resume))
         // A leader only requests truncation at a batch boundary, so a batch that spans the offset probably has a corrupt header.
@@ -225,7 +224,7 @@ export class LogTruncation {
       } catch (error) {
         if (isChecked || !(error instanceof CorruptLogError)) throw error
       }
-      await corruptionTracker.verifySegment(segment)
+      await this.#health.verifySegment(segment)
     }
   }
 }

@@ -1,83 +1,51 @@
-// The log of one partition (Kafka: UnifiedLog): all appends, reads and deletions go through here. This class only wires up and
-// delegates to its components:
+// The log of one partition (Kafka: UnifiedLog): all appends, reads and deletions go through here. Its parts share one LogContext. "The
+// objects" are the part of a tiered log that is in the object store.
 //
-//   - segments: LocalLog
-//   - appends: LogWriter, JournalAppender, Flusher, TailCache
-//   - derived state: LogDerivedStateManager, LogProducers, LogTransactions
-//   - reads: LogReader
-//   - deletions: LogStartTrimmer at the start of the log, LogTruncation at its end
-//   - maintenance: LogCompaction, SegmentRetentionStats, LogCorruptionTracker, LogRepair
+// The way of an append:
 //
-// The *derived state* is what every replica computes from its batches: the idempotent producers and the transactions. "The objects" are the
-// part of a tiered log that is in the object store.
+//   1. `appendAsLeader` checks the producer's sequence and assigns offsets; `appendAsFollower` checks that the batches continue the log.
+//   2. `LogWriter.append` (log-writer.ts) first makes a new leader epoch or segment durable, if the batches need one. Then it sends
+//      a. a small append to `Journal.append` (journal.ts), which writes and fsyncs the appends of all logs together, or
+//      b. a large one to `LocalLog.write` (local-log.ts), which writes it to the active segment.
+//      Either way it passes the batches to the segment's indexes, the producers and the tail cache, and makes them readable.
+//   3. Flusher (flusher.ts) fsyncs the segment or learns of the journal's fsync, and reports the flushed offset to the LogObserver.
+//
+// The way of a read: `read` takes the latest batches from the tail cache (tail-cache.ts), and older ones from LogReader (log-reader.ts).
 
 import { AssertionError, assert } from '../../../base/assert.ts'
-import type { Clock } from '../../../base/clock.ts'
 import type { EpochEntry, ReadonlyEpochHistory } from '../../../core/log/epoch-history.ts'
-import type { ProducerBudget } from '../../../core/log/producer-state.ts'
 import type { BatchMetadata } from '../../../core/log/producer-table.ts'
-import { logAppendTimeOf } from '../../../formats/record/batch-format.ts'
 import {
-  type LeaderEpoch,
-  type Offset,
-  type PartitionIndex,
-  partitionKey,
-  type TopicId,
-  type TopicPartition,
-} from '../../../model/ids.ts'
+  batchSizeOf,
+  HEADER_BYTES,
+  lastOffsetDeltaOf,
+  logAppendTimeOf,
+  writeBaseOffsetAndEpoch,
+} from '../../../formats/record/batch-format.ts'
+import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../../model/ids.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import type { TransactionVersion } from '../../../model/transactions/transaction.ts'
-import type { Append, AppendMode, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
-import type { ArrivalsFile } from '../append/arrivals-file.ts'
-import { assignOffsetsAndEpoch, checkContiguous } from '../append/batch-checks.ts'
-import { Flusher } from '../append/flusher.ts'
-import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
-import type { LogProducers } from '../append/log-producers.ts'
-import type { LogObserver, LogSettings } from '../append/log-settings.ts'
-import { type AppendListener, type LogComponents, LogWriter } from '../append/log-writer.ts'
-import type { SegmentTimes } from '../append/segment-times.ts'
-import type { TimestampAndOffset, TimestampSearch } from '../append/timestamp-lookup.ts'
-import { type DiskSpaceLimit, NO_SPACE_LIMIT, type ReserveUser } from '../files/disk-space-monitor.ts'
-import { type StorageFailure, storageError } from '../files/storage-failure.ts'
+import type { ReserveUser } from '../files/disk-health.ts'
+import { storageError } from '../files/file-system.ts'
 import type { Journal } from '../journal/journal.ts'
-import type { LocalLog, LocalLogContext } from '../segment/local-log.ts'
-import type { LogSegments } from '../segment/log-segment.ts'
-import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
-import type { ReadBuffers } from '../segment/read-buffers.ts'
+import type { LocalLog } from '../segment/local-log.ts'
 import type { RecoveryTruncation } from '../segment/segment-recovery.ts'
-import { type ReadRange, TailCache, type TailCacheBudget } from '../segment/tail-cache.ts'
-import type { CompactionState } from '../upkeep/compaction-state.ts'
-import { HistoryPrepender, type HistorySegment } from '../upkeep/history-prepender.ts'
-import { LogCompaction } from '../upkeep/log-compaction.ts'
-import { LogCorruptionTracker, type PersistedCorruptionState } from '../upkeep/log-corruption-tracker.ts'
-import { LogRepair } from '../upkeep/log-repair.ts'
-import { type LogStartCheckpoint, LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
-import { LogTransactions } from '../upkeep/log-transactions.ts'
-import { SegmentRetentionStats } from '../upkeep/segment-retention-stats.ts'
+import type { ReadRange } from '../segment/tail-cache.ts'
+import type { LogProducers } from '../state/log-producers.ts'
+import type { ArrivalsFile } from '../state/write-ahead-state.ts'
+import { Flusher } from './flusher.ts'
+import { LogCompaction } from './log-compaction.ts'
+import type { LogContext, LogObserver, LogSettings } from './log-context.ts'
+import { LogCorruptionTracker, type PersistedCorruptionState } from './log-corruption.ts'
 import { LogReader, logClosedError } from './log-reader.ts'
+import { LogRepair } from './log-repair.ts'
+import { type HistorySegment, LogStartMover } from './log-start.ts'
+import { LogTransactions } from './log-transactions.ts'
 import { type LocalStart, LogTruncation } from './log-truncation.ts'
-
-/** Shared by all logs of a data directory. A failed fsync on its `fileSystem` marks the whole directory as failed. */
-export interface LogEnvironment
-  extends Omit<LocalLogContext, 'directory' | 'indexIntervalBytes' | 'writeBuffers'> {
-  readonly clock: Clock
-  readonly tailCacheBudget: TailCacheBudget
-  readonly readBuffers: ReadBuffers
-  readonly producerBudget: ProducerBudget
-}
-
-export interface PartitionLogOptions extends TopicPartition {
-  readonly settings: LogSettings
-  /** Called before a truncation: durably lowers the stored recovery point to the offset. */
-  readonly lowerRecoveryPoint: (offset: Offset) => Promise<void>
-  readonly logStart: LogStartCheckpoint
-  readonly observer?: LogObserver
-  readonly diskSpace?: DiskSpaceLimit
-  /** Without one, all appends go straight to the segments. */
-  readonly journal?: Journal
-  /** The committed objects of a tiered partition. Recovery keeps their leader epochs. */
-  readonly remoteRange?: RemoteRange | null
-}
+import { type AppendListener, type AppendMode, checkContiguous, LogWriter } from './log-writer.ts'
+import { SegmentRetentionStats } from './retention-stats.ts'
+import type { TimestampAndOffset, TimestampSearch } from './timestamp-lookup.ts'
 
 interface LeaderAppendOptions {
   /** Whether the producer sent these batches while earlier ones were still unacknowledged. See `ProducerState.check`. */
@@ -89,16 +57,22 @@ interface LeaderAppendOptions {
   readonly arrivalMs?: number
 }
 
-interface LoadedLog {
-  readonly localLog: LocalLog
-  readonly epochs: LeaderEpochsFile
-  readonly arrivals: ArrivalsFile
-  readonly segmentTimes: SegmentTimes
-  readonly producers: LogProducers
-  readonly compactionState: CompactionState
-  readonly startOffset: Offset
-  readonly corruption: PersistedCorruptionState
-  readonly recoveryTruncation: RecoveryTruncation | null
+export interface AppendResult {
+  readonly baseOffset: Offset
+  readonly endOffset: Offset
+  /**
+   * Resolves when the batches are written, but perhaps not yet fsynced. Rejects with STORAGE_ERROR; if the error has `definite`
+   * set, the batches are not in the log and their offsets are reused.
+   */
+  readonly written: Promise<void>
+}
+
+/** For a duplicate batch, the offsets, epoch and time are those of the original. */
+export interface LeaderAppendResult extends AppendResult {
+  readonly leaderEpoch: LeaderEpoch
+  /** Only for batches with LogAppendTime. */
+  readonly logAppendTimeMs?: number | undefined
+  readonly isDuplicate: boolean
 }
 
 /** Scanning less than this after a crash is cheaper than eight file calls for each of many logs at every journal checkpoint. */
@@ -117,196 +91,45 @@ export class PartitionLog {
   readonly health: LogCorruptionTracker
   readonly repair: LogRepair
   /** For the key index, which keeps its files beside the segments and reads single records from them. */
-  readonly files: {
-    readonly segments: LogSegments & Pick<LocalLog, 'context'>
-    readonly diskSpace: DiskSpaceLimit
-    readonly readBuffers: ReadBuffers
-  }
-  readonly #localLog: LocalLog
-  readonly #epochs: LeaderEpochsFile
-  readonly #segmentTimes: SegmentTimes
-  readonly #failure: StorageFailure
-  readonly #observer: LogObserver
-  readonly #flusher: Flusher
+  readonly files: Pick<LogContext, 'segments' | 'diskSpace' | 'readBuffers'>
+  readonly #context: LogContext
+  readonly #segments: LocalLog
   readonly #writer: LogWriter
   readonly #reader: LogReader
-  readonly #logStartTrimmer: LogStartTrimmer
+  readonly #startMover: LogStartMover
   readonly #truncation: LogTruncation
-  readonly #prepender: HistoryPrepender
   readonly #removeFailureListener: () => void
   /** The recovery point at the last `writeIndexes`. */
   #indexedRecoveryPoint: Offset = -1
-  #isClosed = false
 
-  /** Internal; use `openLog`. The option objects avoid spreads, which would give each object its own V8 hidden class. */
-  constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
-    const { failure, clock, tailCacheBudget } = environment
-    const { topicId, partition, observer = {}, journal = null } = options
-    const { localLog, epochs, producers, compactionState, startOffset, recoveryTruncation } = loaded
-    const { localLog: segments, corruption: corruptionAtStartup, segmentTimes } = loaded
-    const derived = producers.snapshotManager
-    const tailCache = new TailCache(tailCacheBudget)
-    const flusher = new Flusher({ localLog, journal, failure, clock, observer })
-    const writerComponents = { localLog, epochs, derived, tailCache, flusher, failure }
-    const writer = createWriter(environment, options, writerComponents, loaded)
-    const { logStart: checkpoint, remoteRange = null } = options
-    const trimmerOptions = { localLog, epochs, derived, writer, checkpoint, startOffset, remoteRange }
-    const trimmer = new LogStartTrimmer(trimmerOptions)
-    const corruptionTracker = new LogCorruptionTracker({
-      segments,
-      epochs,
-      trimmer,
-      observer,
-      corruptionAtStartup,
-    })
-    this.transactions = new LogTransactions(this, { localLog, writer, observer, clock })
-    producers.transactionUpkeep = this.transactions
-    const components = {
-      transactions: this.transactions,
-      topicId,
-      partition,
-      localLog,
-      segments,
-      segmentTimes,
-      epochs,
-      producers,
-      derived,
-      compactionState,
-      tailCache,
-      readBuffers: environment.readBuffers,
-      writer,
-      flusher,
-      trimmer,
-      corruptionTracker,
-      failure,
-      lowerRecoveryPoint: options.lowerRecoveryPoint,
-      diskSpace: options.diskSpace ?? NO_SPACE_LIMIT,
-      isClosed: (): boolean => this.#isClosed,
-    }
-    this.topicId = topicId
-    this.partition = partition
+  /** Internal; use `openLog`. */
+  constructor(
+    context: LogContext,
+    corruption: PersistedCorruptionState,
+    recoveryTruncation: RecoveryTruncation | null,
+  ) {
+    const writer = new LogWriter(context)
+    const health = new LogCorruptionTracker(context, corruption)
+    const transactions = new LogTransactions(context, writer, health, (range) => this.read(range))
+    context.producers.transactionUpkeep = transactions
+    this.topicId = context.topicId
+    this.partition = context.partition
     this.recoveryTruncation = recoveryTruncation
-    this.producers = producers
-    this.compaction = new LogCompaction(components)
-    this.retentionStats = new SegmentRetentionStats(localLog, clock)
-    this.arrivals = loaded.arrivals
-    this.#segmentTimes = segmentTimes
-    this.health = corruptionTracker
-    this.repair = new LogRepair(components)
-    this.files = components
-    this.#localLog = localLog
-    this.#epochs = epochs
-    this.#failure = failure
-    this.#observer = observer
-    this.#flusher = flusher
+    this.producers = context.producers
+    this.transactions = transactions
+    this.compaction = new LogCompaction(context, writer, health, transactions)
+    this.retentionStats = new SegmentRetentionStats(context.segments, context.clock)
+    this.arrivals = context.arrivals
+    this.health = health
+    this.repair = new LogRepair(context, writer, health, transactions)
+    this.files = context
+    this.#context = context
+    this.#segments = context.segments
     this.#writer = writer
-    this.#reader = new LogReader(components)
-    this.#logStartTrimmer = trimmer
-    this.#truncation = new LogTruncation(components)
-    this.#prepender = new HistoryPrepender(components)
-    this.#removeFailureListener = failure.onFailure(() => {
-      writer.fail()
-      flusher.fail()
-    })
-  }
-
-  /** The first retained offset, on disk or in `remoteRange`; always durable. */
-  get logStartOffset(): Offset {
-    return this.#logStartTrimmer.wholeLogStartOffset
-  }
-
-  /** The first offset that `read` accepts. It is above `localLogStartOffset` while a deletion is not yet durable. */
-  get firstReadableOffset(): Offset {
-    return this.#logStartTrimmer.firstReadableOffset
-  }
-
-  /** The first offset in the local segments, never below `logStartOffset`; always durable. */
-  get localLogStartOffset(): Offset {
-    return this.#logStartTrimmer.startOffset
-  }
-
-  /** The part of the log in the object store: the offsets below the local log, and often some local ones too. This class never reads it. */
-  get remoteRange(): RemoteRange | null {
-    return this.#logStartTrimmer.remoteRange
-  }
-
-  /** Whether records are missing between the objects and the local log, such as after segment files were removed by hand. */
-  get hasGap(): boolean {
-    return this.#logStartTrimmer.isInGap(this.localLogStartOffset - 1)
-  }
-
-  /** Call with each committed change of the objects. */
-  setRemoteRange(range: RemoteRange | null): void {
-    this.#logStartTrimmer.remoteRange = range
-  }
-
-  get segmentCount(): number {
-    return this.#localLog.all.length
-  }
-
-  get isDiskFull(): boolean {
-    return this.#writer.isDiskFull
-  }
-
-  get settings(): LogSettings {
-    return this.#writer.settings
-  }
-
-  /** The end of the readable records, which may not be flushed yet. */
-  get logEndOffset(): Offset {
-    return this.#writer.endOffset
-  }
-
-  /** The offset of the next append. */
-  get endOffsetWithQueued(): Offset {
-    return this.#writer.endOffsetWithQueued
-  }
-
-  /** All records below this offset are fsynced, in their segment or in the journal. */
-  get flushedOffset(): Offset {
-    return this.#flusher.flushedOffset
-  }
-
-  /** All records below this offset are fsynced in their segment. */
-  get recoveryPoint(): Offset {
-    return this.#flusher.recoveryPoint
-  }
-
-  /** The end of the active segment that is not in its file yet; null if there is none. For tools that read the files. */
-  get bufferedTail(): {
-    readonly path: string
-    readonly position: number
-    readonly bytes: Uint8Array
-  } | null {
-    if (!this.#localLog.hasBufferedBytes) return null
-    const { path, sizeBytes } = this.#localLog.activeSegmentView
-    const { bytes } = this.#localLog.writeBuffer
-    return { path, position: sizeBytes - bytes.length, bytes }
-  }
-
-  get epochs(): ReadonlyEpochHistory {
-    return this.#epochs.view
-  }
-
-  /**
-   * Lets appends go on while the disk counts as full. They may use the share of the reserved space that this kind of write (`user`) has.
-   */
-  grantDiskReserve(user: ReserveUser, forMs = Number.POSITIVE_INFINITY): void {
-    this.#writer.grantDiskReserve(user, forMs)
-  }
-
-  setAppendListener(listener: AppendListener | null): void {
-    this.#writer.listener = listener
-  }
-
-  /** Rejects if a queued append fails, after which other records get its offsets. */
-  whenWritten(endOffset: Offset): Promise<void> {
-    return this.#writer.whenWritten(endOffset)
-  }
-
-  /** Delays the next write until pending socket reads are handled, so that their appends share it. */
-  coalesceAppends(): void {
-    this.#writer.coalesceAppends()
+    this.#reader = new LogReader(context, writer, health)
+    this.#startMover = new LogStartMover(context, writer)
+    this.#truncation = new LogTruncation(context, writer, health)
+    this.#removeFailureListener = context.failure.onFailure(() => writer.fail())
   }
 
   /**
@@ -333,9 +156,9 @@ export class PartitionLog {
     const newEpochs =
       leaderEpoch > latestEpochWithQueued ? [{ epoch: leaderEpoch, startOffset: endOffsetWithQueued }] : []
     const baseOffset = endOffsetWithQueued
-    const written = this.#append({ bytes: batches, baseOffset, endOffset, newEpochs }, mode)
+    const written = this.#writer.append({ bytes: batches, baseOffset, endOffset, newEpochs }, mode)
     // An append that the journal took at once is in the segment and in the producer state already.
-    if (this.#localLog.active.endOffset < endOffset) this.producers.onAppendQueued(batches)
+    if (this.#segments.active.endOffset < endOffset) this.producers.onAppendQueued(batches)
     const logAppendTimeMs = logAppendTimeOf(batches, 0)
     return { baseOffset, endOffset, leaderEpoch, logAppendTimeMs, isDuplicate: false, written }
   }
@@ -356,21 +179,27 @@ export class PartitionLog {
     return {
       baseOffset: append.baseOffset,
       endOffset: append.endOffset,
-      written: this.#append(append, 'ack-on-flush'),
+      written: this.#writer.append(append, 'ack-on-flush'),
     }
   }
 
-  /**
-   * Starts a leader epoch at the log end offset. A new leader calls this before it serves anything. The epoch becomes durable
-   * with the first append, before its records.
-   * @throws VltavaError STORAGE_ERROR if the directory has failed.
-   */
-  async beginEpoch(leaderEpoch: LeaderEpoch): Promise<void> {
-    this.#failure.throwIfFailed()
-    await this.#writer.runBetweenWrites(async () => {
-      this.#epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset })
-      this.#writer.onEpochsChanged()
-    })
+  #checkAppend(batches: Uint8Array): void {
+    assert(batches.length > 0, 'an append has at least one batch')
+    assert(!this.#truncation.isRunning, 'an append during a truncation')
+    if (this.#context.isClosed) throw logClosedError(this)
+    this.#writer.reserveAppendSpace(batches)
+  }
+
+  #duplicateResult({ baseOffset, count, leaderEpoch, logAppendTimeMs }: BatchMetadata): LeaderAppendResult {
+    const endOffset = baseOffset + count
+    return {
+      baseOffset,
+      endOffset,
+      leaderEpoch,
+      logAppendTimeMs,
+      isDuplicate: true,
+      written: this.#writer.whenWritten(endOffset),
+    }
   }
 
   /**
@@ -381,10 +210,122 @@ export class PartitionLog {
    * @throws VltavaError OFFSET_OUT_OF_RANGE
    */
   read(range: ReadRange): Uint8Array[] | Promise<Uint8Array[]> {
-    this.#reader.checkOffset(range.offset)
+    this.#segments.checkOffset(range.offset, this.logEndOffset)
     assert(range.endOffset <= this.logEndOffset, 'a read must not reach beyond the log end')
     if (range.offset >= range.endOffset) return []
-    return this.#reader.read(range)
+    return this.#context.tailCache.read(range) ?? this.#reader.read(range)
+  }
+
+  /** The first retained offset, on disk or in `remoteRange`; always durable. */
+  get logStartOffset(): Offset {
+    return this.#segments.wholeLogStartOffset
+  }
+
+  /** The first offset that `read` accepts. It is above `localLogStartOffset` while a deletion is not yet durable. */
+  get firstReadableOffset(): Offset {
+    return this.#segments.firstReadableOffset
+  }
+
+  /** The first offset in the local segments, never below `logStartOffset`; always durable. */
+  get localLogStartOffset(): Offset {
+    return this.#segments.startOffset
+  }
+
+  /** The part of the log in the object store: the offsets below the local log, and often some local ones too. This class never reads it. */
+  get remoteRange(): RemoteRange | null {
+    return this.#segments.remoteRange
+  }
+
+  /** Whether records are missing between the objects and the local log, such as after segment files were removed by hand. */
+  get hasGap(): boolean {
+    return this.#segments.isInGap(this.localLogStartOffset - 1)
+  }
+
+  /** Call with each committed change of the objects. */
+  setRemoteRange(range: RemoteRange | null): void {
+    this.#segments.remoteRange = range
+  }
+
+  get segmentCount(): number {
+    return this.#segments.all.length
+  }
+
+  get isDiskFull(): boolean {
+    return this.#context.diskSpace.rejectionReason !== null
+  }
+
+  get settings(): LogSettings {
+    return this.#context.settings
+  }
+
+  /** The end of the readable records, which may not be flushed yet. */
+  get logEndOffset(): Offset {
+    return this.#writer.endOffset
+  }
+
+  /** The offset of the next append. */
+  get endOffsetWithQueued(): Offset {
+    return this.#writer.endOffsetWithQueued
+  }
+
+  /** All records below this offset are fsynced, in their segment or in the journal. */
+  get flushedOffset(): Offset {
+    return this.#writer.flusher.flushedOffset
+  }
+
+  /** All records below this offset are fsynced in their segment. */
+  get recoveryPoint(): Offset {
+    return this.#writer.flusher.recoveryPoint
+  }
+
+  /** The end of the active segment that is not in its file yet; null if there is none. For tools that read the files. */
+  get bufferedTail(): {
+    readonly path: string
+    readonly position: number
+    readonly bytes: Uint8Array
+  } | null {
+    if (!this.#segments.hasBufferedBytes) return null
+    const { path, sizeBytes } = this.#segments.activeSegmentView
+    const { bytes } = this.#segments.writeBuffer
+    return { path, position: sizeBytes - bytes.length, bytes }
+  }
+
+  get epochs(): ReadonlyEpochHistory {
+    return this.#context.epochs.view
+  }
+
+  /**
+   * Lets appends go on while the disk counts as full. They may use the share of the reserved space that this kind of write (`user`) has.
+   */
+  grantDiskReserve(user: ReserveUser, forMs = Number.POSITIVE_INFINITY): void {
+    this.#writer.grantDiskReserve(user, forMs)
+  }
+
+  setAppendListener(listener: AppendListener | null): void {
+    this.#writer.listener = listener
+  }
+
+  /** Rejects if a queued append fails, after which other records get its offsets. */
+  whenWritten(endOffset: Offset): Promise<void> {
+    return this.#writer.whenWritten(endOffset)
+  }
+
+  /** Delays the next write until pending socket reads are handled, so that their appends share it. */
+  coalesceAppends(): void {
+    this.#writer.coalesceAppends()
+  }
+
+  /**
+   * Starts a leader epoch at the log end offset. A new leader calls this before it serves anything. The epoch becomes durable
+   * with the first append, before its records.
+   * @throws VltavaError STORAGE_ERROR if the directory has failed.
+   */
+  async beginEpoch(leaderEpoch: LeaderEpoch): Promise<void> {
+    this.#context.failure.throwIfFailed()
+    await this.#writer.runBetweenWrites(async () => {
+      this.#context.epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset })
+      this.#writer.onEpochsChanged()
+    })
   }
 
   /**
@@ -400,13 +341,13 @@ export class PartitionLog {
   /** Resolves when all earlier appends are fsynced, regardless of `flush.messages`. */
   async flush(): Promise<void> {
     await this.#writer.runBetweenWrites(async () => {})
-    await this.#flusher.flush()
+    await this.#writer.flusher.flush()
   }
 
   /** Like `flush`, but journaled records must be fsynced in their segment too. */
   async syncSegments(): Promise<void> {
     await this.#writer.runBetweenWrites(async () => {})
-    await this.#writer.journalAppender.syncSegment()
+    await this.#writer.syncSegment()
   }
 
   /**
@@ -425,7 +366,7 @@ export class PartitionLog {
    * @param options `keepsStart`: keep the current log start offset, which lies inside the batch to be fetched at `offset`.
    */
   truncateFullyAndStartAt(offset: Offset, { keepsStart = false } = {}): Promise<void> {
-    return this.#truncation.truncateFully(offset, { keepsStart })
+    return this.#truncation.truncateFully(offset, keepsStart)
   }
 
   /**
@@ -438,13 +379,16 @@ export class PartitionLog {
 
   /** Durably puts records of `remoteRange` in front of the local log. The leader epochs must cover them. */
   prependHistory(segment: HistorySegment): Promise<void> {
-    return this.#prepender.prepend(segment)
+    return this.#startMover.prepend(segment, () => {
+      this.transactions.onLogExtended(this.localLogStartOffset)
+      segment.onPrepended()
+    })
   }
 
   /** Durably adds the missing leader epochs of the objects that end at `endOffset`. */
   prependEpochs(entries: readonly EpochEntry[], endOffset: Offset): Promise<void> {
     return this.#runBetweenWrites(async () => {
-      await this.#epochs.prepend(entries, endOffset, this.logEndOffset)
+      await this.#context.epochs.prepend(entries, endOffset, this.logEndOffset)
       this.#writer.onEpochsChanged()
     })
   }
@@ -460,7 +404,7 @@ export class PartitionLog {
 
   /** Like `deleteRecordsBefore`, but deletes whole segments only, so the log may start below `offset`. */
   deleteSegmentsBefore(offset: Offset): Promise<void> {
-    return this.#runBetweenWrites(() => this.#advanceLogStart(this.#localLog.floor(offset)?.baseOffset ?? 0))
+    return this.#runBetweenWrites(() => this.#advanceLogStart(this.#segments.floor(offset)?.baseOffset ?? 0))
   }
 
   /** Deletes the whole segments below `offset`, whose records stay in `remoteRange`. A full disk may allow only some of them. */
@@ -480,27 +424,27 @@ export class PartitionLog {
   /** Rolls the active segment if it has the offset, so that compaction can reach it. */
   sealOffset(offset: Offset): Promise<void> {
     return this.#runBetweenWrites(async () => {
-      if (this.#localLog.active.baseOffset <= offset) await this.#writer.roll()
+      if (this.#segments.active.baseOffset <= offset) await this.#writer.roll()
     })
   }
 
   /** Takes effect immediately, except for `indexIntervalBytes`, which applies when the log is next opened. */
   updateSettings(settings: LogSettings): void {
-    this.#writer.settings = settings
+    // Cancel the flush timer, which was set for the old flush.ms.
+    if (settings.flushMs !== this.settings.flushMs) this.#writer.flusher.stopTimer()
+    this.#context.settings = settings
+    this.#writer.flushIfDue()
   }
 
   /** Updates the index files, so that recovery has less to scan. It uses only their entries below the recovery point. */
   async writeIndexes(): Promise<void> {
     const { recoveryPoint } = this
-    const hasNewBytes = this.#localLog.bytesSinceIndexWrite >= INDEX_WRITE_MIN_BYTES
-    if (
-      recoveryPoint === this.#indexedRecoveryPoint ||
-      (this.#writer.journalAppender.isJournalStarted && !hasNewBytes)
-    )
+    const hasNewBytes = this.#segments.bytesSinceIndexWrite >= INDEX_WRITE_MIN_BYTES
+    if (recoveryPoint === this.#indexedRecoveryPoint || (this.#context.journal?.isStarted && !hasNewBytes))
       return
     await this.#writer.runBesideJournaledAppends(async () => {
       // A checkpoint may call this while the log is closing, when no segment is open for writing.
-      if (!this.#isClosed) await this.#localLog.writeIndexes()
+      if (!this.#context.isClosed) await this.#segments.writeIndexes()
     })
     this.#indexedRecoveryPoint = recoveryPoint
   }
@@ -511,82 +455,56 @@ export class PartitionLog {
    * @throws VltavaError STORAGE_ERROR if not everything could be flushed; the files are still closed.
    */
   async close(options: { readonly flush: boolean } = { flush: true }): Promise<void> {
-    if (this.#isClosed) return
-    this.#isClosed = true
+    if (this.#context.isClosed) return
+    this.#context.isClosed = true
     this.#reader.close()
     await this.#writer.runBetweenWrites(async () => {
-      this.#flusher.stopTimer()
+      this.#writer.flusher.stopTimer()
       try {
         if (options.flush) {
           await this.#flushBeforeClose()
-          await this.#localLog.writeIndexes()
+          await this.#segments.writeIndexes()
           // A full disk must not fail the stop. The leader sends or makes these marks again.
           await this.arrivals.save().catch(() => {})
-          await this.#segmentTimes.saveIfBehind()
+          await this.#context.segmentTimes.saveIfBehind()
         }
       } finally {
-        await this.#localLog.discardWriteBuffer()
-        await this.#flusher.close()
+        await this.#segments.discardWriteBuffer()
+        await this.#writer.flusher.close()
         // Void this log's journal entries, which the next log with this name must not get. Such a fence can fail only by failing the
         // directory.
-        await this.#writer.journalAppender.fence().catch(() => {})
+        await this.#writer.fence().catch(() => {})
         this.#removeFailureListener()
         await this.transactions.close()
         await this.producers.close({ save: options.flush })
         await this.health.close()
-        await this.#localLog.close()
+        await this.#segments.close()
       }
     })
   }
 
   async #flushBeforeClose(): Promise<void> {
     try {
-      await this.#writer.journalAppender.syncSegment()
+      await this.#writer.syncSegment()
     } catch (error) {
       // Acknowledged records may now be only in the journal. Failing the directory keeps them there until the next start.
-      this.#failure.markFailed(error)
+      this.#context.failure.markFailed(error)
       throw storageError(error)
     }
   }
 
-  #duplicateResult({ baseOffset, count, leaderEpoch, logAppendTimeMs }: BatchMetadata): LeaderAppendResult {
-    const endOffset = baseOffset + count
-    return {
-      baseOffset,
-      endOffset,
-      leaderEpoch,
-      logAppendTimeMs,
-      isDuplicate: true,
-      written: this.#writer.whenWritten(endOffset),
-    }
-  }
-
-  #checkAppend(batches: Uint8Array): void {
-    assert(batches.length > 0, 'an append has at least one batch')
-    assert(!this.#truncation.isRunning, 'an append during a truncation')
-    if (this.#isClosed) throw logClosedError(this)
-    this.#writer.reserveAppendSpace(batches)
-  }
-
-  #append(append: Append, mode: AppendMode): Promise<void> {
-    const { baseOffset, endOffset } = append
-    // An append goes into one segment, whose index has 31-bit relative offsets.
-    assert(endOffset - baseOffset <= RELATIVE_OFFSET_MAX, 'an append spans too many offsets')
-    return this.#writer.append(append, mode)
-  }
-
   async #advanceLogStart(offset: Offset, { isUploaded = false } = {}): Promise<void> {
-    const before = this.#logStartTrimmer.startOffset
+    const before = this.#segments.startOffset
     try {
-      if (isUploaded) await this.#logStartTrimmer.trimUploaded(offset)
-      else await this.#logStartTrimmer.trimTo(offset)
+      if (isUploaded) await this.#startMover.trimUploaded(offset)
+      else await this.#startMover.trimTo(offset)
     } finally {
-      const { startOffset } = this.#logStartTrimmer
+      const { startOffset } = this.#segments
       if (startOffset > before) {
         this.transactions.onLogStartAdvanced(startOffset)
         this.health.onLogStartAdvanced(startOffset)
         this.transactions.maintainInBackground()
-        this.#observer.onLogStartAdvanced?.(this.logStartOffset)
+        this.#context.observer.onLogStartAdvanced?.(this.logStartOffset)
       }
     }
   }
@@ -594,8 +512,8 @@ export class PartitionLog {
   /** Changes the segments while no write is in flight. Does nothing once the log is closed. */
   async #runBetweenWrites(change: () => Promise<void>): Promise<void> {
     await this.#writer.runBetweenWrites(async () => {
-      if (this.#isClosed) return
-      this.#failure.throwIfFailed()
+      if (this.#context.isClosed) return
+      this.#context.failure.throwIfFailed()
       try {
         await change()
       } catch (error) {
@@ -605,29 +523,25 @@ export class PartitionLog {
   }
 }
 
-function createWriter(
-  { clock, cpu }: LogEnvironment,
-  options: PartitionLogOptions,
-  components: LogComponents,
-  { producers, arrivals, segmentTimes }: LoadedLog,
-): LogWriter {
-  const { localLog, epochs, derived, tailCache, flusher, failure } = components
-  return new LogWriter({
-    arrivals,
-    segmentTimes,
-    localLog,
-    epochs,
-    derived,
-    tailCache,
-    flusher,
-    failure,
-    clock,
-    journal: options.journal ?? null,
-    encodedKey: cpu.encodeUtf8(partitionKey(options.topicId, options.partition)),
-    settings: options.settings,
-    diskSpace: options.diskSpace ?? NO_SPACE_LIMIT,
-    observer: options.observer ?? {},
-    transactionsFlag: producers.transactionsFlag,
-    onQueuedAppendsRejected: () => producers.state.discardQueuedAppends(),
-  })
+/** Writes offsets and leader epoch into whole validated batches, in place. Returns the offset after the last record. */
+function assignOffsetsAndEpoch(
+  bytes: Uint8Array,
+  start: { readonly baseOffset: Offset; readonly leaderEpoch: LeaderEpoch },
+): Offset {
+  const { leaderEpoch } = start
+  let baseOffset = start.baseOffset
+  let at = 0
+  while (at < bytes.length) {
+    writeBaseOffsetAndEpoch(bytes, at, { baseOffset, leaderEpoch })
+    baseOffset += lastOffsetDeltaOf(bytes, at) + 1
+    const sizeBytes = batchSizeOf(bytes, at)
+    assert(
+      sizeBytes >= HEADER_BYTES && sizeBytes <= BATCH_ABSOLUTE_MAX_BYTES,
+      'a validated batch has a valid size',
+    )
+    at += sizeBytes
+  }
+  assert(at === bytes.length, 'an append holds whole batches only')
+  assert(Number.isSafeInteger(baseOffset), 'the log has come to its last offset')
+  return baseOffset
 }

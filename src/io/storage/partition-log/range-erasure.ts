@@ -3,13 +3,12 @@
 // In this file, to erase means only that. It has nothing to do with the erasure of a key.
 import { concatBytes } from '../../../base/bytes.ts'
 import { TransactionScan } from '../../../core/log/transaction-state.ts'
-import { nextOffsetOf } from '../../../formats/record/batch-format.ts'
-import { forEachBatch } from '../../../formats/record/batch-reader.ts'
 import { emptyBatch } from '../../../formats/record/empty-batch.ts'
 import { MARKER_BYTES } from '../../../formats/record/transaction-marker.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import type { CorruptRange } from '../upkeep/corrupt-ranges.ts'
+import { offsetAfter } from '../segment/tail-cache.ts'
+import type { CorruptRange } from './log-corruption.ts'
 import type { PartitionLog } from './partition-log.ts'
 
 const SCAN_READ_BYTES = 1024 * 1024
@@ -25,13 +24,13 @@ export async function eraseRange(log: PartitionLog, range: CorruptRange): Promis
     compactedBelow: range.endOffset,
     cleanedBelow: Math.max(cleanedBelow, removedBelow),
   }
-  const { state, snapshotManager } = log.producers
+  const { state } = log.producers
   let isSaved = true
   // If the log's transactions await a rebuild from the batches, that rebuild must start no later than this range. It keeps the aborted
   // transactions from before its start, and one of them may end in this range.
   if (state.transactions?.pendingRebuild) {
     state.transactions.invalidateFrom(range.offset)
-    isSaved = await snapshotManager.saveNow()
+    isSaved = await log.producers.saveNow()
   }
   if (isSaved && (await log.repair.repair(range, async () => replacement))) return
   throw new VltavaError('STORAGE_ERROR', `${range.path} could not be rewritten. Check the disk.`)
@@ -90,12 +89,8 @@ async function scanIntactBatches(
     const parts = await log.read({ offset, endOffset, maxBytes: SCAN_READ_BYTES, atLeastOneBatch: true })
     if (parts.length === 0)
       throw new VltavaError('OFFSET_NOT_AVAILABLE', `Offset ${offset} cannot be read yet.`)
-    for (const bytes of parts) {
-      scan.applyAll(bytes, 0)
-      forEachBatch(bytes, (position) => {
-        offset = nextOffsetOf(bytes, position)
-      })
-    }
+    for (const bytes of parts) scan.applyAll(bytes, 0)
+    offset = offsetAfter(parts)
   }
 }
 

@@ -18,9 +18,8 @@ import {
 import { VltavaError } from '../../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
-import { readFully } from '../files/file-io.ts'
-import type { ReadableFile } from '../files/file-system.ts'
-import type { OffsetPosition } from './offset-index.ts'
+import { type ReadableFile, readFully } from '../files/file-system.ts'
+import type { OffsetPosition } from './segment-indexes.ts'
 
 /** The expected position and base offset of the next batch. */
 export interface BatchScanPosition extends OffsetPosition {

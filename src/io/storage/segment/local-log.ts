@@ -1,22 +1,21 @@
-// Owns the segments of one log (Kafka: LocalLog). It is the only code that creates, rolls, truncates, deletes or replaces them, and
-// it knows nothing of producers, leader epochs or checkpoints. Callers serialize changes through the LogWriter's queue; only
-// `writeBack` may be called at any time.
+// Owns the segments of one log, in offset order and without gaps (Kafka: LocalLog). It is the only code that creates, rolls, truncates,
+// deletes or replaces them, and it knows nothing of producers, leader epochs or checkpoints. Callers serialize changes through the
+// LogWriter's queue; only `writeBack` may be called at any time.
 import { assert } from '../../../base/assert.ts'
 import { deferred } from '../../../base/async/deferred.ts'
 import { countWhile } from '../../../base/count-while.ts'
+import { wholeLogStart } from '../../../core/log/remote-part.ts'
+import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import type { DelayedRemovals } from '../files/delayed-removals.ts'
-import { removeIfPresent, writeFully } from '../files/file-io.ts'
-import { isTransientError } from '../files/file-system.ts'
-import type { StorageFailure } from '../files/storage-failure.ts'
-import type { LogSegment, LogSegments, SegmentView } from './log-segment.ts'
-import type { OffsetPosition } from './offset-index.ts'
-import type { OpenSegment } from './open-segment.ts'
-import { Segment, type SegmentContext } from './segment.ts'
-import { removeIndexFiles, renameToDeleted } from './segment-files.ts'
+import type { StorageFailure } from '../files/disk-health.ts'
+import { isTransientError, removeIfPresent, writeFully } from '../files/file-system.ts'
+import type { OpenSegment, SegmentView, WriteBuffer } from './open-segment.ts'
+import { type LogSegment, Segment, type SegmentContext } from './segment.ts'
+import { commitSwap, finishSwap, removeIndexFiles, renameToDeleted } from './segment-files.ts'
+import type { OffsetPosition } from './segment-indexes.ts'
 import { type RecoveredSegment, type RecoveryOptions, recoverSegment } from './segment-recovery.ts'
-import { commitSwap, finishSwap } from './segment-swap.ts'
-import type { WriteBuffer } from './write-buffer.ts'
 
 export interface LocalLogContext extends SegmentContext {
   /** Records that the storage has failed, when an error leaves memory and files inconsistent. */
@@ -29,15 +28,19 @@ export interface LocalLogContext extends SegmentContext {
  * they are. It is called in the same step that empties the buffer, so that a journal checkpoint which finds the buffer empty also finds
  * these bytes unsynced.
  */
-export type OnWrittenBack = (endOffset: Offset) => void
+type OnWrittenBack = (endOffset: Offset) => void
 
 interface DeletedSegment {
   readonly segment: Segment
   readonly deletedPath: string
 }
 
-export class LocalLog implements LogSegments {
+export class LocalLog {
   readonly context: LocalLogContext
+  /** The start of the local log, which may lie inside the first segment; always durable. */
+  startOffset: Offset = 0
+  /** The part of a tiered log that is in the object store. It precedes the segments, and often overlaps them. */
+  remoteRange: RemoteRange | null = null
   readonly #segments: Segment[]
   #generation = 0
   #isTruncating = false
@@ -49,15 +52,53 @@ export class LocalLog implements LogSegments {
     assert(baseOffsets.length > 0, 'a log has at least one segment')
     this.context = context
     this.#segments = baseOffsets.map(
-      (baseOffset, i) => new Segment(context, { baseOffset, endOffset: baseOffsets[i + 1] ?? baseOffset }),
+      (baseOffset, i) => new Segment(context, baseOffset, baseOffsets[i + 1] ?? baseOffset),
     )
   }
 
-  /** Increases when records are removed or moved to another file. A read that overlaps such a change must retry. */
+  /** The log start offset, counting the records in the object store. */
+  get wholeLogStartOffset(): Offset {
+    return wholeLogStart(this.remoteRange, this.startOffset)
+  }
+
+  /** The first local offset that is not deleted. It is above `startOffset` while a deletion of segments is not durable yet. */
+  get firstReadableOffset(): Offset {
+    return Math.max(this.startOffset, this.first.baseOffset)
+  }
+
+  /** Whether the offset is after the objects, but before the local log. */
+  isInGap(offset: Offset): boolean {
+    return this.remoteRange !== null && offset >= this.remoteRange.endOffset && offset < this.startOffset
+  }
+
+  /** @throws VltavaError unless a read may start at the offset, in a log that ends at `endOffset`. */
+  checkOffset(offset: Offset, endOffset: Offset): void {
+    const { firstReadableOffset } = this
+    if (offset >= firstReadableOffset && offset <= endOffset) return
+    if (this.isInGap(offset)) throw this.gapError()
+    const holds = `holds ${firstReadableOffset} to ${endOffset} (exclusive)`
+    throw new VltavaError('OFFSET_OUT_OF_RANGE', `Offset ${offset} is outside of the log, which ${holds}.`)
+  }
+
+  /** The error for an offset in the gap. OFFSET_OUT_OF_RANGE would make consumers skip records that nobody has deleted. */
+  gapError(): VltavaError {
+    const { remoteRange, startOffset } = this
+    return new VltavaError(
+      'CORRUPT_MESSAGE',
+      `Offsets ${remoteRange!.endOffset} to ${startOffset - 1} are neither in the object store nor on this broker's disk. ` +
+        `Start a replica that has them, or seek to offset ${startOffset}.`,
+    )
+  }
+
+  /**
+   * Increases when records are removed or moved to another file. A read that overlaps such a change may have seen inconsistent files, so it
+   * must retry or discard its result.
+   */
   get generation(): number {
     return this.#generation
   }
 
+  /** True while a truncation has lowered the log end offset but not yet truncated the files. */
   get isTruncating(): boolean {
     return this.#isTruncating
   }
@@ -99,10 +140,12 @@ export class LocalLog implements LogSegments {
     return this.#segments.at(-1)!
   }
 
+  /** The last segment whose base offset is at or below `offset`. */
   floor(offset: Offset): LogSegment | undefined {
     return this.#segments[this.floorIndex(offset)]
   }
 
+  /** The position of that segment in `all`; -1 if there is none. */
   floorIndex(offset: Offset): number {
     return countWhile(this.#segments.length, (i) => this.#segments[i]!.baseOffset <= offset) - 1
   }
@@ -262,10 +305,10 @@ export class LocalLog implements LogSegments {
 
   /**
    * Deletes the sealed segments that end at or below `offset`, oldest first. It only renames files, so it works on a full disk.
+   * `startOffset` advances once a deletion is durable, even if an error prevented further ones.
    * @param delayMs `file.delete.delay.ms`.
-   * @param onDurable called once a deletion is durable, even if an error prevented further ones.
    */
-  async deleteBelow(offset: Offset, delayMs: number, onDurable: () => void): Promise<void> {
+  async deleteBelow(offset: Offset, delayMs: number): Promise<void> {
     const { fileSystem, directory, removals } = this.context
     const deleted: DeletedSegment[] = []
     try {
@@ -274,7 +317,7 @@ export class LocalLog implements LogSegments {
     } finally {
       if (deleted.length > 0) {
         await fileSystem.syncDirectory(directory)
-        onDurable()
+        this.startOffset = this.firstReadableOffset
         // The index files can go at once: reads in flight have the indexes in memory.
         for (const { segment } of deleted) {
           const run = async (): Promise<void> => {
@@ -290,7 +333,7 @@ export class LocalLog implements LogSegments {
   }
 
   /**
-   * Replaces adjacent sealed segments by the fsynced `.cleaned` segment of a compaction (see segment-swap.ts).
+   * Replaces adjacent sealed segments by the fsynced `.cleaned` segment of a compaction  (see segment-files.ts).
    * @returns a function that deletes the old files. That can be slow, so call it outside the writer's queue.
    */
   async replace(replaced: readonly LogSegment[], cleaned: OpenSegment): Promise<() => Promise<void>> {
@@ -298,7 +341,7 @@ export class LocalLog implements LogSegments {
     const at = this.all.indexOf(replaced[0]!)
     assert(at >= 0 && replaced.every((stale, i) => this.all[at + i] === stale), 'replaced segments are gone')
     const range = { baseOffset: cleaned.baseOffset, endOffset: replaced.at(-1)!.endOffset }
-    await commitSwap(fileSystem, { directory, range })
+    await commitSwap(fileSystem, directory, range)
     const segment = this.#cleanedSegment(cleaned, range.endOffset)
     const ready = deferred<void>()
     segment.blockReadsUntil(ready.promise)
@@ -308,7 +351,7 @@ export class LocalLog implements LogSegments {
       // A read that is opening an old segment must not find the new file, nor write an index for it.
       await Promise.all(old.map((stale) => stale.markRemovedFromLog()))
       const baseOffsets = old.map(({ baseOffset }) => baseOffset)
-      const deleted = await finishSwap(fileSystem, { directory, range, replaced: baseOffsets })
+      const deleted = await finishSwap(fileSystem, directory, range, baseOffsets)
       await this.#sealIndexes(cleaned, range.endOffset)
       return async () => {
         try {
@@ -334,8 +377,8 @@ export class LocalLog implements LogSegments {
     const { fileSystem, directory, failure } = this.context
     const range = { baseOffset: cleaned.baseOffset, endOffset: this.first.baseOffset }
     try {
-      await commitSwap(fileSystem, { directory, range })
-      await finishSwap(fileSystem, { directory, range, replaced: [] })
+      await commitSwap(fileSystem, directory, range)
+      await finishSwap(fileSystem, directory, range, [])
     } catch (error) {
       // A file that memory does not know would leave a gap once the segment after it is deleted.
       failure.markFailed(error)
@@ -407,11 +450,11 @@ export class LocalLog implements LogSegments {
   }
 
   #emptySegment(baseOffset: Offset): Segment {
-    return new Segment(this.context, { baseOffset, endOffset: baseOffset })
+    return new Segment(this.context, baseOffset, baseOffset)
   }
 
   #cleanedSegment({ baseOffset, maxTimestampMs }: OpenSegment, endOffset: Offset): Segment {
-    const segment = new Segment(this.context, { baseOffset, endOffset })
+    const segment = new Segment(this.context, baseOffset, endOffset)
     segment.lowerTimestampBound(maxTimestampMs)
     return segment
   }

@@ -13,24 +13,48 @@ import {
   maxTimestampOf,
 } from '../../../formats/record/batch-format.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { readSmallFile, writeFully } from '../files/file-io.ts'
-import { directoryOf, type FileSystem, type ReadableFile } from '../files/file-system.ts'
+import type { FilePool, PooledFile } from '../files/file-pool.ts'
+import {
+  directoryOf,
+  type FileSystem,
+  type ReadableFile,
+  readSmallFile,
+  writeFully,
+} from '../files/file-system.ts'
 import { hasValidCrc, type ScannedBatch } from './batch-scan.ts'
-import type { SegmentView } from './log-segment.ts'
-import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, type OffsetPosition } from './offset-index.ts'
-import type { PooledFile } from './pooled-file.ts'
-import { removeIndexFiles, type SegmentFilePaths } from './segment-files.ts'
-import { TIME_INDEX_ENTRY_BYTES, TimeIndex, timeIndexTrailer, UNKNOWN_MAX_TIMESTAMP } from './time-index.ts'
-import { WriteBuffer, type WriteBufferUsage } from './write-buffer.ts'
+import { removeIndexFiles, type SegmentFilePaths, segmentFiles } from './segment-files.ts'
+import {
+  OFFSET_INDEX_ENTRY_BYTES,
+  OffsetIndex,
+  type OffsetPosition,
+  TIME_INDEX_ENTRY_BYTES,
+  TimeIndex,
+  timeIndexTrailer,
+  UNKNOWN_MAX_TIMESTAMP,
+} from './segment-indexes.ts'
 
-interface OpenSegmentOptions {
-  readonly fileSystem: FileSystem
-  readonly files: SegmentFilePaths
-  readonly baseOffset: Offset
-  readonly file: PooledFile
-  readonly writeBuffers?: WriteBufferUsage | undefined
-  readonly sizeBytes: number
+export interface OpenSegmentContext {
+  readonly fileSystem: FilePool
+  readonly directory: string
   readonly indexIntervalBytes: number
+  /** Absent for a log that does not use the journal. */
+  readonly writeBuffers?: WriteBufferUsage | undefined
+}
+
+/** What readers may use of an open segment. */
+export interface SegmentView {
+  readonly baseOffset: Offset
+  readonly path: string
+  /** Also reads the batches that are still in the write buffer. */
+  readonly handle: ReadableFile
+  /** The size of the whole batches, in the file or the write buffer, excluding a write in flight. */
+  readonly sizeBytes: number
+  /** -1 if the segment has no records; UNKNOWN_MAX_TIMESTAMP if a batch was corrupt when it was indexed. */
+  readonly maxTimestampMs: number
+  readonly offsetIndex: Pick<OffsetIndex, 'floor' | 'last'>
+  readonly timeIndex: Pick<TimeIndex, 'lastBefore'>
+  /** Discards an offset index that contradicts the batches. Reads then scan from the start of the segment. */
+  dropOffsetIndex(): Promise<void>
 }
 
 type IndexedBatch = Pick<ScannedBatch, 'baseOffset' | 'position' | 'sizeBytes' | 'maxTimestampMs'>
@@ -55,16 +79,16 @@ export class OpenSegment implements SegmentView, ReadableFile {
   #indexFilesEndOffset: Offset = 0
   #areIndexesDownsampled = false
 
-  constructor(options: OpenSegmentOptions) {
-    this.files = options.files
-    this.baseOffset = options.baseOffset
-    this.file = options.file
-    this.writeBuffer = new WriteBuffer(options.writeBuffers ?? { usedBytes: 0 })
-    this.#fileSystem = options.fileSystem
-    this.#indexIntervalBytes = options.indexIntervalBytes
-    this.#sizeBytes = options.sizeBytes
-    this.#offsetIndex = new OffsetIndex(options.baseOffset)
-    this.#timeIndex = new TimeIndex(options.baseOffset)
+  constructor(context: OpenSegmentContext, baseOffset: Offset, file: PooledFile, sizeBytes: number) {
+    this.files = segmentFiles(context.directory, baseOffset)
+    this.baseOffset = baseOffset
+    this.file = file
+    this.writeBuffer = new WriteBuffer(context.writeBuffers ?? { usedBytes: 0 })
+    this.#fileSystem = context.fileSystem
+    this.#indexIntervalBytes = context.indexIntervalBytes
+    this.#sizeBytes = sizeBytes
+    this.#offsetIndex = new OffsetIndex(baseOffset)
+    this.#timeIndex = new TimeIndex(baseOffset)
   }
 
   get path(): string {
@@ -307,5 +331,66 @@ export class OpenSegment implements SegmentView, ReadableFile {
     } finally {
       await handle.close()
     }
+  }
+}
+
+const MIN_CAPACITY_BYTES = 512
+/** Small buffers grow by a factor of four, because allocating one costs more than filling it. */
+const DOUBLING_MIN_BYTES = 8 * 1024
+const NO_BYTES = new Uint8Array(0)
+
+/** The memory of all write buffers of a data directory. */
+export interface WriteBufferUsage {
+  usedBytes: number
+}
+
+/**
+ * A small append is made durable in the journal, and written to its segment file only later. Until then, its bytes wait in the write buffer
+ * of the log's active segment, which is a growable array.
+ */
+export class WriteBuffer {
+  readonly #usage: WriteBufferUsage
+  /** Bytes below `length` never change, because a write in flight may reference them. */
+  #buffer = NO_BYTES
+  #length = 0
+
+  constructor(usage: WriteBufferUsage) {
+    this.#usage = usage
+  }
+
+  get length(): number {
+    return this.#length
+  }
+
+  get bytes(): Uint8Array {
+    return this.#buffer.subarray(0, this.#length)
+  }
+
+  /** The additional memory that appending this many bytes would take. */
+  growthFor(addedBytes: number): number {
+    const neededBytes = this.#length + addedBytes
+    const { length: capacity } = this.#buffer
+    if (neededBytes <= capacity) return 0
+    const grownBytes = (capacity < DOUBLING_MIN_BYTES ? 4 : 2) * capacity
+    return Math.max(neededBytes, grownBytes, MIN_CAPACITY_BYTES) - capacity
+  }
+
+  append(bytes: Uint8Array): void {
+    const growthBytes = this.growthFor(bytes.length)
+    if (growthBytes > 0) this.#reallocate(this.bytes, this.#buffer.length + growthBytes)
+    this.#buffer.set(bytes, this.#length)
+    this.#length += bytes.length
+  }
+
+  /** Drops the first bytes, and frees their memory. */
+  consume(count: number): void {
+    if (count > 0) this.#reallocate(this.#buffer.subarray(count, this.#length), this.#length - count)
+  }
+
+  #reallocate(kept: Uint8Array, capacity: number): void {
+    this.#usage.usedBytes += capacity - this.#buffer.length
+    this.#buffer = capacity === 0 ? NO_BYTES : new Uint8Array(capacity)
+    if (kept.length > 0) this.#buffer.set(kept)
+    this.#length = kept.length
   }
 }

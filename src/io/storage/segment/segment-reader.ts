@@ -5,15 +5,16 @@
 import { HEADER_BYTES } from '../../../formats/record/batch-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { readFully } from '../files/file-io.ts'
+import { readFully } from '../files/file-system.ts'
 import {
   parseBatchHeader,
   type ScannedBatch,
   type ValidationContext,
   validateStoredBatch,
 } from './batch-scan.ts'
-import type { LogSegment, SegmentView } from './log-segment.ts'
-import type { OffsetPosition } from './offset-index.ts'
+import type { SegmentView } from './open-segment.ts'
+import type { LogSegment } from './segment.ts'
+import type { OffsetPosition } from './segment-indexes.ts'
 import type { ReadRange } from './tail-cache.ts'
 
 /** Reading this much costs little more than reading one header, and covers the distance between two index entries. */
@@ -59,36 +60,36 @@ class SegmentRead {
   readonly #segment: SegmentView
   readonly #start: ReadStartPosition
   readonly #options: SegmentReadOptions
-  #nextBatchFilePosition: number
-  #nextBatchOffset: Offset
-  #readBuffer: Uint8Array = new Uint8Array(0)
-  #readBufferFilePosition = 0
+  /** The file position and the base offset of the next batch. */
+  #position: number
+  #offset: Offset
+  #buffer: Uint8Array = new Uint8Array(0)
+  /** The file position at which the buffer starts. */
+  #bufferPosition = 0
 
   constructor(segment: SegmentView, start: ReadStartPosition, options: SegmentReadOptions) {
     this.#segment = segment
     this.#start = start
     this.#options = options
-    this.#nextBatchFilePosition = start.position
-    this.#nextBatchOffset = start.offset
+    this.#position = start.position
+    this.#offset = start.offset
   }
 
   /** @returns null if the index entry was wrong: no batch with its offset starts at its position. */
   async run(range: ReadRange): Promise<Uint8Array[] | null> {
     const readBytes = Math.max(range.maxBytes, READ_MIN_BYTES)
-    await this.#fillReadBuffer(readBytes)
-    if (!this.#start.isTrusted && typeof this.#parseNextBatchHeader() === 'string') return null
-    let first = this.#requireNextBatchHeader()
+    await this.#fill(readBytes)
+    if (!this.#start.isTrusted && typeof this.#parseHeader() === 'string') return null
+    let first = this.#requireHeader()
     while (first.nextOffset <= range.offset) {
-      this.#nextBatchFilePosition += first.sizeBytes
-      this.#nextBatchOffset = first.nextOffset
-      if (this.#unreadBufferByteCount() < HEADER_BYTES) await this.#fillReadBuffer(readBytes)
-      first = this.#requireNextBatchHeader()
+      this.#position += first.sizeBytes
+      this.#offset = first.nextOffset
+      if (this.#unreadBytes() < HEADER_BYTES) await this.#fill(readBytes)
+      first = this.#requireHeader()
     }
     if (first.sizeBytes > range.maxBytes && !range.atLeastOneBatch) return []
-    if (this.#unreadBufferByteCount() < first.sizeBytes)
-      await this.#fillReadBuffer(Math.max(first.sizeBytes, range.maxBytes))
-    if (this.#unreadBufferByteCount() < first.sizeBytes)
-      throw this.#corruptError('the file ends within the batch')
+    if (this.#unreadBytes() < first.sizeBytes) await this.#fill(Math.max(first.sizeBytes, range.maxBytes))
+    if (this.#unreadBytes() < first.sizeBytes) throw this.#corruptError('the file ends within the batch')
     const problem = this.#validateBatch(first)
     if (problem !== null) throw this.#corruptError(problem)
     if (first.nextOffset > this.#options.segmentEndOffset)
@@ -99,8 +100,8 @@ class SegmentRead {
 
   /** Returns the verified first batch plus the valid batches of the range that follow it in the buffer. */
   #collectBatches(first: ScannedBatch, range: ReadRange): Uint8Array {
-    const startPosition = this.#nextBatchFilePosition
-    const bytes = this.#readBuffer.subarray(startPosition - this.#readBufferFilePosition)
+    const startPosition = this.#position
+    const bytes = this.#buffer.subarray(startPosition - this.#bufferPosition)
     let batch: ScannedBatch | string = first
     let endPosition = startPosition
     // Stop before a corrupt batch without an error; the read that starts at its offset reports it.
@@ -110,9 +111,9 @@ class SegmentRead {
       if (sizeBytes > bytes.length) break
       if (batch !== first && this.#validateBatch(batch) !== null) break
       endPosition += batch.sizeBytes
-      this.#nextBatchFilePosition = endPosition
-      this.#nextBatchOffset = batch.nextOffset
-      batch = this.#parseNextBatchHeader()
+      this.#position = endPosition
+      this.#offset = batch.nextOffset
+      batch = this.#parseHeader()
     }
     return bytes.subarray(0, endPosition - startPosition)
   }
@@ -120,37 +121,36 @@ class SegmentRead {
   /** Verifies the next batch, which must be entirely in the buffer. */
   #validateBatch(batch: ScannedBatch): string | null {
     const { sizeBytes, baseOffset, nextOffset, leaderEpoch } = batch
-    const at = this.#nextBatchFilePosition - this.#readBufferFilePosition
+    const at = this.#position - this.#bufferPosition
     return validateStoredBatch(
-      { bytes: this.#readBuffer, at, sizeBytes, baseOffset, nextOffset, leaderEpoch },
+      { bytes: this.#buffer, at, sizeBytes, baseOffset, nextOffset, leaderEpoch },
       this.#options.validation,
     )
   }
 
-  #unreadBufferByteCount(): number {
-    return this.#readBuffer.length - (this.#nextBatchFilePosition - this.#readBufferFilePosition)
+  #unreadBytes(): number {
+    return this.#buffer.length - (this.#position - this.#bufferPosition)
   }
 
-  async #fillReadBuffer(wantedBytes: number): Promise<void> {
-    const fileBytes = this.#segment.sizeBytes - this.#nextBatchFilePosition
+  async #fill(wantedBytes: number): Promise<void> {
+    const fileBytes = this.#segment.sizeBytes - this.#position
     const bytes = this.#options.allocate(Math.max(0, Math.min(wantedBytes, fileBytes)))
-    const filled =
-      bytes.length === 0 ? 0 : await readFully(this.#segment.handle, bytes, this.#nextBatchFilePosition)
-    this.#readBuffer = bytes.subarray(0, filled)
-    this.#readBufferFilePosition = this.#nextBatchFilePosition
+    const filled = bytes.length === 0 ? 0 : await readFully(this.#segment.handle, bytes, this.#position)
+    this.#buffer = bytes.subarray(0, filled)
+    this.#bufferPosition = this.#position
   }
 
   /** The header of the next batch, or the reason why no batch with the expected offset starts here. */
-  #parseNextBatchHeader(): ScannedBatch | string {
-    const at = this.#nextBatchFilePosition - this.#readBufferFilePosition
-    if (this.#unreadBufferByteCount() < HEADER_BYTES) return 'the file ends'
-    const batch = parseBatchHeader({ bytes: this.#readBuffer, at, position: this.#nextBatchFilePosition })
-    if (typeof batch === 'string' || batch.baseOffset === this.#nextBatchOffset) return batch
-    return `its base offset is ${batch.baseOffset} instead of ${this.#nextBatchOffset}`
+  #parseHeader(): ScannedBatch | string {
+    const at = this.#position - this.#bufferPosition
+    if (this.#unreadBytes() < HEADER_BYTES) return 'the file ends'
+    const batch = parseBatchHeader({ bytes: this.#buffer, at, position: this.#position })
+    if (typeof batch === 'string' || batch.baseOffset === this.#offset) return batch
+    return `its base offset is ${batch.baseOffset} instead of ${this.#offset}`
   }
 
-  #requireNextBatchHeader(): ScannedBatch {
-    const batch = this.#parseNextBatchHeader()
+  #requireHeader(): ScannedBatch {
+    const batch = this.#parseHeader()
     if (typeof batch === 'string') throw this.#corruptError(batch)
     return batch
   }
@@ -158,7 +158,7 @@ class SegmentRead {
   #corruptError(reason: string): VltavaError {
     return new VltavaError(
       'CORRUPT_MESSAGE',
-      `${this.#segment.path} holds no batch of offset ${this.#nextBatchOffset} at position ${this.#nextBatchFilePosition}: ${reason}.`,
+      `${this.#segment.path} holds no batch of offset ${this.#offset} at position ${this.#position}: ${reason}.`,
     )
   }
 }

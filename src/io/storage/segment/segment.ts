@@ -1,32 +1,47 @@
-// One local segment: a log file with its two indexes (Kafka: LogSegment). This class manages when the files are open; OpenSegment
-// has the operations on them. Only LocalLog may call the methods beyond the LogSegment interface.
+// One segment of a log: a log file with its two indexes (Kafka: LogSegment). Segment manages when its files are open, and OpenSegment has
+// the operations on them. SegmentCache and IndexBudget limit the open segments of a data directory and the memory of their indexes.
+
 import { AssertionError } from '../../../base/assert.ts'
 import { type Deferred, deferred } from '../../../base/async/deferred.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
-import { removeIfPresent } from '../files/file-io.ts'
+import { type FileOwner, SegmentRemovedError } from '../files/file-pool.ts'
+import { removeIfPresent } from '../files/file-system.ts'
 import { scanBatches } from './batch-scan.ts'
-import type { LogSegment, SegmentView } from './log-segment.ts'
-import type { OffsetPosition } from './offset-index.ts'
-import { OpenSegment } from './open-segment.ts'
-import { type FileOwner, SegmentRemovedError } from './pooled-file.ts'
-import type { PooledFileSystem } from './pooled-files.ts'
-import type { CachedSegment, SegmentCache } from './segment-cache.ts'
+import type { OpenSegmentContext } from './open-segment.ts'
+import { OpenSegment, type SegmentView } from './open-segment.ts'
 import { removeIndexFiles, type SegmentFilePaths, segmentFiles } from './segment-files.ts'
-import { UNKNOWN_MAX_TIMESTAMP } from './time-index.ts'
-import type { WriteBufferUsage } from './write-buffer.ts'
+import { type OffsetPosition, UNKNOWN_MAX_TIMESTAMP } from './segment-indexes.ts'
 
-export interface SegmentContext {
-  readonly fileSystem: PooledFileSystem
-  readonly directory: string
+export interface SegmentContext extends OpenSegmentContext {
   readonly cache: SegmentCache
   readonly cpu: ChecksumsAndCodecs
   readonly log: Log
-  readonly indexIntervalBytes: number
-  /** Absent for a log that does not use the journal. */
-  readonly writeBuffers?: WriteBufferUsage | undefined
+}
+
+/** What readers may use of a segment. Only LocalLog changes segments. */
+export interface LogSegment {
+  readonly baseOffset: Offset
+  /** Exclusive: the log end offset while the segment is active, then the base offset of the next segment. */
+  readonly endOffset: Offset
+  /** Identifies the segment in errors and log events. */
+  readonly path: string
+  readonly isActive: boolean
+  /** Synchronous access to the active segment, which is always open; null for a sealed one. */
+  readonly activeView: SegmentView | null
+  /**
+   * No record of the segment has a later timestamp. It is known once the sealed segment has been open, and outlasts its closing. Until then,
+   * and while the segment is active, it is UNKNOWN_MAX_TIMESTAMP.
+   */
+  readonly timestampBoundMs: number
+  lowerTimestampBound(boundMs: number): void
+  /**
+   * Opens the segment if necessary and keeps it open until `work` settles.
+   * @throws SegmentRemovedError if the segment was removed from the log and is already closed.
+   */
+  use<T>(work: (view: SegmentView) => Promise<T>): Promise<T>
 }
 
 interface ActivationOptions {
@@ -43,7 +58,7 @@ interface ActivationOptions {
  * - sealed: immutable. The first read opens it and the SegmentCache closes it, which bounds open files and index memory
  * - removed from the log: reads in flight continue, but the files are not opened again
  */
-export class Segment implements LogSegment, CachedSegment, FileOwner {
+export class Segment implements LogSegment, FileOwner {
   readonly baseOffset: Offset
   readonly files: SegmentFilePaths
   endOffset: Offset
@@ -59,11 +74,11 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   #isRemovedFromLog = false
   #timestampBoundMs = UNKNOWN_MAX_TIMESTAMP
 
-  constructor(context: SegmentContext, offsets: { readonly baseOffset: Offset; readonly endOffset: Offset }) {
+  constructor(context: SegmentContext, baseOffset: Offset, endOffset: Offset) {
     this.#context = context
-    this.baseOffset = offsets.baseOffset
-    this.endOffset = offsets.endOffset
-    this.files = segmentFiles(context.directory, offsets.baseOffset)
+    this.baseOffset = baseOffset
+    this.endOffset = endOffset
+    this.files = segmentFiles(context.directory, baseOffset)
   }
 
   get path(): string {
@@ -221,11 +236,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     const handle = await fileSystem.open(this.files.log, 'create', this)
     try {
       if (discardContent) await handle.truncate(0)
-      const openSegment = new OpenSegment({
-        ...this.#openSegmentOptions(),
-        file: handle,
-        sizeBytes: await handle.size(),
-      })
+      const openSegment = new OpenSegment(this.#context, this.baseOffset, handle, await handle.size())
       if (discardContent) await openSegment.removeIndexFiles()
       if (syncsDirectory) await fileSystem.syncDirectory(directory)
       this.#openSegment = openSegment
@@ -250,11 +261,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   async #loadSealed(): Promise<OpenSegment> {
     const handle = await this.#context.fileSystem.open(this.files.log, 'read', this)
     try {
-      const openSegment = new OpenSegment({
-        ...this.#openSegmentOptions(),
-        file: handle,
-        sizeBytes: await handle.size(),
-      })
+      const openSegment = new OpenSegment(this.#context, this.baseOffset, handle, await handle.size())
       const { indexBudget } = this.#context.cache
       await indexBudget.runIndexLoad(openSegment, () => openSegment.loadIndexes(this.endOffset))
       const unindexedBytes = openSegment.sizeBytes - openSegment.offsetIndex.last.position
@@ -287,9 +294,136 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
       this.#context.log.warn('index-not-written', { path: this.files.offsetIndex, error })
     }
   }
+}
 
-  #openSegmentOptions() {
-    const { fileSystem, indexIntervalBytes, writeBuffers } = this.#context
-    return { fileSystem, files: this.files, baseOffset: this.baseOffset, indexIntervalBytes, writeBuffers }
+/** An LRU cache of open sealed segments. */
+export class SegmentCache {
+  readonly indexBudget: IndexBudget
+  readonly #openSegmentsMax: number
+  readonly #log: Log
+  readonly #openSegments = new Set<Segment>()
+
+  /** `openSegmentsMax` limits the unused sealed segments that stay open; `indexMaxBytes` covers active segments' indexes too. */
+  constructor(openSegmentsMax: number, log: Log, indexMaxBytes: number = Number.POSITIVE_INFINITY) {
+    this.indexBudget = new IndexBudget(indexMaxBytes)
+    this.#openSegmentsMax = openSegmentsMax
+    this.#log = log
   }
+
+  touch(segment: Segment): void {
+    this.#openSegments.delete(segment)
+    this.#openSegments.add(segment)
+    this.#evict(segment)
+  }
+
+  /** Call when the last read of a segment ends, which may allow an eviction. */
+  evictIfNeeded(): void {
+    this.#evict(null)
+  }
+
+  /** Call when the segment is closed or becomes active. */
+  untrack(segment: Segment): void {
+    this.#openSegments.delete(segment)
+  }
+
+  #evict(kept: Segment | null): void {
+    for (const oldest of this.#openSegments) {
+      if (this.#openSegments.size <= this.#openSegmentsMax) break
+      if (!oldest.isUnused || oldest === kept) continue
+      oldest.close().catch((error: unknown) => {
+        this.#log.warn('segment-close-failed', { path: oldest.path, error })
+      })
+    }
+  }
+}
+
+/** An active segment's indexes may always use this much: enough for 4 MiB of batches at the default index interval. */
+const ACTIVE_INDEX_MIN_BYTES = 32 * 1024
+const SEALED_INDEX_MIN_BYTES = 1024
+/** Segments from this size on load their indexes one at a time, since a load needs memory for the complete files. */
+const LARGE_SEGMENT_BYTES = 64 * 1024 * 1024
+
+/**
+ * Limits the memory of the indexes of all open segments of a data directory. With small batches the indexes take 20 bytes per 4
+ * KiB of segment: 5 MiB for a full one.
+ *
+ * Active segments get half of the budget. Their indexes are the source of the index files and must stay complete, so a segment
+ * with too large an index is rolled early, as Kafka does at segment.index.bytes. Sealed segments get the other half; their
+ * indexes are downsampled in memory, so reads scan more of the file. Closing them instead would reload a whole index per read.
+ */
+class IndexBudget {
+  readonly limitBytes: number
+  readonly #activeSegments = new Set<OpenSegment>()
+  readonly #sealedSegments = new Set<OpenSegment>()
+  /** The active segments with indexes above ACTIVE_INDEX_MIN_BYTES, and their index bytes when last measured. */
+  readonly #largeIndexBytesBySegment = new Map<OpenSegment, number>()
+  #largeIndexesTotalBytes = 0
+  #lastQueuedIndexLoad: Promise<unknown> = Promise.resolve()
+
+  constructor(maxBytes: number) {
+    this.limitBytes = maxBytes
+  }
+
+  get usedBytes(): number {
+    return totalIndexBytes(this.#activeSegments) + totalIndexBytes(this.#sealedSegments)
+  }
+
+  addActive(segment: OpenSegment): void {
+    this.#activeSegments.add(segment)
+  }
+
+  /** Accounts for a sealed segment. Its indexes may be downsampled, so they must never be written again. */
+  addSealed(segment: OpenSegment): void {
+    this.remove(segment)
+    this.#sealedSegments.add(segment)
+    while (totalIndexBytes(this.#sealedSegments) > this.limitBytes / 2) {
+      const largest = [...this.#sealedSegments].reduce((a, b) => (b.indexBytes > a.indexBytes ? b : a))
+      if (largest.indexBytes <= SEALED_INDEX_MIN_BYTES) return
+      largest.downsampleIndexes()
+    }
+  }
+
+  remove(segment: OpenSegment): void {
+    this.#activeSegments.delete(segment)
+    this.#sealedSegments.delete(segment)
+    this.#largeIndexesTotalBytes -= this.#largeIndexBytesBySegment.get(segment) ?? 0
+    this.#largeIndexBytesBySegment.delete(segment)
+  }
+
+  /**
+   * Whether an active segment must be rolled: the indexes above ACTIVE_INDEX_MIN_BYTES together exceed half the budget, and this
+   * segment's exceed an equal share of that half.
+   */
+  mustRoll(segment: OpenSegment): boolean {
+    const { indexBytes } = segment
+    if (indexBytes <= ACTIVE_INDEX_MIN_BYTES) return false
+    if (this.#largeIndexBytesBySegment.get(segment) !== indexBytes) this.#measureActiveSegmentIndexes()
+    const halfBytes = this.limitBytes / 2
+    return (
+      this.#largeIndexesTotalBytes > halfBytes && indexBytes > halfBytes / this.#largeIndexBytesBySegment.size
+    )
+  }
+
+  runIndexLoad(segment: OpenSegment, load: () => Promise<void>): Promise<void> {
+    if (segment.sizeBytes < LARGE_SEGMENT_BYTES) return load()
+    const loaded = this.#lastQueuedIndexLoad.then(load)
+    // The caller gets the error through `loaded`; swallow it here so that the next queued load still runs.
+    this.#lastQueuedIndexLoad = loaded.catch(() => {})
+    return loaded
+  }
+
+  /** Indexes grow by doubling, so they rarely need to be measured again. */
+  #measureActiveSegmentIndexes(): void {
+    this.#largeIndexBytesBySegment.clear()
+    for (const segment of this.#activeSegments)
+      if (segment.indexBytes > ACTIVE_INDEX_MIN_BYTES)
+        this.#largeIndexBytesBySegment.set(segment, segment.indexBytes)
+    this.#largeIndexesTotalBytes = totalIndexBytes(this.#largeIndexBytesBySegment.keys())
+  }
+}
+
+function totalIndexBytes(segments: Iterable<OpenSegment>): number {
+  let bytes = 0
+  for (const segment of segments) bytes += segment.indexBytes
+  return bytes
 }

@@ -50,6 +50,18 @@ export interface ReadRange {
   readonly atLeastOneBatch: boolean
 }
 
+/** The offset after the last of these verified batches. */
+export function offsetAfter(batches: readonly Uint8Array[]): Offset {
+  return nextOffsetOf(lastBatchOf(batches), 0)
+}
+
+export function lastBatchOf(batches: readonly Uint8Array[]): Uint8Array {
+  const last = batches.at(-1)!
+  let at = 0
+  while (at + batchSizeOf(last, at) < last.length) at += batchSizeOf(last, at)
+  return at === 0 ? last : last.subarray(at)
+}
+
 export class TailCacheBudget {
   readonly limitBytes: number
   readonly receiveBuffers: ReceiveBuffers
@@ -119,12 +131,7 @@ export class TailCache {
   }
 
   /** Caches a written append. Its bytes must not change afterwards. */
-  add(appended: {
-    readonly bytes: Uint8Array
-    readonly baseOffset: Offset
-    readonly endOffset: Offset
-  }): void {
-    const { bytes, baseOffset, endOffset } = appended
+  add({ bytes, baseOffset, endOffset }: Pick<TailCacheEntry, 'bytes' | 'baseOffset' | 'endOffset'>): void {
     // Clear the cache if this append does not follow its last entry, as happens when a truncation has dropped a whole entry.
     const last = this.#entries.at(-1)
     if (last !== undefined && last.endOffset !== baseOffset) this.truncate(0)

@@ -4,7 +4,7 @@ import {
   decodeProducerState,
   ProducerTracker,
 } from '../../../../src/io/object-storage/log/producer-tracker.ts'
-import { decodeProducers } from '../../../../src/io/storage/append/producer-snapshot.ts'
+import { decodeProducers } from '../../../../src/io/storage/state/producer-snapshot.ts'
 import { cpu } from '../../storage/fixtures.ts'
 import { abort, commit, data, plain } from '../../storage/transactions/transaction-fixtures.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { LOG_SETTINGS_DEFAULT } from '../../../../src/io/storage/append/log-settings.ts'
 import { AtomicFile } from '../../../../src/io/storage/files/atomic-file.ts'
+import { LOG_SETTINGS_DEFAULT } from '../../../../src/io/storage/partition-log/log-context.ts'
 import { openLog } from '../../../../src/io/storage/partition-log/log-loader.ts'
 import type { VltavaError } from '../../../../src/model/errors.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { DiskMeter } from '../../../../src/io/storage/files/disk-meter.ts'
+import { DiskMeter } from '../../../../src/io/storage/files/disk-health.ts'
 import { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 

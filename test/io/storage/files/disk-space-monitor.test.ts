@@ -3,10 +3,10 @@ import {
   DISK_SPACE_SETTINGS_DEFAULT,
   DiskSpaceMonitor,
   type DiskSpaceSettings,
-} from '../../../../src/io/storage/files/disk-space-monitor.ts'
+  StorageFailure,
+} from '../../../../src/io/storage/files/disk-health.ts'
 import type { DiskSpace } from '../../../../src/io/storage/files/file-system.ts'
 import { posixError } from '../../../../src/io/storage/files/memory-file-system.ts'
-import { StorageFailure } from '../../../../src/io/storage/files/storage-failure.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
 import { settled } from '../append/gated-disk.ts'

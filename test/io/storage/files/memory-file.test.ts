@@ -1,15 +1,11 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { MemoryFile } from '../../../../src/io/storage/files/memory-file.ts'
+import { MemoryFile } from '../../../../src/io/storage/files/memory-file-system.ts'
 
 const filled = (length: number, value: number): Uint8Array => new Uint8Array(length).fill(value)
 const sync = (file: MemoryFile): void => file.completeSync(file.beginSync())
 
 function durableBytes(file: MemoryFile): Uint8Array {
-  return file.afterPowerLoss({
-    sectorOutcome: () => 'lost',
-    resultingSizeBytes: (sizeBytes) => sizeBytes,
-    fillWithGarbage: () => {},
-  }).view
+  return file.afterPowerLoss({}, '').view
 }
 
 describe('MemoryFile', () => {

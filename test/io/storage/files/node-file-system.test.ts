@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, rm, stat, symlink, writeFile } from 'node:fs/p
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
-import { removeTree } from '../../../../src/io/storage/files/file-io.ts'
+import { removeTree } from '../../../../src/io/storage/files/file-system.ts'
 import { NodeFileSystem } from '../../../../src/io/storage/files/node-file-system.ts'
 import { canSymlink } from '../../../support/system.ts'
 

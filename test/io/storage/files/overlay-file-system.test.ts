@@ -1,7 +1,11 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
-import { readSmallFile, writeFully } from '../../../../src/io/storage/files/file-io.ts'
-import { type FileSystem, fileErrorCodeOf } from '../../../../src/io/storage/files/file-system.ts'
+import {
+  type FileSystem,
+  fileErrorCodeOf,
+  readSmallFile,
+  writeFully,
+} from '../../../../src/io/storage/files/file-system.ts'
 import { OverlayFileSystem } from '../../../../src/io/storage/files/overlay-file-system.ts'
 import { memoryDisk } from '../memory-disk.ts'
 

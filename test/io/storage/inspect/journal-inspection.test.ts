@@ -3,7 +3,7 @@ import { SECTOR_BYTES } from '../../../../src/io/storage/files/file-system.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { verifyDirectory } from '../../../../src/io/storage/inspect/directory-verifier.ts'
 import { dump } from '../../../../src/io/storage/inspect/file-dump.ts'
-import { HEADER_POSITIONS, RING_POSITION } from '../../../../src/io/storage/journal/journal-format.ts'
+import { HEADER_POSITIONS, RING_POSITION } from '../../../../src/io/storage/journal/journal-file.ts'
 import { KEY0, P0, P1, PATH } from '../directory-fixtures.ts'
 import { cpu } from '../fixtures.ts'
 import {

@@ -1,9 +1,12 @@
 // A data directory with a small journal, on an in-memory disk.
 import type { Timer } from '../../../../src/base/clock.ts'
-import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../../../src/io/storage/append/log-settings.ts'
 import type { FileSystem } from '../../../../src/io/storage/files/file-system.ts'
 import type { JournalSettings } from '../../../../src/io/storage/journal/journal.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT } from '../../../../src/io/storage/log-directory.ts'
+import {
+  LOG_SETTINGS_DEFAULT,
+  type LogSettings,
+} from '../../../../src/io/storage/partition-log/log-context.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import type { TopicPartition } from '../../../../src/model/ids.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'

@@ -2,8 +2,11 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { SECTOR_BYTES } from '../../../../src/io/storage/files/file-system.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
-import { JournalFile } from '../../../../src/io/storage/journal/journal-file.ts'
-import { HEADER_POSITIONS, RING_POSITION } from '../../../../src/io/storage/journal/journal-format.ts'
+import {
+  HEADER_POSITIONS,
+  JournalFile,
+  RING_POSITION,
+} from '../../../../src/io/storage/journal/journal-file.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { GatedDisk, settled } from '../append/gated-disk.ts'
 import { P0, P1 } from '../directory-fixtures.ts'

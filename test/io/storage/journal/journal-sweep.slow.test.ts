@@ -7,7 +7,7 @@ import {
   posixError,
   randomPowerLoss,
 } from '../../../../src/io/storage/files/memory-file-system.ts'
-import { RING_POSITION } from '../../../../src/io/storage/journal/journal-format.ts'
+import { RING_POSITION } from '../../../../src/io/storage/journal/journal-file.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { sweepSeeds } from '../../../support/sweeps.ts'
 import { settled } from '../append/gated-disk.ts'

@@ -10,7 +10,7 @@ import { forEachBatch, visitRecords } from '../../../../src/formats/record/batch
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import type { KeyIndex } from '../../../../src/io/storage/keys/key-index.ts'
 import { KeyIndexes } from '../../../../src/io/storage/keys/key-indexes.ts'
-import { offsetAfter } from '../../../../src/io/storage/partition-log/read-ahead.ts'
+import { offsetAfter } from '../../../../src/io/storage/segment/tail-cache.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { cpu, LOG_PATH, openTestLog, seededRandom } from '../fixtures.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
-import type { LogStartCheckpoint } from '../../../../src/io/storage/upkeep/log-start-trimmer.ts'
+import type { LogStartCheckpoint } from '../../../../src/io/storage/partition-log/log-context.ts'
 import type { Offset } from '../../../../src/model/ids.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { GatedDisk, settled } from '../append/gated-disk.ts'

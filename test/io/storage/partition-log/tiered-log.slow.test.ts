@@ -166,7 +166,7 @@ describe('a start after the objects', () => {
       const log = await open(disk)
       isFull = true
       await expect(log.startAfterObjects(localStart())).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
-      expect([log.logEndOffset, log.epochs.entries, log.producers.isEmpty]).toEqual([0, [], true])
+      expect([log.logEndOffset, log.epochs.entries, log.producers.state.isEmpty]).toEqual([0, [], true])
       isFull = false
       await log.startAfterObjects(localStart())
       await expectStateOfObjects(await open(disk.afterPowerLoss()))

@@ -1,9 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../../../src/base/bytes.ts'
 import { crc32c } from '../../../../src/base/crc32c.ts'
-import { OffsetIndex } from '../../../../src/io/storage/segment/offset-index.ts'
 import { baseOffsetOfLogFile, segmentFiles } from '../../../../src/io/storage/segment/segment-files.ts'
-import { TimeIndex, timeIndexTrailer } from '../../../../src/io/storage/segment/time-index.ts'
+import {
+  OffsetIndex,
+  TimeIndex,
+  timeIndexTrailer,
+} from '../../../../src/io/storage/segment/segment-indexes.ts'
 
 const BASE = 5_000_000_000
 

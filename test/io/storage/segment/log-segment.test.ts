@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { LogSegment } from '../../../../src/io/storage/segment/log-segment.ts'
-import { OffsetIndex } from '../../../../src/io/storage/segment/offset-index.ts'
+import type { LogSegment } from '../../../../src/io/storage/segment/segment.ts'
+import { OffsetIndex, TimeIndex } from '../../../../src/io/storage/segment/segment-indexes.ts'
 import { readFromSegment } from '../../../../src/io/storage/segment/segment-reader.ts'
-import { TimeIndex } from '../../../../src/io/storage/segment/time-index.ts'
 import { baseOffsetsOf, batchOf, cpu, joined, openTestLog, stamped } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { LOG_SETTINGS_DEFAULT } from '../../../../src/io/storage/append/log-settings.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT } from '../../../../src/io/storage/log-directory.ts'
+import { LOG_SETTINGS_DEFAULT } from '../../../../src/io/storage/partition-log/log-context.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { type CountedFileSystem, countHandles } from '../counting-handles.ts'
 import { openDirectory } from '../directory-fixtures.ts'

@@ -1,13 +1,12 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { silentLog } from '../../../../src/base/log.ts'
+import { StorageFailure } from '../../../../src/io/storage/files/disk-health.ts'
+import { FilePool, SegmentRemovedError } from '../../../../src/io/storage/files/file-pool.ts'
 import {
   FlushLimiter,
   guardFileSystemFsyncs,
 } from '../../../../src/io/storage/files/fsync-guarded-file-system.ts'
 import { type MemoryFileSystem, posixError } from '../../../../src/io/storage/files/memory-file-system.ts'
-import { StorageFailure } from '../../../../src/io/storage/files/storage-failure.ts'
-import { SegmentRemovedError } from '../../../../src/io/storage/segment/pooled-file.ts'
-import { FilePool } from '../../../../src/io/storage/segment/pooled-files.ts'
 import { memoryDisk } from '../memory-disk.ts'
 
 const OPEN_FILES_MAX = 3

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { batchSizeOf } from '../../../../src/formats/record/batch-format.ts'
-import { LOG_SETTINGS_DEFAULT } from '../../../../src/io/storage/append/log-settings.ts'
 import {
   type MemoryFileSystem,
   type PowerLoss,
   randomPowerLoss,
 } from '../../../../src/io/storage/files/memory-file-system.ts'
+import { LOG_SETTINGS_DEFAULT } from '../../../../src/io/storage/partition-log/log-context.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
 import {

@@ -8,6 +8,6 @@ export async function logOf(batches: readonly Uint8Array[], disk = memoryDisk())
   await replicate(log, batches)
   await log.flush()
   await log.transactions.maintain()
-  await log.producers.snapshotManager.saveNow()
+  await log.producers.saveNow()
   return log
 }

@@ -153,7 +153,7 @@ describe('deletion', () => {
     const disk = memoryDisk()
     const log = await logOf(aborts(2), disk)
     await log.deleteRecordsBefore(2)
-    await log.producers.snapshotManager.saveNow()
+    await log.producers.saveNow()
     expect(await abortedOf(await open(disk.afterPowerLoss(), logStartAt(0)))).toEqual(['1: 0-1', '1: 2-3'])
   })
 })

@@ -76,7 +76,7 @@ describe('the transactions of a log', () => {
           await log.flush()
           await log.deleteRecordsBefore(between(random, [log.logStartOffset, log.logEndOffset]))
         } else {
-          if (choice === 12) await log.producers.snapshotManager.saveNow()
+          if (choice === 12) await log.producers.saveNow()
           disk = choice === 13 ? disk.afterKill() : disk.afterPowerLoss(randomPowerLoss(random))
           await loseDerivedFiles(disk, random)
           const bytes = choice === 13 ? corruptOneBatch(disk, random) : null

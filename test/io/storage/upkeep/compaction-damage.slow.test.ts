@@ -2,13 +2,13 @@
 
 import { describe, expect, it } from 'vitest'
 import { batchSizeOf } from '../../../../src/formats/record/batch-format.ts'
-import type { LogObserver } from '../../../../src/io/storage/append/log-settings.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { verifyLog } from '../../../../src/io/storage/inspect/log-verifier.ts'
 import { VerificationIssueList } from '../../../../src/io/storage/inspect/verification-issues.ts'
+import type { CompactionRunOptions } from '../../../../src/io/storage/partition-log/log-compaction.ts'
+import type { LogObserver } from '../../../../src/io/storage/partition-log/log-context.ts'
+import type { FetchRepairBatches } from '../../../../src/io/storage/partition-log/log-repair.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
-import type { CompactionRunOptions } from '../../../../src/io/storage/upkeep/log-compaction.ts'
-import type { FetchRepairBatches } from '../../../../src/io/storage/upkeep/log-repair.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import {
   cpu,

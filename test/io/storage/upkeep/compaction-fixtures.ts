@@ -9,12 +9,12 @@ import {
 } from '../../../../src/formats/record/batch-format.ts'
 import { visitRecords } from '../../../../src/formats/record/batch-reader.ts'
 import { validateBatches } from '../../../../src/formats/record/batch-validation.ts'
-import type { LogSettings } from '../../../../src/io/storage/append/log-settings.ts'
-import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import type {
   CompactionOutcome,
   CompactionRunOptions,
-} from '../../../../src/io/storage/upkeep/log-compaction.ts'
+} from '../../../../src/io/storage/partition-log/log-compaction.ts'
+import type { LogSettings } from '../../../../src/io/storage/partition-log/log-context.ts'
+import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { cpu } from '../fixtures.ts'
 
 /** Key and value; null values are tombstones. */

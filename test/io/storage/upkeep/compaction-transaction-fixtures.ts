@@ -10,8 +10,8 @@ import {
 } from '../../../../src/formats/record/batch-format.ts'
 import { clipLeadingEmptyBatch } from '../../../../src/formats/record/empty-batch.ts'
 import { buildMarker, readMarker } from '../../../../src/formats/record/transaction-marker.ts'
+import type { FetchRepairBatches } from '../../../../src/io/storage/partition-log/log-repair.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
-import type { FetchRepairBatches } from '../../../../src/io/storage/upkeep/log-repair.ts'
 import { cpu, joined } from '../fixtures.ts'
 import {
   batchesOf,

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { silentLog } from '../../../../src/base/log.ts'
-import { LogScrub } from '../../../../src/io/storage/upkeep/log-scrub.ts'
+import { LogScrub } from '../../../../src/io/storage/partition-log/log-scrub.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { openTestLog } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'

@@ -84,7 +84,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     name: "an erasure also removes the key's later records",
     item: 'HTTP-14',
     edit: {
-      file: 'src/io/storage/upkeep/batch-filters.ts',
+      file: 'src/io/storage/partition-log/segment-rewrite.ts',
       text: 'keys.latestOffset(keySlice(record)) <= record.offset',
       replacement: '[-1, record.offset].includes(keys.latestOffset(keySlice(record)))',
     },
@@ -106,7 +106,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     name: 'an erasure leaves the last segment as it is',
     item: 'HTTP-14',
     edit: {
-      file: 'src/io/storage/upkeep/log-compaction.ts',
+      file: 'src/io/storage/partition-log/log-compaction.ts',
       text: 'this.#groupForErasure(this.#segmentsInUse)',
       replacement: 'this.#groupForErasure(this.#segmentsInUse.slice(0, -1))',
     },
