@@ -42,7 +42,7 @@ import { changeTopic, createPartitions, createTopic, deleteTopic } from '../form
 import { createTransactionsTopic } from '../formats/protocol/transactions/create-transactions-topic.ts'
 import { electUncleanLeaders, planUncleanElections } from '../formats/protocol/unclean-elections.ts'
 import type { Router } from '../io/net/router.ts'
-import { MetadataCheckpoint } from '../io/storage/directory/metadata-checkpoint.ts'
+import { MetadataCheckpoint } from '../io/storage/directory/directory-identity.ts'
 import { joinPath, makeDurableDirectory } from '../io/storage/files/file-system.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { ClusterId, DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'

@@ -14,7 +14,7 @@ import { chooseIdleHeartbeatIntervalMs, RAFT_DEFAULTS, type RaftConfig } from '.
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../core/raft/messages.ts'
 import { RaftNode } from '../core/raft/raft-node.ts'
 import { quorumProbe } from '../formats/protocol/quorum.ts'
-import type { MetadataCheckpoint } from '../io/storage/directory/metadata-checkpoint.ts'
+import type { MetadataCheckpoint } from '../io/storage/directory/directory-identity.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import { extendLineage, type LogSummary, lacksPosition, lastPositionOf } from '../model/metadata-lineage.ts'
 import { AdminHandlers, type AdminHandlersOptions } from './admin-flows.ts'

@@ -18,7 +18,7 @@ import {
   votersForStandby,
 } from '../core/metadata/recovery/decide-rejoin.ts'
 import { HistoryGate, type PeerHistory } from '../io/net/history-gate.ts'
-import { type StoredRefusal, SupersededMarker } from '../io/storage/directory/superseded-marker.ts'
+import { type StoredRefusal, SupersededMarker } from '../io/storage/directory/directory-identity.ts'
 import { joinPath } from '../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'

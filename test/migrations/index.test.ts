@@ -12,6 +12,6 @@ it('a source file that names a release before 0.6.0 -> is listed as a reader of 
   const naming = readdirSync(join(REPOSITORY_ROOT, 'src'), { recursive: true, encoding: 'utf8' })
     .map((file) => `src/${file.replaceAll('\\', '/')}`)
     .filter((path) => path.endsWith('.ts') && OLD_RELEASE.test(read(path)))
-  expect(naming).toContain('src/io/storage/directory/meta-file.ts')
+  expect(naming).toContain('src/io/storage/directory/directory-identity.ts')
   expect(naming.filter((path) => !index.includes(`\`${path}\``))).toEqual([])
 })

@@ -18,7 +18,7 @@ const MAY_END_PROCESS: readonly string[] = [
   'src/broker/cluster/metadata-follower.ts',
   'src/server/node-history.ts',
   'src/server/security/exposure.ts',
-  'src/io/storage/directory/metadata-checkpoint.ts',
+  'src/io/storage/directory/directory-identity.ts',
   // A part of a request outlives its response.
   'src/kafka/share/share-fetch.ts',
   'src/server/problems/problem-survey.ts',

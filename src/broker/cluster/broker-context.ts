@@ -1,7 +1,7 @@
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { CurrentSettings } from '../../core/metadata/settings/current-settings.ts'
-import type { MetadataCheckpoint } from '../../io/storage/directory/metadata-checkpoint.ts'
+import type { MetadataCheckpoint } from '../../io/storage/directory/directory-identity.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
 import type { Vitals } from '../../model/vitals.ts'

@@ -11,7 +11,7 @@
 import { hostsPartition, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { checkErasedCopies, checkInternalTopics } from '../../formats/protocol/keys/erasure-apis.ts'
-import { findStrayCopy } from '../../io/storage/directory/stray-copies.ts'
+import { findStrayCopy } from '../../io/storage/directory/topic-directories.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'

@@ -20,9 +20,9 @@ import {
   describeErasure,
   PENDING_ERASURES_MAX,
 } from '../../formats/protocol/keys/erasure-apis.ts'
-import { findStrayCopy } from '../../io/storage/directory/stray-copies.ts'
+import { findStrayCopy } from '../../io/storage/directory/topic-directories.ts'
 import { JOURNAL_FILE } from '../../io/storage/journal/journal-file.ts'
-import { type ErasureMarker, readErasureMarker } from '../../io/storage/keys/erasure-markers.ts'
+import { type ErasureMarker, readErasureMarker } from '../../io/storage/keys/indexed-records.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { VltavaError } from '../../model/errors.ts'

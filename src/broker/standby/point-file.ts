@@ -1,7 +1,7 @@
 // The file in which a standby keeps its point: the offsets, one range for each partition, at which its logs are consistent with each
 // other. A recovery takes the standby's logs back to that point (ADR 111).
 import { integer, nullable, SchemaError, struct, text } from '../../base/schema.ts'
-import { PointCopies } from '../../io/storage/directory/point-copies.ts'
+import { PointCopies } from '../../io/storage/directory/log-copies.ts'
 import { AtomicFile, type FileDependencies, isObject } from '../../io/storage/files/atomic-file.ts'
 import { joinPath } from '../../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'

@@ -3,7 +3,7 @@
 // the aborted records of its key that follow the marker, and this file finds them (ADR 117).
 import { AbortedBatches, type AbortedTransaction } from '../../core/log/aborted-transactions.ts'
 import { nextOffsetOf } from '../../formats/record/batch-format.ts'
-import { type ErasureMarker, pendingMarkers } from '../../io/storage/keys/erasure-markers.ts'
+import { type ErasureMarker, pendingMarkers } from '../../io/storage/keys/indexed-records.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import type { RecordRemoval } from '../../io/storage/partition-log/log-compaction.ts'
 import type { Offset } from '../../model/ids.ts'

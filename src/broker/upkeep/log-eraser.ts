@@ -8,7 +8,7 @@ import { agingTimeMs } from '../../base/time-skips.ts'
 import { sliceOf } from '../../core/keys/key-entry.ts'
 import { KeyMap } from '../../core/log/key-map.ts'
 import type { RetentionClockReading } from '../../core/log/retention.ts'
-import { type ErasureMarker, pendingMarkers } from '../../io/storage/keys/erasure-markers.ts'
+import { type ErasureMarker, pendingMarkers } from '../../io/storage/keys/indexed-records.ts'
 import type {
   CompactionRunOptions,
   ErasedKeys,

@@ -8,7 +8,7 @@ import {
   isStandbyNode,
   type PartitionImage,
 } from '../../core/metadata/cluster-image.ts'
-import { isGivenUpTail } from '../../io/storage/directory/saved-tails.ts'
+import { isGivenUpTail } from '../../io/storage/directory/log-copies.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { LogScrub } from '../../io/storage/partition-log/log-scrub.ts'
 import { deleteRecordsCommand } from '../../model/delete-records-command.ts'

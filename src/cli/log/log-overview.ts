@@ -1,6 +1,6 @@
 // The text that `vltava log dump` prints for a directory: its logs, their segments, the journal, and the "small files", which are the
 // checksummed state files such as meta.json.
-import type { DirectoryOverview, LogOverview } from '../../io/storage/inspect/directory-overview.ts'
+import type { DirectoryOverview, LogOverview } from '../../io/storage/inspect/directory-layout.ts'
 import type { JournalOverview } from '../../io/storage/inspect/journal-inspection.ts'
 import type { StateFile } from '../../io/storage/inspect/state-files.ts'
 import { formatByteSize, formatColumns, plural } from '../terminal/output.ts'

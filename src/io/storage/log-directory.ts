@@ -7,7 +7,7 @@
 //   - state/: what a log stores beside its segments, such as leader epochs and producers
 //   - partition-log/: PartitionLog and its parts, which append, read, truncate, compact and repair
 //   - keys/: the key index of a log
-//   - directory/: the lock, the state files, the creation of logs, and the creation and replay of the journal
+//   - directory/: the lock, the state files, the directories of the logs, and the creation and recovery of the journal
 //   - inspect/: read-only access for `log dump` and `log verify`
 
 import { assert } from '../../base/assert.ts'
@@ -20,6 +20,7 @@ import type { Random } from '../../base/random.ts'
 import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
 import { ProducerBudget } from '../../core/log/producer-state.ts'
 import type { DiskReport } from '../../model/disk-space.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { splitFileDescriptorLimit } from '../../model/file-descriptor-limits.ts'
 import {
   type BrokerEpoch,
@@ -34,14 +35,11 @@ import {
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import { generationOf } from '../../model/recovery.ts'
 import { DirectoryFiles } from './directory/directory-files.ts'
+import { checkClusterId, type DirectoryRecovery } from './directory/directory-identity.ts'
 import { DirectoryLock } from './directory/directory-lock.ts'
-import { writeDiskProbe } from './directory/disk-probe.ts'
 import { JournalManager } from './directory/journal-manager.ts'
-import type { Tail } from './directory/log-copy.ts'
-import { LogCreator } from './directory/log-creator.ts'
-import { checkClusterId, type DirectoryRecovery } from './directory/meta-file.ts'
-import { missingLogError } from './directory/missing-log-error.ts'
-import { type DeletedPartition, TopicDirectories } from './directory/topic-directories.ts'
+import type { Tail } from './directory/log-copies.ts'
+import { type DeletedPartition, LogCreator, TopicDirectories } from './directory/topic-directories.ts'
 import { DelayedRemovals } from './files/delayed-removals.ts'
 import {
   DISK_SPACE_SETTINGS_DEFAULT,
@@ -50,6 +48,7 @@ import {
   type DiskSpaceSettings,
   NO_SPACE_LIMIT,
   StorageFailure,
+  writeDiskProbe,
 } from './files/disk-health.ts'
 import { FilePool } from './files/file-pool.ts'
 import {
@@ -123,6 +122,8 @@ interface OpenPartitionOptions extends Pick<OpenLogOptions, 'remoteRange'> {
   readonly observer?: LogObserver
 }
 
+/** A high queue limit, because a starting broker may create all its partitions at once. */
+const QUEUED_DIRECTORY_CHANGES_MAX = 1_000_000
 /** The Raft log of the controller, which belongs to no topic. */
 const METADATA_LOG: TopicPartition = { topicId: 'metadata', partition: 0 }
 
@@ -689,5 +690,12 @@ export class LogDirectory {
   }
 }
 
-/** A high queue limit, because a starting broker may create all its partitions at once. */
-const QUEUED_DIRECTORY_CHANGES_MAX = 1_000_000
+/** @param recoveryPoint above 0, it shows that the log existed in this data directory */
+function missingLogError({ topicId, partition }: TopicPartition, recoveryPoint: Offset): VltavaError {
+  const lost =
+    recoveryPoint === 0 ? '' : `, although it had ${recoveryPoint} offsets flushed here: it is lost`
+  return new VltavaError(
+    'UNKNOWN_TOPIC_OR_PARTITION',
+    `The data directory has no log of partition ${partition} of topic ${topicId}${lost}.`,
+  )
+}

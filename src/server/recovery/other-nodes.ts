@@ -2,7 +2,7 @@
 // the cluster was already recovered elsewhere. From that it derives the objections, for which the recovery is refused without --force.
 import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import { findLaterRecovery, type RunningNode } from '../../core/metadata/recovery/compare-copies.ts'
-import { SupersededMarker } from '../../io/storage/directory/superseded-marker.ts'
+import { SupersededMarker } from '../../io/storage/directory/directory-identity.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import type { NodeAddress } from '../../model/recovery.ts'
 import {

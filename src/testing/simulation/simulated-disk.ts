@@ -1,13 +1,13 @@
 // The disk of a simulated node. Its content survives restarts, operations take virtual time, and faults can be injected.
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
+import { posixError } from '../../io/storage/files/file-system.ts'
 import {
   type FileOperation,
   type FileRules,
   type InjectedFault,
   MemoryFileSystem,
   type MemoryFileSystemOptions,
-  posixError,
   randomPowerLoss,
 } from '../../io/storage/files/memory-file-system.ts'
 import { JOURNAL_FILE } from '../../io/storage/journal/journal-file.ts'

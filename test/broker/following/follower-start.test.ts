@@ -5,7 +5,7 @@ import type { FollowerRole, LeaderBatches } from '../../../src/broker/partition/
 import type { FetchResponse } from '../../../src/core/replication/partition-follower.ts'
 import { baseOffsetOf, nextOffsetOf } from '../../../src/formats/record/batch-format.ts'
 import { emptyBatch } from '../../../src/formats/record/empty-batch.ts'
-import { posixError } from '../../../src/io/storage/files/memory-file-system.ts'
+import { posixError } from '../../../src/io/storage/files/file-system.ts'
 import { settled } from '../../io/storage/append/gated-disk.ts'
 import { cpu, joined, stamped, type TestLogOptions } from '../../io/storage/fixtures.ts'
 import { type HostedPartition, hostedPartition } from '../hosted-partition.ts'

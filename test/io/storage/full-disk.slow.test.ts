@@ -1,10 +1,7 @@
 // Logs and their directory on a disk that is full, at any moment and in any place.
 import { describe, expect, it } from 'vitest'
-import {
-  type FileOperation,
-  type MemoryFileSystem,
-  posixError,
-} from '../../../src/io/storage/files/memory-file-system.ts'
+import { posixError } from '../../../src/io/storage/files/file-system.ts'
+import type { FileOperation, MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectory } from '../../../src/io/storage/log-directory.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/partition-log/log-context.ts'
 import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'

@@ -142,7 +142,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'replay skips the first entry',
     item: 'ADR 40',
     edit: {
-      file: 'src/io/storage/directory/journal-replay.ts',
+      file: 'src/io/storage/journal/journal-replay.ts',
       text: "if (entry.kind === 'fence' || isVoid || directory === undefined) continue",
       replacement:
         "if (entry.kind === 'fence' || isVoid || directory === undefined || entries++ === 0) continue",
@@ -242,7 +242,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'replay writes after a large batch that was lost',
     item: 'ADR 40',
     edit: {
-      file: 'src/io/storage/directory/journal-replay.ts',
+      file: 'src/io/storage/journal/journal-replay.ts',
       text: 'this.isTorn = witness === 0',
       replacement: '',
     },
@@ -253,7 +253,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'replay writes into sealed segments',
     item: 'ADR 40',
     edit: {
-      file: 'src/io/storage/directory/journal-replay.ts',
+      file: 'src/io/storage/journal/journal-replay.ts',
       text: 'first.segmentBaseOffset === lastBaseOffset)',
       replacement: 'first.segmentBaseOffset <= lastBaseOffset)',
     },

@@ -13,23 +13,24 @@
 // - The hold. The owner keeps a lock of the operating system on the file `lock.<id>`, from before `lock` appears until after it is gone.
 //   The kernel ends a hold when its process dies (lock-owner.ts). This proves nothing about another machine.
 // - The probe. The starter creates `lock.probe-<id>`, which a running owner removes. The owner may write only for a few seconds after each
-//   check for probes (its lease), so an owner that ignores a probe for longer has stopped writing (lock-lease.ts).
-import type { Clock } from '../../../base/clock.ts'
+//   check for probes (its lease), so an owner that ignores a probe for longer has stopped writing (LockLease).
+import type { Clock, Timer } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Process } from '../../../base/process.ts'
 import { type Random, randomId } from '../../../base/random.ts'
+import { untilNextTickMs } from '../../../base/ticks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { FileDependencies } from '../files/atomic-file.ts'
 import {
+  type FileHandle,
   type FileSystem,
   fileErrorCodeOf,
+  isOutOfDescriptors,
   joinPath,
   readSmallFile,
   removeIfPresent,
   writeFully,
 } from '../files/file-system.ts'
-import { leasedFileSystem } from '../files/leased-file-system.ts'
-import { LockLease, PROBE_WAIT_MS } from './lock-lease.ts'
 import {
   holdName,
   isInOtherPidNamespace,
@@ -38,6 +39,7 @@ import {
   ownerLiveness,
   parseLockOwner,
   probeName,
+  readLockOwner,
   readLockOwnerPid,
   successorName,
 } from './lock-owner.ts'
@@ -85,8 +87,7 @@ export class DirectoryLock {
     const onLost = (error: VltavaError): void => {
       if (this.#isAcquired) options.onLost(error)
     }
-    this.#lease =
-      pidNamespace === undefined ? null : new LockLease({ ...options, owner: this.#owner, onLost })
+    this.#lease = pidNamespace === undefined ? null : new LockLease({ ...options, onLost }, this.#owner)
     this.fileSystem = this.#lease === null ? fileSystem : leasedFileSystem(fileSystem, this.#lease)
   }
 
@@ -320,4 +321,150 @@ function inUseError(options: DirectoryLockOptions, owner: LockOwner): VltavaErro
     `The data directory ${directory} is in use by the process with pid ${owner.pid}${place}${alias} ` +
       `(${joinPath(directory, LOCK_NAME)}). Stop that process, or give this one another data directory.`,
   )
+}
+
+const RENEW_INTERVAL_MS = 1_000
+const LEASE_MS = 5_000
+/** Longer than LEASE_MS, so that writes in flight at the end of the lease can finish. Other releases rely on both values. */
+const PROBE_WAIT_MS = 10_000
+
+/**
+ * Keeps the owner of the lock from writing after another process has taken it over (ADR 98). A starter that cannot tell whether the owner
+ * runs creates a probe file, and takes over if the file is still there after PROBE_WAIT_MS.
+ *
+ * Every second, the owner checks for a probe and removes it. That renews its lease: it may write until LEASE_MS after the start of the
+ * check. A renewal needs no disk space and no fsync, and the clocks of the two processes need not agree on the time.
+ */
+class LockLease {
+  readonly #options: DirectoryLockOptions
+  readonly #owner: LockOwner
+  #untilMs = Number.NEGATIVE_INFINITY
+  /** The lease also ends by the wall clock, because the monotonic clock stands still while the machine is suspended. */
+  #untilWallMs = Number.NEGATIVE_INFINITY
+  #renewal: Promise<void> | null = null
+  #endedBy: VltavaError | null = null
+  #timer: Timer | null = null
+
+  constructor(options: DirectoryLockOptions, owner: LockOwner) {
+    this.#options = options
+    this.#owner = owner
+  }
+
+  get isValid(): boolean {
+    const { clock } = this.#options
+    return this.#endedBy === null && clock.monotonicMs() < this.#untilMs && clock.wallMs() < this.#untilWallMs
+  }
+
+  /** Renews an expired lease. Rejects if the lock is lost. */
+  async whenValid(): Promise<void> {
+    while (!this.isValid) {
+      if (this.#endedBy !== null) throw this.#endedBy
+      await this.renew()
+    }
+  }
+
+  /** Also schedules the next renewal. Never rejects: a lost lock is reported to `onLost`. */
+  renew(): Promise<void> {
+    if (this.#endedBy !== null) return Promise.resolve()
+    this.#renewal ??= this.#renew()
+    return this.#renewal
+  }
+
+  async stop(): Promise<void> {
+    const detail = `The data directory ${this.#options.directory} is closed.`
+    this.#endedBy ??= new VltavaError('STORAGE_ERROR', detail)
+    this.#timer?.cancel()
+    await this.#renewal
+  }
+
+  async #renew(): Promise<void> {
+    const { clock } = this.#options
+    const [startMs, startWallMs] = [clock.monotonicMs(), clock.wallMs()]
+    this.#timer?.cancel()
+    try {
+      if (await this.#defendLock()) {
+        this.#untilMs = startMs + LEASE_MS
+        this.#untilWallMs = startWallMs + LEASE_MS
+      } else this.#lose('another process took it over, or it was removed while it was in use')
+    } catch (error) {
+      if (!this.isValid) this.#lose('it could not be checked in time', error)
+    }
+    this.#renewal = null
+    const delayMs = untilNextTickMs(clock.monotonicMs(), RENEW_INTERVAL_MS)
+    if (this.#endedBy === null) this.#timer = clock.setTimer(delayMs, () => void this.renew())
+  }
+
+  /**
+   * Removes any probe, and returns whether this process still owns the lock. To take over, a starter creates a successor file, checks that
+   * its probe is still there, and renames the successor file to `lock`. The owner goes through the probe, the successor file and the lock
+   * in this order, so it either stops that takeover or sees it.
+   */
+  async #defendLock(): Promise<boolean> {
+    const { fileSystem, directory } = this.#options
+    const owner = this.#owner
+    const probePath = joinPath(directory, probeName(owner))
+    try {
+      // A listing makes an NFS client revalidate the directory; a lookup may be served from its cache.
+      let entries = await fileSystem.list(directory)
+      if (entries.some(({ name }) => name === probeName(owner))) {
+        await removeIfPresent(fileSystem, probePath)
+        entries = await fileSystem.list(directory)
+      }
+      if (entries.some(({ name }) => name === successorName(owner))) return false
+      return (await readLockOwner(this.#options, directory))?.id === owner.id
+    } catch (error) {
+      if (!isOutOfDescriptors(error)) throw error
+      // Without a free descriptor, only remove the probe. That is enough while the lease is unbroken: no probe can have timed out.
+      await removeIfPresent(fileSystem, probePath)
+      if (!this.isValid) throw error
+      return true
+    }
+  }
+
+  #lose(reason: string, cause?: unknown): void {
+    if (this.#endedBy !== null) return
+    const { directory, onLost } = this.#options
+    this.#endedBy = new VltavaError(
+      'STORAGE_ERROR',
+      `This node has lost the lock of its data directory ${directory}: ${reason}. It writes nothing more. Start it again once no other node uses the directory.`,
+      { cause },
+    )
+    onLost(this.#endedBy)
+  }
+}
+
+/**
+ * Keeps a process that has lost the lock from changing the directory (STO-22): another process may take the lock over while this one is
+ * frozen. Once the lease has expired, a change waits for a new check, and fails if the lock is lost.
+ */
+function leasedFileSystem(base: FileSystem, lease: LockLease): FileSystem {
+  const change = <T>(run: () => Promise<T>): Promise<T> =>
+    lease.isValid ? run() : lease.whenValid().then(run)
+  // Check again after a write or an fsync. If it ended after a takeover, it must not be acknowledged: the new owner may not have seen it.
+  const confirm = <T>(result: T): T | Promise<T> =>
+    lease.isValid ? result : lease.whenValid().then(() => result)
+  const leased = (handle: FileHandle): FileHandle => ({
+    read: (target, position, isLookup) => handle.read(target, position, isLookup),
+    write: (parts, position) => change(() => handle.write(parts, position)).then(confirm),
+    sync: () => change(() => handle.sync()).then(confirm),
+    truncate: (sizeBytes) => change(() => handle.truncate(sizeBytes)),
+    size: () => handle.size(),
+    close: () => handle.close(),
+  })
+  return {
+    open: (path, mode) =>
+      mode === 'read' ? base.open(path, mode) : change(() => base.open(path, mode)).then(leased),
+    openWriteThrough: base.openWriteThrough && ((path) => base.openWriteThrough!(path).then(leased)),
+    list: (directory) => base.list(directory),
+    exists: (path) => base.exists(path),
+    space: (path) => base.space(path),
+    link: (path, newPath) => change(() => base.link(path, newPath)),
+    rename: (path, newPath) => change(() => base.rename(path, newPath)),
+    remove: (path) => change(() => base.remove(path)),
+    makeDirectory: (path) => change(() => base.makeDirectory(path)),
+    removeDirectory: (path) => change(() => base.removeDirectory(path)),
+    syncDirectory: (path) => change(() => base.syncDirectory(path)).then(confirm),
+    ...(base.makePrivate && { makePrivate: (path: string) => change(() => base.makePrivate!(path)) }),
+    ...(base.identify && { identify: (path: string) => base.identify!(path) }),
+  }
 }

@@ -29,9 +29,8 @@ import {
   ringSectorsOf,
   writeHeader,
 } from '../journal/journal-file.ts'
-import { newestHeader, readHeaderCopies, summarizeJournal } from '../journal/journal-scan.ts'
+import { newestHeader, readHeaderCopies, replayJournal, summarizeJournal } from '../journal/journal-replay.ts'
 import { CorruptRangesFile, type StoredCorruption } from '../partition-log/log-corruption.ts'
-import { replayJournal } from './journal-replay.ts'
 
 /**
  * The reserve is a file that sets disk space aside for writing journaled records to their segments on a full disk. The journal and the
@@ -220,8 +219,10 @@ export class JournalManager {
     const source = { handle, header, cpu }
     const summary = await summarizeJournal(source)
     const { entries, logs, incompleteLogs, tornLogs } = await replayJournal(
-      { ...source, summary },
-      { fileSystem, logDirectories },
+      source,
+      summary,
+      fileSystem,
+      logDirectories,
     )
     if (entries > 0) log.info('journal-replayed', { entries, logs })
     const [corruptSequence] = summary.corruptSequences

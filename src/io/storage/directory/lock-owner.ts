@@ -1,7 +1,7 @@
 // The content of a data directory's lock file, and whether the process that it names still runs (ADR 98). The kernel offers two proofs. One
 // is the pid, with the boot id and the start time. The other is the hold: a lock of the operating system that the owner keeps on the file
 // `lock.<id>`, and that ends with its process. A hold also works between the containers of one machine.
-// If neither decides, the process that wants the lock creates a probe file and waits whether the owner removes it (lock-lease.ts).
+// If neither decides, the process that wants the lock creates a probe file and waits whether the owner removes it (directory-lock.ts).
 import type { Process, ProcessIdentity } from '../../../base/process.ts'
 import { type FileDependencies, isObject } from '../files/atomic-file.ts'
 import { joinPath, readSmallFile } from '../files/file-system.ts'

@@ -2,9 +2,18 @@
 // that were set aside for the operator, and saved tails (records that a follower copied before it truncated them). Entries with other names
 // are never touched.
 import { assert } from '../../../base/assert.ts'
+import { type Deferred, deferred } from '../../../base/async/deferred.ts'
+import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import type { SerialExecutor } from '../../../base/async/serial-executor.ts'
 import type { Log } from '../../../base/log.ts'
 import { type Random, randomId } from '../../../base/random.ts'
-import type { TopicId, TopicPartition } from '../../../model/ids.ts'
+import {
+  type Offset,
+  type PartitionKey,
+  partitionKey,
+  type TopicId,
+  type TopicPartition,
+} from '../../../model/ids.ts'
 import {
   type FileSystem,
   fileErrorCodeOf,
@@ -13,7 +22,9 @@ import {
   makeDurableDirectory,
   removeTree,
 } from '../files/file-system.ts'
-import { firstOffsetOfSavedTail, isPartialTail, SavedTails } from './saved-tails.ts'
+import type { PartitionLog } from '../partition-log/partition-log.ts'
+import type { DirectoryFiles } from './directory-files.ts'
+import { firstOffsetOfSavedTail, isPartialTail, SavedTails } from './log-copies.ts'
 
 const TOPIC_ID_PATTERN = /^[A-Za-z0-9_-]{22}$/
 const PARTITION_NAME_PATTERN = /^(0|[1-9]\d{0,9})$/
@@ -159,5 +170,132 @@ export class TopicDirectories {
   #topicPath(topicId: string): string {
     assert(isTopicId(topicId), `${topicId} is no topic id`)
     return joinPath(this.#options.path, topicId)
+  }
+}
+
+/** Low, so that creations leave threads to appends. */
+const FILE_CALLS_IN_FLIGHT_MAX = 4
+
+interface LogCreatorOptions {
+  readonly files: DirectoryFiles
+  readonly topics: TopicDirectories
+  /** Keeps a deletion from removing the directory of a topic during a creation. */
+  readonly directoryChangeQueue: SerialExecutor
+  /** Each partition is added to this map once its directory is durable. */
+  readonly partitionsOnDisk: Map<PartitionKey, TopicPartition>
+}
+
+interface Creation {
+  readonly key: PartitionKey
+  readonly partition: TopicPartition
+  readonly open: () => Promise<PartitionLog>
+  readonly done: Deferred<PartitionLog>
+}
+
+/**
+ * Creates logs with group commit (ADR 80): the creations that wait share their fsyncs and one write of the checkpoint. The order of
+ * the steps lets a start tell a lost log from one that never existed:
+ *
+ *   1. Remove what the checkpoints hold of an earlier log with this name.
+ *   2. Create the directory, and fsync its parent.
+ *   3. List the log in the recovery point checkpoint. From then on, a missing directory means data loss.
+ *   4. Open the log.
+ */
+export class LogCreator {
+  readonly #options: LogCreatorOptions
+  /** The group that has not started yet. */
+  #waiting: Set<Creation> | null = null
+
+  constructor(options: LogCreatorOptions) {
+    this.#options = options
+  }
+
+  /** Resolves to the result of `open`, which is called once the log durably exists. */
+  create(partition: TopicPartition, open: () => Promise<PartitionLog>): Promise<PartitionLog> {
+    const key = partitionKey(partition.topicId, partition.partition)
+    const done = deferred<PartitionLog>()
+    this.#waiting ??= this.#queueGroup()
+    this.#waiting.add({ key, partition, open, done })
+    return done.promise
+  }
+
+  #queueGroup(): Set<Creation> {
+    const group = new Set<Creation>()
+    // Start in a microtask, so that the partitions of one metadata change are in one group.
+    Promise.resolve()
+      .then(() => this.#options.directoryChangeQueue.run(() => this.#createGroup(group)))
+      .catch((error: unknown) => {
+        if (this.#waiting === group) this.#waiting = null
+        for (const { done } of group) done.reject(error)
+      })
+    return group
+  }
+
+  async #createGroup(group: Set<Creation>): Promise<void> {
+    const { files, topics, partitionsOnDisk } = this.#options
+    this.#waiting = null
+    await files.removeFromCheckpoints(keysOf(group))
+    await runStep(group, ({ partition }) => topics.create(partition))
+    if (group.size === 0) return
+    await topics.syncCreated(new Set(Array.from(group, ({ partition }) => partition.topicId)))
+    for (const { key, partition } of group) partitionsOnDisk.set(key, partition)
+    await files.persistLogCreations(keysOf(group))
+    await runStep(group, ({ open, done }) => open().then(done.resolve))
+  }
+}
+
+function keysOf(group: ReadonlySet<Creation>): PartitionKey[] {
+  return Array.from(group, ({ key }) => key)
+}
+
+/** A creation whose step fails is rejected and leaves the group. The others go on. */
+function runStep(group: Set<Creation>, step: (creation: Creation) => Promise<void>): Promise<void> {
+  return forEachConcurrently([...group], FILE_CALLS_IN_FLIGHT_MAX, async (creation) => {
+    try {
+      await step(creation)
+    } catch (error) {
+      group.delete(creation)
+      creation.done.reject(error)
+    }
+  })
+}
+
+/** Such as `<base offset>.log.deleted`. */
+const SEGMENT_COPY_NAME = /^(\d{20})(?:-\d{20})?\.log\./
+
+/**
+ * An erasure is complete only when no file of the broker has the erased records any more. So this looks for records of a partition
+ * outside its log: in deleted segments and logs that await their removal, in the copies that a follower saves before a truncation (saved
+ * tails), and in logs that were set aside under another name. It lists the directories on disk, so that it also sees what a failed removal
+ * has left.
+ *
+ * The first path, relative to the data directory, that may have records from before the offset; null if there is none.
+ */
+export async function findStrayCopy(
+  { fileSystem, path }: { readonly fileSystem: FileSystem; readonly path: string },
+  query: TopicPartition & { readonly offset: Offset; readonly isReplica: boolean },
+): Promise<string | null> {
+  const { topicId, partition, offset, isReplica } = query
+  const topicPath = `topics/${topicId}`
+  const logPath = `${topicPath}/${partition}`
+  for (const name of await namesIn(fileSystem, joinPath(path, topicPath))) {
+    if (name === String(partition) && !isReplica) return logPath
+    if (name.startsWith(`${partition}.`) && (firstOffsetOfSavedTail(name) ?? 0) <= offset)
+      return `${topicPath}/${name}`
+  }
+  for (const name of await namesIn(fileSystem, joinPath(path, logPath)))
+    if (Number(SEGMENT_COPY_NAME.exec(name)?.[1]) < offset) return `${logPath}/${name}`
+  return null
+}
+
+async function namesIn(fileSystem: FileSystem, path: string): Promise<readonly string[]> {
+  try {
+    const entries = await fileSystem.list(path)
+    // A power loss would otherwise bring back a file that was just removed.
+    await fileSystem.syncDirectory(path)
+    return entries.map(({ name }) => name)
+  } catch (error) {
+    if (isNotFound(error)) return []
+    throw error
   }
 }

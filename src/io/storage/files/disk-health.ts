@@ -6,7 +6,17 @@ import type { Log } from '../../../base/log.ts'
 import { fixedByteSize } from '../../../base/number-text.ts'
 import { untilNextTickMs } from '../../../base/ticks.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { type DiskSpace, type FileHandle, type FileSystem, isNotFound, isOutOfSpace } from './file-system.ts'
+import {
+  type DiskSpace,
+  type FileHandle,
+  type FileSystem,
+  isNotFound,
+  isOutOfSpace,
+  joinPath,
+  readRange,
+  SECTOR_BYTES,
+  writeFully,
+} from './file-system.ts'
 
 /**
  * The failed state of a data directory, shared by all its logs. One failed fsync fails the directory permanently: it is unknown
@@ -500,5 +510,23 @@ export class DiskMeter {
     this.#previousPeriod = ageMs < 2 * PERIOD_MS ? this.#period : { ...next }
     this.#period = next
     return next
+  }
+}
+
+/** Its content means nothing. Every release ignores the files of a data directory whose names end in `.tmp`. */
+const PROBE_FILE = 'disk-probe.tmp'
+
+/**
+ * A test write for the DiskMeter to time, which shows how quick a disk is that has no other work. It writes a sector, fsyncs it and reads
+ * it back. The file stays, so that later probes need no free space.
+ */
+export async function writeDiskProbe(fileSystem: FileSystem, directory: string): Promise<void> {
+  const handle = await fileSystem.open(joinPath(directory, PROBE_FILE), 'create')
+  try {
+    await writeFully(handle, [new Uint8Array(SECTOR_BYTES)], 0)
+    await handle.sync()
+    await readRange(handle, { position: 0, endPosition: SECTOR_BYTES })
+  } finally {
+    await handle.close()
   }
 }

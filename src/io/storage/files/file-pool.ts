@@ -5,7 +5,7 @@
 // open at the time (STO-12). So a file without a descriptor has nothing to sync.
 import { type Deferred, deferred } from '../../../base/async/deferred.ts'
 import type { Log } from '../../../base/log.ts'
-import { isOutOfDescriptors, type OpenMode } from './file-system.ts'
+import { isOutOfDescriptors, type OpenMode, posixError } from './file-system.ts'
 import type { FsyncGuardedFileHandle, FsyncGuardedFileSystem } from './fsync-guarded-file-system.ts'
 
 interface FilePoolOptions {
@@ -283,7 +283,7 @@ export class PooledFile implements FsyncGuardedFileHandle {
   async #ensureOpen(): Promise<FsyncGuardedFileHandle> {
     while (this.#handle === null) {
       if (this.#evictionSyncFailure !== null) throw this.#evictionSyncFailure.error
-      if (this.#isClosed) throw Object.assign(new Error('EBADF: the file is closed'), { code: 'EBADF' })
+      if (this.#isClosed) throw posixError('EBADF', 'the file is closed')
       if (this.#owner.isRemovedFromLog) throw new SegmentRemovedError(this.#path)
       await (this.#pendingOpenOrClose ?? this.#trackOpenOrClose(this.#open()))
     }

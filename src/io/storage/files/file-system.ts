@@ -110,6 +110,10 @@ export interface FileSystem {
   space(path: string): Promise<DiskSpace>
 }
 
+export function posixError(code: string, path: string): Error {
+  return Object.assign(new Error(`${code}: ${path}`), { code })
+}
+
 export function fileErrorCodeOf(thrown: unknown): string | undefined {
   if (!isError(thrown) || !('code' in thrown)) return undefined
   return typeof thrown.code === 'string' ? thrown.code : undefined

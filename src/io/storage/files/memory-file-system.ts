@@ -13,6 +13,7 @@ import {
   type FileSystem,
   type OpenMode,
   pathComponents,
+  posixError,
   SECTOR_BYTES,
 } from './file-system.ts'
 import { WindowsRules, windowsRefusal } from './windows-rules.ts'
@@ -67,10 +68,6 @@ export function randomPowerLoss(random: Random): PowerLoss {
     },
     names: (_path, changes) => random.below(changes + 1),
   }
-}
-
-export function posixError(code: string, path: string): Error {
-  return Object.assign(new Error(`${code}: ${path}`), { code })
 }
 
 type FileTreeNode = MemoryFile | MemoryDirectory

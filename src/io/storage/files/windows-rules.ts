@@ -1,6 +1,6 @@
 // What Windows refuses and POSIX allows, for the in-memory file system. These are the rules of Node 20, in which a removed file
 // keeps its name until it is closed (docs/internals/platforms.md). Nothing is retried here, so a test sees every conflict.
-import { baseNameOf, directoryOf } from './file-system.ts'
+import { baseNameOf, directoryOf, posixError } from './file-system.ts'
 
 /** Device names, characters that NTFS refuses, and endings that Explorer cannot handle. */
 const RESERVED_NAME = /^(con|prn|aux|nul|com\d|lpt\d)(\.|$)|[<>:"\\|?*\p{Cc}]|[. ]$/iu
@@ -67,7 +67,7 @@ export class WindowsRules {
 }
 
 export function windowsRefusal(path: string, rule: string): Error {
-  return Object.assign(new Error(`EPERM: ${path}: on Windows, ${rule}`), { code: 'EPERM' })
+  return posixError('EPERM', `${path}: on Windows, ${rule}`)
 }
 
 function isBelow(path: string, directory: string): boolean {

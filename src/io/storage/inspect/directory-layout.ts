@@ -1,17 +1,21 @@
-// For the commands that inspect files: finds out whether a path is a node's data directory or the directory of one log, and lists the logs
-// in it. A data directory has the partitions in `topics/<topic id>/<partition>`, and the metadata log in `metadata`. Whatever a node would
-// not have written there is reported as foreign.
+// For the commands that inspect files: finds out whether a path is a node's data directory or the directory of one log, lists the logs in
+// it, and summarises them from their state files, the journal and the sizes of their segments.
+//
+// A data directory has the partitions in `topics/<topic id>/<partition>`, and the metadata log in `metadata`. Whatever a node would not
+// have written there is reported as foreign.
 import { VltavaError } from '../../../model/errors.ts'
-import { type PartitionKey, partitionKey } from '../../../model/ids.ts'
+import { type Offset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
 import { GIT_IGNORE_NAME } from '../directory/git-ignore.ts'
 import { isLockName } from '../directory/lock-owner.ts'
-import { POINT_COPIES_DIRECTORY } from '../directory/point-copies.ts'
-import { firstOffsetOfSavedTail } from '../directory/saved-tails.ts'
+import { firstOffsetOfSavedTail, POINT_COPIES_DIRECTORY } from '../directory/log-copies.ts'
 import { isPartitionName, isTopicId } from '../directory/topic-directories.ts'
-import { baseNameOf, directoryOf, type FileSystem, joinPath } from '../files/file-system.ts'
-import { baseOffsetOfLogFile } from '../segment/segment-files.ts'
-import { isJournalName } from './journal-inspection.ts'
-import { isStateFile } from './state-files.ts'
+import type { FileDependencies } from '../files/atomic-file.ts'
+import { baseNameOf, directoryOf, type FileSystem, isNotFound, joinPath } from '../files/file-system.ts'
+import { JOURNAL_FILE, JOURNAL_RESERVE_FILE } from '../journal/journal-file.ts'
+import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
+import { OFFSET_INDEX_ENTRY_BYTES, TIME_INDEX_ENTRY_BYTES } from '../segment/segment-indexes.ts'
+import { type JournalOverview, readJournalContent } from './journal-inspection.ts'
+import { checkpointOffsets, isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
 export const METADATA_LOG_KEY: PartitionKey = 'metadata/0'
 
@@ -53,20 +57,14 @@ async function dataDirectoryLayout(fileSystem: FileSystem, path: string): Promis
     if (name === 'topics' && isDirectory) await collectPartitionLogs(fileSystem, entryPath, { logs, foreign })
     else if (name === POINT_COPIES_DIRECTORY) continue
     else if (name === 'metadata' && isDirectory) logs.push({ directory: entryPath, key: METADATA_LOG_KEY })
-    else if (
-      isDirectory ||
-      !(
-        isStateFile(name) ||
-        isLockName(name) ||
-        isJournalName(name) ||
-        name === GIT_IGNORE_NAME ||
-        name.endsWith('.tmp')
-      )
-    ) {
-      foreign.push(entryPath)
-    }
+    else if (isDirectory || !isOwnFile(name)) foreign.push(entryPath)
   }
   return { dataPath: path, isDataDirectory: true, logs, foreign }
+}
+
+function isOwnFile(name: string): boolean {
+  const isNamed = name === JOURNAL_FILE || name === JOURNAL_RESERVE_FILE || name === GIT_IGNORE_NAME
+  return isNamed || isStateFile(name) || isLockName(name) || name.endsWith('.tmp')
 }
 
 async function collectPartitionLogs(
@@ -92,31 +90,136 @@ async function collectPartitionLogs(
 
 /** The layout of one log's directory. If that lies in a data directory, the result has its path and the log's partition. */
 export async function logDirectoryLayout(fileSystem: FileSystem, path: string): Promise<DirectoryLayout> {
-  const standalone: DirectoryLayout = {
-    dataPath: null,
+  const layout = (dataPath: string | null, key: PartitionKey | null): DirectoryLayout => ({
+    dataPath,
     isDataDirectory: false,
-    logs: [{ directory: path, key: null }],
+    logs: [{ directory: path, key }],
     foreign: [],
-  }
+  })
+  const layoutIn = async (dataPath: string, key: PartitionKey): Promise<DirectoryLayout> =>
+    (await fileSystem.exists(joinPath(dataPath, 'meta.json'))) ? layout(dataPath, key) : layout(null, null)
   const parent = directoryOf(path)
   const name = baseNameOf(path)
-  if (name === 'metadata')
-    return attachDataDirectoryIfExists(fileSystem, { standalone, dataPath: parent, key: METADATA_LOG_KEY })
+  if (name === 'metadata') return layoutIn(parent, METADATA_LOG_KEY)
   const topic = baseNameOf(parent)
-  if (!isPartitionName(name) || !isTopicId(topic)) return standalone
-  const dataPath = directoryOf(directoryOf(parent))
-  return attachDataDirectoryIfExists(fileSystem, {
-    standalone,
-    dataPath,
-    key: partitionKey(topic, Number(name)),
-  })
+  if (!isPartitionName(name) || !isTopicId(topic)) return layout(null, null)
+  return layoutIn(directoryOf(directoryOf(parent)), partitionKey(topic, Number(name)))
 }
 
-async function attachDataDirectoryIfExists(
-  fileSystem: FileSystem,
-  log: { readonly standalone: DirectoryLayout; readonly dataPath: string; readonly key: PartitionKey },
-): Promise<DirectoryLayout> {
-  const { standalone, dataPath, key } = log
-  if (!(await fileSystem.exists(joinPath(dataPath, 'meta.json')))) return standalone
-  return { ...standalone, dataPath, logs: standalone.logs.map(({ directory }) => ({ directory, key })) }
+interface SegmentOverview {
+  readonly baseOffset: Offset
+  readonly sizeBytes: number
+  /** The number of entries in the offset index; null if the index file is missing. */
+  readonly offsetEntries: number | null
+  readonly timeEntries: number | null
+}
+
+export interface LogOverview extends LogLocation {
+  readonly segments: readonly SegmentOverview[]
+  /** The offset below which the segments are fsynced. It and the high watermark are null if no checkpoint has them. */
+  readonly recoveryPoint: Offset | null
+  readonly highWatermark: Offset | null
+  /** The end of the log's records in the journal; null if it has none there. */
+  readonly journalEndOffset: Offset | null
+  readonly smallFiles: readonly NamedStateFile[]
+}
+
+interface NamedStateFile {
+  readonly name: string
+  readonly content: StateFile
+}
+
+export interface DirectoryOverview {
+  readonly path: string
+  readonly isDataDirectory: boolean
+  /** The top-level state files of the data directory; empty for a single log. */
+  readonly smallFiles: readonly NamedStateFile[]
+  /** null if the data directory has none. */
+  readonly journal: JournalOverview | null
+  readonly logs: readonly LogOverview[]
+  /** The paths in the data directory that Vltava does not recognize. */
+  readonly foreign: readonly string[]
+}
+
+/** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */
+export async function readOverview(dependencies: FileDependencies, path: string): Promise<DirectoryOverview> {
+  const { dataPath, isDataDirectory, logs, foreign } = await detectLayout(dependencies.fileSystem, path)
+  const offsets = async (name: string): Promise<ReadonlyMap<string, Offset>> =>
+    dataPath === null ? new Map() : checkpointOffsets(await readStateFile(dependencies, dataPath, name))
+  const recoveryPoints = await offsets('recovery-points')
+  const highWatermarks = await offsets('high-watermarks')
+  const content =
+    dataPath === null ? null : await readJournalContent(dependencies, joinPath(dataPath, JOURNAL_FILE))
+  const found: LogOverview[] = []
+  for (const { directory, key } of logs) {
+    found.push({
+      directory,
+      key,
+      segments: await listSegments(dependencies, directory),
+      recoveryPoint: recoveryPoints.get(key ?? '') ?? null,
+      highWatermark: highWatermarks.get(key ?? '') ?? null,
+      journalEndOffset: content?.endOffsets.get(key ?? '') ?? null,
+      smallFiles: await readStateFiles(dependencies, directory),
+    })
+  }
+  const smallFiles = isDataDirectory ? await readStateFiles(dependencies, path) : []
+  return { path, isDataDirectory, smallFiles, journal: content?.overview ?? null, logs: found, foreign }
+}
+
+async function readStateFiles(
+  dependencies: FileDependencies,
+  directory: string,
+): Promise<readonly NamedStateFile[]> {
+  const files: NamedStateFile[] = []
+  for (const { name, isDirectory } of await dependencies.fileSystem.list(directory)) {
+    if (isDirectory || !isStateFile(name)) continue
+    files.push({ name, content: await readStateFile(dependencies, directory, name) })
+  }
+  return files
+}
+
+async function listSegments(
+  { fileSystem }: FileDependencies,
+  directory: string,
+): Promise<readonly SegmentOverview[]> {
+  const segments: SegmentOverview[] = []
+  for (const { name, isDirectory } of await fileSystem.list(directory)) {
+    const baseOffset = isDirectory ? null : baseOffsetOfLogFile(name)
+    if (baseOffset === null) continue
+    const files = segmentFiles(directory, baseOffset)
+    const sizeBytes = await fileSize(fileSystem, joinPath(directory, name))
+    if (sizeBytes === null) continue
+    segments.push({
+      baseOffset,
+      sizeBytes,
+      offsetEntries: entryCount(await fileSize(fileSystem, files.offsetIndex), OFFSET_INDEX_ENTRY_BYTES),
+      timeEntries: timeEntryCount(await fileSize(fileSystem, files.timeIndex)),
+    })
+  }
+  return segments
+}
+
+/** The last entry of a time index file is its checksum, and is not counted. */
+function timeEntryCount(sizeBytes: number | null): number | null {
+  const entries = entryCount(sizeBytes, TIME_INDEX_ENTRY_BYTES)
+  return entries === null ? null : Math.max(0, entries - 1)
+}
+
+function entryCount(sizeBytes: number | null, entryBytes: number): number | null {
+  return sizeBytes === null ? null : Math.floor(sizeBytes / entryBytes)
+}
+
+/** @returns null if the file is missing: a running broker may have removed it. */
+async function fileSize(fileSystem: FileSystem, path: string): Promise<number | null> {
+  try {
+    const handle = await fileSystem.open(path, 'read')
+    try {
+      return await handle.size()
+    } finally {
+      await handle.close()
+    }
+  } catch (error) {
+    if (isNotFound(error)) return null
+    throw error
+  }
 }

@@ -7,17 +7,17 @@ import type { Process } from '../../../base/process.ts'
 import { readLockOwnerPid } from '../directory/lock-owner.ts'
 import { type FileDependencies, isObject } from '../files/atomic-file.ts'
 import { joinPath } from '../files/file-system.ts'
+import { readOnlyFileSystem } from '../files/file-system-views.ts'
 import { JOURNAL_FILE } from '../journal/journal-file.ts'
 import { type DirectoryLayout, detectLayout, type LogLocation, METADATA_LOG_KEY } from './directory-layout.ts'
 import { type JournalContent, readJournalContent } from './journal-inspection.ts'
 import { type VerifiedLog, verifyLog } from './log-verifier.ts'
-import { readOnlyFileSystem } from './read-only-file-system.ts'
-import type { VerifyContext } from './segment-check.ts'
 import { checkpointOffsets, readStateFile, type StateFile } from './state-files.ts'
 import {
   type IssueCountsBySeverity,
   type VerificationIssue,
   VerificationIssueList,
+  type VerifyContext,
 } from './verification-issues.ts'
 
 interface VerifyDirectoryOptions extends FileDependencies {
@@ -52,7 +52,7 @@ export async function verifyDirectory(options: VerifyDirectoryOptions): Promise<
   const layout = await detectLayout(fileSystem, options.path)
   const ownerPid =
     layout.dataPath === null ? null : await readLockOwnerPid({ ...options, fileSystem }, layout.dataPath)
-  return new DirectoryVerifier({ ...options, fileSystem }, { layout, inUseBy: ownerPid }).run()
+  return new DirectoryVerifier({ ...options, fileSystem }, layout, ownerPid).run()
 }
 
 class DirectoryVerifier {
@@ -63,18 +63,15 @@ class DirectoryVerifier {
   readonly #progress: VerifyProgress
   readonly #findings = new VerificationIssueList()
 
-  constructor(
-    options: VerifyDirectoryOptions,
-    found: { readonly layout: DirectoryLayout; readonly inUseBy: number | null },
-  ) {
+  constructor(options: VerifyDirectoryOptions, layout: DirectoryLayout, lockOwnerPid: number | null) {
     this.#options = options
-    this.#layout = found.layout
-    this.#lockOwnerPid = found.inUseBy
+    this.#layout = layout
+    this.#lockOwnerPid = lockOwnerPid
     this.#progress = options.progress ?? { logs: 0, segments: 0, batches: 0, records: 0, bytes: 0 }
     this.#context = {
       ...options,
       findings: this.#findings,
-      isDirectoryInUse: found.inUseBy !== null,
+      isDirectoryInUse: lockOwnerPid !== null,
       onBatch: ({ sizeBytes, baseOffset, nextOffset }) => {
         this.#progress.batches++
         this.#progress.records += nextOffset - baseOffset
@@ -92,7 +89,7 @@ class DirectoryVerifier {
     const journalPath = dataPath === null ? null : joinPath(dataPath, JOURNAL_FILE)
     const journal = journalPath === null ? null : await readJournalContent(this.#context, journalPath)
     if (isDataDirectory && journalPath !== null) await this.#checkJournal(journalPath, journal)
-    for (const path of foreign) this.#reportInfoNote(path, 'is no file of a data directory; it is left alone')
+    for (const path of foreign) this.#findings.note(path, 'is no file of a data directory; it is left alone')
     for (const location of logs) {
       this.#options.signal.throwIfAborted()
       const verified = await verifyLog(this.#context, {
@@ -130,7 +127,7 @@ class DirectoryVerifier {
     ]) {
       const file = await this.#checkStateFile(dataPath, name)
       if (name === 'meta.json' && file.status === 'absent') {
-        this.#addCorruption(
+        this.#findings.damage(
           joinPath(dataPath, name),
           'is missing, so it cannot be told whose data this is',
           CANNOT_START_ADVICE,
@@ -140,15 +137,12 @@ class DirectoryVerifier {
     const known = new Set(this.#layout.logs.map(({ key }) => key))
     for (const [key, offset] of recoveryPoints) {
       if (known.has(key)) continue
-      this.#findings.add({
-        severity: 'warning',
-        path: joinPath(dataPath, 'recovery-points'),
-        position: null,
-        offset: 0,
-        what: `the log ${key} was flushed up to offset ${offset}, but it has no directory: it was lost, or its deletion was cut off`,
-        advice:
-          'Nothing to do if its topic was deleted. Else the broker reports it and copies it from its leader.',
-      })
+      this.#findings.warning(
+        joinPath(dataPath, 'recovery-points'),
+        `the log ${key} was flushed up to offset ${offset}, but it has no directory: it was lost, or its deletion was cut off`,
+        'Nothing to do if its topic was deleted. Else the broker reports it and copies it from its leader.',
+        { offset: 0 },
+      )
     }
   }
 
@@ -158,54 +152,42 @@ class DirectoryVerifier {
     if (journal === null || journal.overview.validHeaderCopies === 0) {
       const what = journal === null ? 'is missing' : 'has no valid header'
       const isCleanStop = (await this.#readDataDirStateFile('clean-shutdown')).status === 'ok'
-      if (isCleanStop) this.#addWarning(path, what, 'It was empty; the next start creates a new one.')
-      else this.#addCorruption(path, what, JOURNAL_CORRUPT_ADVICE)
+      if (isCleanStop) this.#findings.warning(path, what, 'It was empty; the next start creates a new one.')
+      else this.#findings.damage(path, what, JOURNAL_CORRUPT_ADVICE)
       return
     }
     const { overview, entries, endOffsets } = journal
     const { validHeaderCopies, corruptPositions, corruptTailPosition } = overview
     if (validHeaderCopies === 1)
-      this.#addWarning(path, 'has one corrupt copy of its header', 'The next checkpoint writes both again.')
+      this.#findings.warning(
+        path,
+        'has one corrupt copy of its header',
+        'The next checkpoint writes both again.',
+      )
     for (const position of corruptPositions) {
       const what = 'is corrupt here, so any log may lack its last records'
-      this.#findings.add({
-        severity: 'damage',
-        path,
-        position,
-        offset: null,
-        what,
-        advice: JOURNAL_CORRUPT_ADVICE,
-      })
+      this.#findings.damage(path, what, JOURNAL_CORRUPT_ADVICE, { position })
     }
     if (corruptTailPosition !== null) {
       const what = 'ends in a corrupt round, which may have been acknowledged'
       const advice = 'The next start drops it, and the replicas fetch its records again.'
-      this.#findings.add({
-        severity: 'warning',
-        path,
-        position: corruptTailPosition,
-        offset: null,
-        what,
-        advice,
-      })
+      this.#findings.warning(path, what, advice, { position: corruptTailPosition })
     }
     if (entries === 0) return
     const counts = `entries: ${entries}, logs: ${endOffsets.size}`
-    this.#reportInfoNote(
+    this.#findings.note(
       path,
       `has records that the next start or checkpoint writes to their segments (${counts})`,
     )
   }
 
   async #checkLogStateFiles({ directory, key }: LogLocation, verified: VerifiedLog): Promise<void> {
-    await this.#checkStateFile(directory, 'compaction')
-    await this.#checkStateFile(directory, 'damaged-ranges')
-    await this.#checkStateFile(directory, 'producer-state')
-    await this.#checkStateFile(directory, 'segment-times')
+    for (const name of ['compaction', 'damaged-ranges', 'producer-state', 'segment-times'])
+      await this.#checkStateFile(directory, name)
     const epochs = await this.#checkStateFile(directory, 'leader-epochs')
     if (epochs.status === 'absent' && verified.logEndOffset > verified.logStartOffset) {
       const path = joinPath(directory, 'leader-epochs')
-      this.#addWarning(
+      this.#findings.warning(
         path,
         'is missing',
         'The epochs are found again in the batches at the next start; nothing to do.',
@@ -216,7 +198,7 @@ class DirectoryVerifier {
     const formation = await this.#checkStateFile(directory, 'formation')
     const hardState = await this.#checkStateFile(directory, 'hard-state')
     if (formation.status === 'ok' && hardState.status === 'absent') {
-      this.#addCorruption(
+      this.#findings.damage(
         joinPath(directory, 'hard-state'),
         'is missing, but the node has joined a cluster',
         LOST_RAFT_VOTE_ADVICE,
@@ -225,21 +207,21 @@ class DirectoryVerifier {
     const term = hardState.status === 'ok' && isObject(hardState.data) ? Number(hardState.data['term']) : null
     if (term !== null && verified.lastEpoch > term && this.#lockOwnerPid === null) {
       const what = `has term ${term}, but the log ends in term ${verified.lastEpoch}: a vote was lost`
-      this.#addCorruption(joinPath(directory, 'hard-state'), what, LOST_RAFT_VOTE_ADVICE)
+      this.#findings.damage(joinPath(directory, 'hard-state'), what, LOST_RAFT_VOTE_ADVICE)
     }
   }
 
   async #checkStateFile(directory: string, name: string): Promise<StateFile> {
-    const file = await readStateFile(this.#context, { directory, name })
+    const file = await readStateFile(this.#context, directory, name)
     const path = joinPath(directory, name)
     if (file.status === 'damaged') {
       const what = `is damaged: ${file.reason}`
-      if (file.isVital) this.#addCorruption(path, what, file.whenDamaged)
-      else this.#addWarning(path, what, file.whenDamaged)
+      if (file.isVital) this.#findings.damage(path, what, file.whenDamaged)
+      else this.#findings.warning(path, what, file.whenDamaged)
     }
     if (file.status === 'newer') {
       const what = `has format version ${file.version}, which a later release wrote`
-      this.#addCorruption(
+      this.#findings.damage(
         path,
         what,
         'Check and start the directory with the release that wrote it or a later one.',
@@ -251,19 +233,7 @@ class DirectoryVerifier {
   async #readDataDirStateFile(name: string): Promise<StateFile> {
     const { dataPath } = this.#layout
     if (dataPath === null) return { status: 'absent' }
-    return readStateFile(this.#context, { directory: dataPath, name })
-  }
-
-  #addCorruption(path: string, what: string, advice: string): void {
-    this.#findings.add({ severity: 'damage', path, position: null, offset: null, what, advice })
-  }
-
-  #addWarning(path: string, what: string, advice: string): void {
-    this.#findings.add({ severity: 'warning', path, position: null, offset: null, what, advice })
-  }
-
-  #reportInfoNote(path: string, what: string): void {
-    this.#findings.add({ severity: 'note', path, position: null, offset: null, what, advice: null })
+    return readStateFile(this.#context, dataPath, name)
   }
 }
 

@@ -15,7 +15,7 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { TransactionMarker } from '../../../model/transactions/transaction.ts'
 import { isLockName } from '../directory/lock-owner.ts'
-import { firstOffsetOfSavedTail } from '../directory/saved-tails.ts'
+import { firstOffsetOfSavedTail } from '../directory/log-copies.ts'
 import { AtomicFile, type FileDependencies } from '../files/atomic-file.ts'
 import {
   baseNameOf,
@@ -26,16 +26,15 @@ import {
   joinPath,
   readSmallFile,
 } from '../files/file-system.ts'
+import { readOnlyFileSystem } from '../files/file-system-views.ts'
 import { JOURNAL_FILE, type JournalBatches } from '../journal/journal-file.ts'
 import { lastBaseOffsetOf, segmentFiles } from '../segment/segment-files.ts'
 import type { OffsetPosition, TimeIndexEntry } from '../segment/segment-indexes.ts'
 import { ABORTED_INDEX_FORMAT, decodeAborts } from '../state/producer-snapshot.ts'
 import { type CrcCheckedBatch, walkBatches } from './batch-walk.ts'
-import { logDirectoryLayout } from './directory-layout.ts'
-import { type DirectoryOverview, readOverview } from './directory-overview.ts'
-import { parseOffsetEntries, parseTimeEntries } from './index-check.ts'
+import { type DirectoryOverview, logDirectoryLayout, readOverview } from './directory-layout.ts'
 import { type JournalItem, walkJournal } from './journal-inspection.ts'
-import { readOnlyFileSystem } from './read-only-file-system.ts'
+import { parseOffsetEntries, parseTimeEntries } from './segment-check.ts'
 import { isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
 interface DumpOptions extends FileDependencies {
@@ -96,7 +95,7 @@ export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
     yield {
       type: 'small-file',
       name,
-      content: await readStateFile({ fileSystem, cpu }, { directory, name, as: plainName }),
+      content: await readStateFile({ fileSystem, cpu }, directory, name, plainName),
     }
   } else if (isLockName(name)) {
     yield { type: 'lock', text: cpu.decodeUtf8(await readOrEmpty(fileSystem, path)).trim() }
@@ -149,20 +148,20 @@ async function* dumpSegment(options: DumpOptions, baseOffset: Offset): AsyncGene
   const handle = await fileSystem.open(path, 'read')
   try {
     const endPosition = await handle.size()
-    const position = await dumpStartPosition(options, { handle, baseOffset })
+    const position = await dumpStartPosition(options, handle, baseOffset)
     for await (const found of walkBatches({ handle, cpu, position, endPosition })) {
       if (found.kind === 'garbage') {
         const bytes = found.endPosition - found.position
         yield { type: 'garbage', position: found.position, bytes, reason: found.reason }
       } else if (found.nextOffset > fromOffset) {
         if (found.isCrcRight) journaled.delete(found.position)
-        yield* batchItems(options, found, { isFromJournal: false })
+        yield* batchItems(options, found, false)
       }
     }
   } finally {
     await handle.close()
   }
-  for (const found of journaled.values()) yield* batchItems(options, found, { isFromJournal: true })
+  for (const found of journaled.values()) yield* batchItems(options, found, true)
 }
 
 /** The batches that a replay would write to this file, by position. Like replay, it considers only a log's last segment. */
@@ -193,7 +192,7 @@ async function* dumpJournal(options: DumpOptions): AsyncGenerator<DumpItem> {
     else {
       const batches = await journaledBatches(options, item.entry)
       if (batches.length > 0) yield item
-      for (const found of batches) yield* batchItems(options, found, { isFromJournal: true })
+      for (const found of batches) yield* batchItems(options, found, true)
     }
   }
 }
@@ -221,7 +220,7 @@ async function journaledBatches(
 function* batchItems(
   options: DumpOptions,
   found: CrcCheckedBatch,
-  { isFromJournal }: { readonly isFromJournal: boolean },
+  isFromJournal: boolean,
 ): Generator<DumpItem> {
   const { bytes, at, position, isCrcRight } = found
   try {
@@ -255,9 +254,9 @@ function* recordItems({ cpu, fromOffset }: DumpOptions, found: CrcCheckedBatch):
 /** Where to start dumping: at the last index entry at or below `fromOffset` if that entry is correct, else at 0. */
 async function dumpStartPosition(
   { fileSystem, cpu, path, fromOffset }: DumpOptions,
-  segment: { readonly handle: FileHandle; readonly baseOffset: Offset },
+  handle: FileHandle,
+  baseOffset: Offset,
 ): Promise<number> {
-  const { handle, baseOffset } = segment
   if (fromOffset <= baseOffset) return 0
   const { offsetIndex } = segmentFiles(directoryOf(path), baseOffset)
   const bytes = await readSmallFile(fileSystem, offsetIndex)

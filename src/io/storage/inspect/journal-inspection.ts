@@ -5,14 +5,14 @@ import { batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.
 import type { Offset, PartitionKey } from '../../../model/ids.ts'
 import type { FileDependencies } from '../files/atomic-file.ts'
 import { SECTOR_BYTES } from '../files/file-system.ts'
-import { JOURNAL_FILE, JOURNAL_RESERVE_FILE, positionOfSector } from '../journal/journal-file.ts'
+import { positionOfSector } from '../journal/journal-file.ts'
 import {
   newestHeader,
   readEntries,
   readHeaderCopies,
   type ScannedEntry,
   summarizeJournal,
-} from '../journal/journal-scan.ts'
+} from '../journal/journal-replay.ts'
 
 export interface JournalOverview {
   /** Out of two. */
@@ -35,10 +35,6 @@ export interface JournalContent {
   readonly entries: number
   /** For each log with such entries, the offset after its last one. */
   readonly endOffsets: ReadonlyMap<PartitionKey, Offset>
-}
-
-export function isJournalName(name: string): boolean {
-  return name === JOURNAL_FILE || name === JOURNAL_RESERVE_FILE
 }
 
 /** Yields the overview, and then the entries, oldest first. */

@@ -2,21 +2,34 @@
 // changes nothing, and reports what it finds to `context.findings`. A broker may be using the directory meanwhile.
 
 import { runIdOfFile } from '../../../core/keys/run-format.ts'
-import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'
+import type {
+  AbortedIndexFile,
+  AbortedIndexSnapshot,
+  AbortedTransaction,
+} from '../../../core/log/aborted-transactions.ts'
+import { type EpochEntry, EpochHistory, type ReadonlyEpochHistory } from '../../../core/log/epoch-history.ts'
+import { TransactionScan } from '../../../core/log/transaction-state.ts'
+import { isControl } from '../../../formats/record/batch-format.ts'
+import { readMarker } from '../../../formats/record/transaction-marker.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile, segmentFiles, swapRangeOf } from '../segment/segment-files.ts'
+import {
+  abortedIndexFile,
+  decodeProducers,
+  PRODUCER_STATE_FILE,
+  readAbortedIndexFile,
+} from '../state/producer-snapshot.ts'
 import { decodeEpochs, TRANSACTIONS_FLAG_FILE } from '../state/write-ahead-state.ts'
+import type { CrcCheckedBatch } from './batch-walk.ts'
 import {
   type CheckedSegment,
   type LeaderEpochBatchRange,
-  RESTORE_REPLICA_ADVICE,
   type SegmentCheckOptions,
-  type VerifyContext,
   verifySegment,
 } from './segment-check.ts'
 import { isStateFile, readStateFile } from './state-files.ts'
-import { TransactionCheck } from './transaction-check.ts'
+import { RESTORE_REPLICA_ADVICE, type VerifyContext } from './verification-issues.ts'
 
 interface LogToVerify {
   readonly directory: string
@@ -93,7 +106,7 @@ class LogVerifier {
   }
 
   async #findSegments(): Promise<readonly Offset[]> {
-    const { fileSystem } = this.#context
+    const { fileSystem, findings } = this.#context
     const { directory } = this.#log
     let baseOffsets: Offset[] = []
     const entries = await fileSystem.list(directory)
@@ -102,8 +115,8 @@ class LogVerifier {
       const baseOffset = isDirectory ? null : baseOffsetOfLogFile(name)
       if (baseOffset !== null) baseOffsets.push(baseOffset)
       else if (isDirectory || !isStateFile(name)) {
-        const what = this.#describeUnexpectedFile(name, { isDirectory, logs })
-        if (what !== null) this.#reportInfoNote(name, what)
+        const what = describeUnexpectedFile(name, isDirectory, logs)
+        if (what !== null) findings.note(joinPath(directory, name), what)
       }
     }
     // Once a compaction has begun to rename the old segments, only its output has all their offsets.
@@ -115,35 +128,6 @@ class LogVerifier {
       this.#swapPaths.set(range.baseOffset, joinPath(directory, name))
     }
     return baseOffsets.sort((a, b) => a - b)
-  }
-
-  /** Explains a file that is not a segment's log file; null if the file is expected. */
-  #describeUnexpectedFile(
-    name: string,
-    { isDirectory, logs }: { readonly isDirectory: boolean; readonly logs: ReadonlySet<Offset> },
-  ): string | null {
-    if (!isDirectory && (name === TRANSACTIONS_FLAG_FILE || /^\d{20}\.txnindex$/.test(name))) return null
-    // A broker verifies each block of a key index when it reads it, and rebuilds a damaged file.
-    if (!isDirectory && runIdOfFile(name) !== null) return null
-    const stem = /^(\d{20})\.(index|timeindex)$/.exec(name)?.[1]
-    if (!isDirectory && stem !== undefined) {
-      return logs.has(Number(stem)) ? null : 'an index without its log file; no process reads it'
-    }
-    if (/^\d+\.log$/.test(name)) {
-      return 'the name of a segment is its base offset in 20 digits; no process reads this file'
-    }
-    if (name.endsWith('.tmp')) return 'was being written when a process ended; no process reads it'
-    if (name.endsWith('.corrupt')) return 'was set aside as damaged; no process reads it'
-    if (name.endsWith('.deleted')) return 'left the log and waits for its removal'
-    if (name.endsWith('.cleaned')) return 'was being compacted; the next start removes it'
-    if (name.endsWith('.swap')) return 'is compacted; the next start puts it in the place of what it replaces'
-    if (name.endsWith('.repair')) return 'was being repaired; no process reads it'
-    return 'is no file of a log; it is left alone'
-  }
-
-  #reportInfoNote(name: string, what: string): void {
-    const path = joinPath(this.#log.directory, name)
-    this.#context.findings.add({ severity: 'note', path, position: null, offset: null, what, advice: null })
   }
 
   /** @returns null when the file was removed meanwhile or the disk cannot read it. */
@@ -161,12 +145,12 @@ class LogVerifier {
       return await verifySegment({ ...this.#context, ...segment, files, recoveryPoint, onBatch })
     } catch (error) {
       if (isNotFound(error)) {
-        this.#reportInfoNote(files.log.slice(directory.length + 1), 'was removed while the check ran')
+        this.#context.findings.note(files.log, 'was removed while the check ran')
         return null
       }
       if (fileErrorCodeOf(error) !== 'EIO') throw error
       const what = `the disk cannot read it: ${String(error)}`
-      this.#addCorruption({ path: files.log, offset: segment.baseOffset, what })
+      this.#context.findings.damage(files.log, what, RESTORE_REPLICA_ADVICE, { offset: segment.baseOffset })
       return null
     }
   }
@@ -174,7 +158,7 @@ class LogVerifier {
   /** @returns null if the file is missing or corrupt. */
   async #readEpochs(): Promise<EpochHistory | null> {
     const { directory } = this.#log
-    const file = await readStateFile(this.#context, { directory, name: 'leader-epochs' })
+    const file = await readStateFile(this.#context, directory, 'leader-epochs')
     const entries = file.status === 'ok' ? decodeEpochs(file.data) : null
     return entries === null ? null : new EpochHistory(entries)
   }
@@ -193,52 +177,182 @@ class LogVerifier {
         // The leader-epochs file omits epochs below the log start offset; those are never newer than its first entry.
         if (epoch === -1 && range.epoch <= (first?.epoch ?? range.epoch)) continue
         const what = `the batches of the offsets ${range.startOffset} to ${range.lastOffset} have the leader epoch ${range.epoch}, but leader-epochs says ${epoch} at offset ${offset}`
-        this.#addCorruption({ path: range.path, position: range.position, offset, what })
+        this.#context.findings.damage(range.path, what, RESTORE_REPLICA_ADVICE, {
+          position: range.position,
+          offset,
+        })
         break
       }
     }
     const beyond = stored.entries.find(({ startOffset }: EpochEntry) => startOffset > endOffset)
     if (beyond === undefined || this.#context.isDirectoryInUse) return
-    this.#context.findings.add({
-      severity: 'warning',
-      path: joinPath(this.#log.directory, 'leader-epochs'),
-      position: null,
-      offset: beyond.startOffset,
-      what: `epoch ${beyond.epoch} begins at offset ${beyond.startOffset}, but the log ends at ${endOffset}`,
-      advice: 'The next start drops it, as it does after a tail was lost.',
-    })
+    this.#context.findings.warning(
+      joinPath(this.#log.directory, 'leader-epochs'),
+      `epoch ${beyond.epoch} begins at offset ${beyond.startOffset}, but the log ends at ${endOffset}`,
+      'The next start drops it, as it does after a tail was lost.',
+      { offset: beyond.startOffset },
+    )
   }
 
   #checkAgainstCheckpoints(segments: number, endOffset: Offset): void {
     const { directory, recoveryPoint, highWatermark } = this.#log
     if (segments === 0) {
       const what = `there is no segment, but all below offset ${recoveryPoint} had been flushed`
-      if (recoveryPoint > 0) this.#addCorruption({ path: directory, offset: 0, what })
+      if (recoveryPoint > 0)
+        this.#context.findings.damage(directory, what, RESTORE_REPLICA_ADVICE, { offset: 0 })
       return
     }
     if (highWatermark === null || highWatermark <= endOffset) return
-    this.#context.findings.add({
-      severity: 'warning',
-      path: directory,
-      position: null,
-      offset: endOffset,
-      what: `the log ends at offset ${endOffset}, but its high watermark was ${highWatermark}`,
-      advice:
-        'After a loss of power the rest comes from the leader. Otherwise check the other replicas before this one leads.',
-    })
+    this.#context.findings.warning(
+      directory,
+      `the log ends at offset ${endOffset}, but its high watermark was ${highWatermark}`,
+      'After a loss of power the rest comes from the leader. Otherwise check the other replicas before this one leads.',
+      { offset: endOffset },
+    )
+  }
+}
+
+/** Explains a file that is not a segment's log file; null if the file is expected. */
+function describeUnexpectedFile(
+  name: string,
+  isDirectory: boolean,
+  logs: ReadonlySet<Offset>,
+): string | null {
+  if (!isDirectory && (name === TRANSACTIONS_FLAG_FILE || /^\d{20}\.txnindex$/.test(name))) return null
+  // A broker verifies each block of a key index when it reads it, and rebuilds a damaged file.
+  if (!isDirectory && runIdOfFile(name) !== null) return null
+  const stem = /^(\d{20})\.(index|timeindex)$/.exec(name)?.[1]
+  if (!isDirectory && stem !== undefined) {
+    return logs.has(Number(stem)) ? null : 'an index without its log file; no process reads it'
+  }
+  if (/^\d+\.log$/.test(name)) {
+    return 'the name of a segment is its base offset in 20 digits; no process reads this file'
+  }
+  if (name.endsWith('.tmp')) return 'was being written when a process ended; no process reads it'
+  if (name.endsWith('.corrupt')) return 'was set aside as damaged; no process reads it'
+  if (name.endsWith('.deleted')) return 'left the log and waits for its removal'
+  if (name.endsWith('.cleaned')) return 'was being compacted; the next start removes it'
+  if (name.endsWith('.swap')) return 'is compacted; the next start puts it in the place of what it replaces'
+  if (name.endsWith('.repair')) return 'was being repaired; no process reads it'
+  return 'is no file of a log; it is left alone'
+}
+
+const WRONG_INDEX_ADVICE = `Stop the broker and remove ${PRODUCER_STATE_FILE} of this partition: the next start rebuilds the index from the log.`
+
+interface EndedTransaction extends AbortedTransaction {
+  readonly isAborted: boolean
+}
+
+/**
+ * Checks the commit and abort markers of one log, and compares the stored index of aborted transactions with them.
+ *
+ * The log's producer state file has a *snapshot* of that index. It lists the index files, and has the `recent` entries that are in no file
+ * yet. The caller reads the index, and then passes every batch in order, and the end of every segment.
+ */
+class TransactionCheck {
+  readonly #context: VerifyContext & { readonly directory: string }
+  #index: AbortedIndexSnapshot = { files: [], recent: [], startOffset: 0 }
+  /** The stored index must be right for the markers below this offset. A start replays the later ones. */
+  #indexEndOffset: Offset = 0
+  /** The transactions that ended in the current segment. */
+  readonly #ended: EndedTransaction[] = []
+  readonly #scan = new TransactionScan(({ producerId, firstOffset, lastOffset }, isAborted) => {
+    if (lastOffset >= this.#index.startOffset && lastOffset < this.#indexEndOffset)
+      this.#ended.push({ producerId, firstOffset, lastOffset, isAborted })
+  })
+  #nextOffset: Offset | null = null
+
+  constructor(context: VerifyContext, directory: string) {
+    this.#context = { ...context, directory }
   }
 
-  #addCorruption(finding: {
-    readonly path: string
-    readonly position?: number
-    readonly offset: Offset
-    readonly what: string
-  }): void {
-    this.#context.findings.add({
-      severity: 'damage',
-      position: null,
-      ...finding,
-      advice: RESTORE_REPLICA_ADVICE,
-    })
+  /**
+   * Loads the stored index; call it first. It ignores a snapshot from before a truncation, which ends in another leader epoch than the log.
+   */
+  async readIndex(epochs: ReadonlyEpochHistory | null): Promise<void> {
+    const { directory, findings } = this.#context
+    const content = await readStateFile(this.#context, directory, PRODUCER_STATE_FILE)
+    const snapshot = content.status === 'ok' ? decodeProducers(content.data, 0) : null
+    if (
+      snapshot?.transactions === undefined ||
+      epochs?.epochAt(snapshot.endOffset - 1) !== snapshot.leaderEpoch
+    )
+      return
+    const { aborted, pendingRebuild } = snapshot.transactions
+    this.#index = aborted
+    this.#indexEndOffset = pendingRebuild?.validBelow ?? snapshot.endOffset
+    if (pendingRebuild === null) return
+    findings.warning(
+      joinPath(directory, PRODUCER_STATE_FILE),
+      `the transactions from offset ${pendingRebuild.fromOffset} on must be rebuilt; read_committed consumers wait there`,
+      'The broker does that once no later batch is damaged. If no replica can repair one, delete the records up to it.',
+      { offset: pendingRebuild.fromOffset },
+    )
+  }
+
+  addBatch({ bytes, at, position, baseOffset, nextOffset, isCrcRight }: CrcCheckedBatch, path: string): void {
+    if (!isCrcRight) return
+    // A gap in the offsets means damage, which is reported anyway. After it, no transaction is compared with the index.
+    if (baseOffset !== (this.#nextOffset ?? baseOffset)) this.#indexEndOffset = 0
+    this.#nextOffset = nextOffset
+    this.#scan.apply(bytes, at, 0)
+    if (!isControl(bytes, at) || readMarker(bytes, at) !== null) return
+    const what = `the control batch at offset ${baseOffset} is neither a commit marker nor an abort marker`
+    this.#context.findings.damage(path, what, RESTORE_REPLICA_ADVICE, { position, offset: baseOffset })
+  }
+
+  /** Compares the transactions that ended in a segment with the index. */
+  async finishSegment(): Promise<void> {
+    const ended = this.#ended.splice(0)
+    if (ended.length === 0) return
+    let next = 0
+    for (const file of this.#index.files) {
+      const first = next
+      while (next < ended.length && ended[next]!.lastOffset < file.endOffset) next++
+      const entries = next === first ? null : await readAbortedIndexFile(this.#context, file)
+      if (entries !== null) this.#compare(ended.slice(first, next), entries)
+    }
+    this.#compare(ended.slice(next), this.#index.recent)
+  }
+
+  /**
+   * Reports the index files that are missing or corrupt.
+   * @param startOffset the snapshot may still list files below it, which were removed with their records.
+   */
+  async checkIndexFiles(startOffset: Offset): Promise<void> {
+    for (const file of this.#index.files) {
+      this.#context.signal.throwIfAborted()
+      if (file.endOffset > startOffset && (await readAbortedIndexFile(this.#context, file)) === null)
+        await this.#reportUnusable(file)
+    }
+  }
+
+  async #reportUnusable({ baseOffset }: AbortedIndexFile): Promise<void> {
+    const { path } = abortedIndexFile(this.#context, baseOffset)
+    const { fileSystem, findings } = this.#context
+    const advice = 'Nothing to do: the first read that needs it rebuilds it from the log.'
+    if (await fileSystem.exists(path))
+      findings.warning(path, 'its checksum is wrong', advice, { offset: baseOffset })
+    else findings.note(path, 'is missing; it is made again if a read needs it', { offset: baseOffset })
+  }
+
+  #compare(ended: readonly EndedTransaction[], entries: readonly AbortedTransaction[]): void {
+    const { findings, directory, isDirectoryInUse } = this.#context
+    const entryByMarker = new Map(entries.map((entry) => [entry.lastOffset, entry]))
+    for (const { producerId, firstOffset, lastOffset, isAborted } of ended) {
+      const entry = entryByMarker.get(lastOffset)
+      // An entry starts earlier if batches were removed since, and may omit those that count as deleted.
+      const isListed = entry?.producerId === producerId && entry.firstOffset <= firstOffset
+      if (isAborted ? isListed || firstOffset < this.#index.startOffset : entry === undefined) continue
+      const outcome = isAborted
+        ? 'aborted, but the index lacks it'
+        : 'committed, but the index lists it as aborted'
+      const what = `the transaction of producer ${producerId} at the offsets ${firstOffset} to ${lastOffset} was ${outcome}`
+      // A running broker may have truncated or repaired the log since the snapshot was read.
+      const severity = isDirectoryInUse ? 'warning' : 'damage'
+      findings.add(severity, joinPath(directory, PRODUCER_STATE_FILE), what, WRONG_INDEX_ADVICE, {
+        offset: firstOffset,
+      })
+    }
   }
 }

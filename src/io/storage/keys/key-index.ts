@@ -1,7 +1,7 @@
 // The key index of one log, which maps the hash of a key to the offsets of its records (ADR 88). The newest entries are in memory (the
 // tail). The older ones are in sorted, immutable files (runs), each for one range of offsets.
 // The index knows nothing of roles, commits or transactions. It follows the log's appends and truncations, including appends that are still
-// queued. If it cannot take an append, for example for lack of memory, it stays behind, and index-upkeep.ts reads the rest from the log.
+// queued. If it cannot take an append, for example for lack of memory, it stays behind, and KeyIndexes reads the rest from the log.
 import { assert } from '../../../base/assert.ts'
 import type { Log } from '../../../base/log.ts'
 import { hasSpace, indexBatches } from '../../../core/keys/index-batches.ts'
@@ -22,7 +22,7 @@ import type { Offset } from '../../../model/ids.ts'
 import { storageError } from '../files/file-system.ts'
 import type { Append, AppendListener } from '../partition-log/log-writer.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
-import type { EntrySource } from './key-index-budget.ts'
+import type { EntrySource } from './key-index-memory.ts'
 import { type RunContext, type RunFile, UnreadableRunError } from './run-file.ts'
 
 interface KeyHistoryQuery extends OffsetRange {
@@ -137,10 +137,7 @@ export class KeyIndex implements AppendListener {
   }
 
   get hasSpace(): boolean {
-    return hasSpace({
-      tail: this.#tail,
-      entriesMax: this.context.budget.entriesMaxOf(this.#tail),
-    })
+    return hasSpace({ tail: this.#tail, entriesMax: this.context.budget.entriesMaxOf(this.#tail) })
   }
 
   open(runs: readonly RunFile[], hasher: KeyHasher): void {
@@ -202,7 +199,7 @@ export class KeyIndex implements AppendListener {
         tail,
         hasher,
         cpu: context.cpu,
-        entriesMax: this.context.budget.entriesMaxOf(tail, source),
+        entriesMax: context.budget.entriesMaxOf(tail, source),
       })
     } finally {
       this.#charge()
@@ -301,13 +298,9 @@ export class KeyIndex implements AppendListener {
   }
 
   /** Resolves to null if the index cannot cover the start of the range now, so that the caller must scan the log. */
-  async history({
-    keys,
-    startOffset,
-    endOffset: queryEnd,
-    limit,
-  }: KeyHistoryQuery): Promise<KeyHistoryPage | null> {
-    let endOffset = Math.min(queryEnd, this.coveredBelow)
+  async history(query: KeyHistoryQuery): Promise<KeyHistoryPage | null> {
+    const { keys, startOffset, limit } = query
+    let endOffset = Math.min(query.endOffset, this.coveredBelow)
     if (endOffset <= startOffset) return null
     const { revision, hasher } = this
     let offsets: Offset[] = []
@@ -320,7 +313,7 @@ export class KeyIndex implements AppendListener {
     } catch (error) {
       this.onReadError(error)
       // The unreadable run is no longer in the index: a merge has replaced it, or it was dropped as damaged. So try again.
-      return await this.history({ keys, startOffset, endOffset: queryEnd, limit })
+      return await this.history(query)
     }
     return revision === this.#revision && startOffset >= this.log.logStartOffset
       ? { offsets, endOffset }

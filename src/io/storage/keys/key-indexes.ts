@@ -1,9 +1,13 @@
 // The key indexes of a broker, and the background tasks that serve them all. An index keeps its newest entries in memory (its tail), and
 // the older ones in sorted files (runs). Five tasks read logs into tails, write tails as runs, merge small runs, rewrite large runs, and
 // load the Bloom filters of runs.
+//
 // Each task does only one or two steps at a time, which bounds the memory and the threads in use however many partitions there are. Large
-// rewrites have their own task, so that small runs do not pile up meanwhile. An index is awaited while a lookup waits for it to catch up,
+// rewrites have their own task, so that small runs do not pile up meanwhile. An index is *awaited* while a lookup waits for it to catch up,
 // and awaited indexes are served first.
+//
+// A truncation can come at any `await`, so each step checks that its result still belongs to the index, whose `revision` rises whenever it
+// withdraws entries. *Queued* appends are those that the log has accepted, but not written yet.
 import { AssertionError } from '../../../base/assert.ts'
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../../base/async/task-scope.ts'
@@ -11,17 +15,19 @@ import { ThresholdWaiters } from '../../../base/async/threshold-waiters.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Random } from '../../../base/random.ts'
-import { isMostlyDeleted, planMerge, planReindex } from '../../../core/keys/run-plan.ts'
+import { hasSpace, indexBatches } from '../../../core/keys/index-batches.ts'
+import { HASH_SEED_WORDS, keyHasher } from '../../../core/keys/key-entry.ts'
+import { KeyTail } from '../../../core/keys/key-tail.ts'
+import { runIdOfFile, UNFINISHED_RUN_SUFFIX } from '../../../core/keys/run-format.ts'
+import { isMostlyDeleted, planMerge, planReindex, selectRuns } from '../../../core/keys/run-plan.ts'
 import { ERRORS } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { fileErrorCodeOf } from '../files/file-system.ts'
+import { fileErrorCodeOf, joinPath, removeIfPresent } from '../files/file-system.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
-import { loadIndex, merge, readLog, reindex, writeTail } from './index-upkeep.ts'
 import { KeyIndex } from './key-index.ts'
-import { KeyIndexBudget } from './key-index-budget.ts'
-import { type RunFile, UnreadableRunError } from './run-file.ts'
-import { SpareBlocks } from './spare-blocks.ts'
+import { KeyIndexBudget, SpareBlocks } from './key-index-memory.ts'
+import { mergeRuns, RunFile, UnreadableRunError, writeSortedRun } from './run-file.ts'
 
 /** How soon the tasks notice retention, compaction and commits, and retry a failed step. */
 const CHECK_INTERVAL_MS = 1_000
@@ -38,12 +44,16 @@ const SMALL_RUN_TAILS = 16
 /** After this many steps for awaited indexes, one step goes to an index that is not awaited, so that long rebuilds cannot starve it. */
 const AWAITED_STEPS_MAX = 8
 
-type TaskName =
-  | 'key-index-read'
-  | 'key-index-write'
-  | 'key-index-merge'
-  | 'key-index-rewrite'
-  | 'key-index-filter'
+/** Each with the number of steps that it runs at a time. */
+const TASKS = [
+  ['key-index-read', 2],
+  ['key-index-write', 2],
+  ['key-index-merge', 1],
+  ['key-index-rewrite', 1],
+  ['key-index-filter', 1],
+] as const
+
+type TaskName = (typeof TASKS)[number][0]
 type Step = () => Promise<void>
 
 interface HostedIndex {
@@ -141,7 +151,8 @@ export class KeyIndexes {
     }
     this.#hosted.set(index, hosted)
     log.setAppendListener(index)
-    if (this.#loops.length === 0) this.#startLoops()
+    if (this.#loops.length === 0)
+      this.#loops = TASKS.map(([name, concurrency]) => this.#loop(name, concurrency))
     this.#wake()
     return index
   }
@@ -187,16 +198,6 @@ export class KeyIndexes {
   #prefer(index: KeyIndex): void {
     const hosted = this.#hosted.get(index)
     if (hosted !== undefined) this.#awaited.set(hosted, index.log.endOffsetWithQueued)
-  }
-
-  #startLoops(): void {
-    this.#loops = [
-      this.#loop('key-index-read', 2),
-      this.#loop('key-index-write', 2),
-      this.#loop('key-index-merge', 1),
-      this.#loop('key-index-rewrite', 1),
-      this.#loop('key-index-filter', 1),
-    ]
   }
 
   #wake(): void {
@@ -298,11 +299,7 @@ export class KeyIndexes {
         ? `${error.code}: ${ERRORS[error.code].message}`
         : `A file operation failed with ${fileErrorCodeOf(error) ?? 'an error'}.`
     const delayMs = name === 'key-index-rewrite' ? REWRITE_RETRY_MS : CHECK_INTERVAL_MS / 2
-    setFailure(hosted, name, {
-      reason,
-      count,
-      retryAtMs: clock.monotonicMs() + delayMs,
-    })
+    setFailure(hosted, name, { reason, count, retryAtMs: clock.monotonicMs() + delayMs })
   }
 
   /**
@@ -398,4 +395,124 @@ function track({ inFlight }: HostedIndex, work: Promise<void>): Promise<void> {
   const tracked = work.finally(() => inFlight.delete(tracked))
   inFlight.add(tracked)
   return tracked
+}
+
+const READ_BYTES = 512 * 1024
+
+/** Opens the index with the runs on disk that still match the log, and deletes all other run files. */
+async function loadIndex(index: KeyIndex): Promise<void> {
+  const { context, log } = index
+  const { fileSystem, directory, random } = context
+  const found: RunFile[] = []
+  try {
+    for (const { name } of await fileSystem.list(directory)) {
+      const runId = runIdOfFile(name)
+      if (runId === null) continue
+      const path = joinPath(directory, name)
+      const run = name.endsWith(UNFINISHED_RUN_SUFFIX) ? null : await RunFile.open(context, path, runId)
+      if (run === null) await removeIfPresent(fileSystem, path)
+      else found.push(run)
+    }
+  } catch (error) {
+    for (const run of found) await run.close()
+    throw error
+  }
+  const runs = selectRuns(found, {
+    logStartOffset: log.logStartOffset,
+    logEndOffset: index.unchangedBelow,
+    epochs: log.epochs,
+  })
+  index.open(
+    runs,
+    keyHasher(runs[0]?.header.seed ?? Array.from({ length: HASH_SEED_WORDS }, () => random.u32() | 0)),
+  )
+  for (const run of found) if (!runs.includes(run)) await run.remove()
+}
+
+/** Brings the tail one read closer to the end of the log. */
+async function readLog(index: KeyIndex): Promise<void> {
+  index.followLogStart()
+  const { log, tail, revision } = index
+  if (tail.endOffset < log.logEndOffset) {
+    const parts = await readFrom(index, tail.endOffset)
+    if (revision !== index.revision) return
+    for (const batches of parts) index.add(batches)
+    log.files.readBuffers.recycle(parts)
+  }
+  if (tail.endOffset >= log.logEndOffset) index.addQueued()
+}
+
+/** Writes the tail as a run. It leaves out queued appends: if their write fails, other records get their offsets in the same epoch. */
+async function writeTail(index: KeyIndex): Promise<void> {
+  const { log, tail, revision } = index
+  const run = await toRun(index, tail, Math.min(tail.endOffset, log.logEndOffset), 0)
+  if (revision === index.revision) index.addRun(run)
+  else await run.remove()
+}
+
+async function merge(index: KeyIndex, runs: readonly RunFile[]): Promise<void> {
+  index.replaceRuns(runs, [await mergeRuns(index.context, runs, index.log.logStartOffset)])
+}
+
+/** Builds the oldest runs again from the log, without the records that compaction has removed. The old runs serve lookups meanwhile. */
+async function reindex(
+  index: KeyIndex,
+  old: readonly RunFile[],
+  pace: { readonly entriesMax: number; pause(): Promise<void> },
+): Promise<void> {
+  const { log, context, hasher } = index
+  const { endOffset } = old.at(-1)!.header
+  const cleanedBelow = Math.min(endOffset, log.compaction.level.cleanedBelow)
+  const tail = new KeyTail(log.logStartOffset)
+  const target = { tail, hasher, cpu: context.cpu, entriesMax: pace.entriesMax }
+  const built: RunFile[] = []
+  const isObsolete = (): boolean => old.some((run) => run.isClosed)
+  try {
+    while (tail.startOffset < endOffset) {
+      const parts = await readFrom(index, tail.endOffset)
+      for (const batches of parts) indexBatches(batches, target)
+      log.files.readBuffers.recycle(parts)
+      await pace.pause()
+      if (isObsolete()) return
+      if (hasSpace(target) && tail.endOffset < endOffset) continue
+      built.push(await toRun(index, tail, Math.min(tail.endOffset, endOffset), cleanedBelow))
+      tail.removeBelow(built.at(-1)!.header.endOffset)
+      const inputs = planMerge(built, Number.POSITIVE_INFINITY)
+      if (inputs.length === 0) continue
+      built.splice(built.indexOf(inputs[0]!), inputs.length, await mergeRuns(context, inputs, 0))
+      await Promise.all(inputs.map((run) => run.remove()))
+    }
+    index.replaceRuns(old, built.splice(0))
+  } finally {
+    await Promise.all(built.map((run) => run.remove()))
+  }
+}
+
+async function readFrom({ log }: KeyIndex, offset: Offset): Promise<Uint8Array[]> {
+  const parts = await log.read({
+    offset,
+    endOffset: log.logEndOffset,
+    maxBytes: READ_BYTES,
+    atLeastOneBatch: true,
+  })
+  if (parts.length === 0)
+    throw new VltavaError('OFFSET_NOT_AVAILABLE', `Offset ${offset} cannot be read yet.`)
+  return parts
+}
+
+function toRun(
+  { context, log, hasher }: KeyIndex,
+  tail: KeyTail,
+  endOffset: Offset,
+  cleanedBelow: Offset,
+): Promise<RunFile> {
+  const leaderEpoch = log.epochs.epochAt(endOffset - 1)
+  const description = {
+    startOffset: tail.startOffset,
+    endOffset,
+    leaderEpoch,
+    cleanedBelow,
+    seed: hasher.seed,
+  }
+  return writeSortedRun(context, description, tail.sortedBelow(endOffset))
 }

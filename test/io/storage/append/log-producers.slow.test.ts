@@ -1,11 +1,8 @@
 // Deduplication in a log on a disk: across restarts, truncation, retention, compaction and repair.
 import { describe, expect, it } from 'vitest'
 import { ProducerBudget } from '../../../../src/core/log/producer-state.ts'
-import {
-  type FileOperation,
-  type MemoryFileSystem,
-  posixError,
-} from '../../../../src/io/storage/files/memory-file-system.ts'
+import { posixError } from '../../../../src/io/storage/files/file-system.ts'
+import type { FileOperation, MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { decodeProducers } from '../../../../src/io/storage/state/producer-snapshot.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'

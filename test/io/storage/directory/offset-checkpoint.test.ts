@@ -1,7 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { silentLog } from '../../../../src/base/log.ts'
-import { DirectoryFiles } from '../../../../src/io/storage/directory/directory-files.ts'
-import { CHANGED_KEYS_MAX } from '../../../../src/io/storage/directory/offset-checkpoint.ts'
+import { CHANGED_KEYS_MAX, DirectoryFiles } from '../../../../src/io/storage/directory/directory-files.ts'
 import { StorageFailure } from '../../../../src/io/storage/files/disk-health.ts'
 import type { FileSystem } from '../../../../src/io/storage/files/file-system.ts'
 import { sweepCrashes } from '../crash-sweep.ts'

@@ -5,8 +5,7 @@ import {
   type DiskSpaceSettings,
   StorageFailure,
 } from '../../../../src/io/storage/files/disk-health.ts'
-import type { DiskSpace } from '../../../../src/io/storage/files/file-system.ts'
-import { posixError } from '../../../../src/io/storage/files/memory-file-system.ts'
+import { type DiskSpace, posixError } from '../../../../src/io/storage/files/file-system.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
 import { settled } from '../append/gated-disk.ts'

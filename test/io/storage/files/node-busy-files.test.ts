@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { fileErrorCodeOf } from '../../../../src/io/storage/files/file-system.ts'
-import { posixError } from '../../../../src/io/storage/files/memory-file-system.ts'
+import { fileErrorCodeOf, posixError } from '../../../../src/io/storage/files/file-system.ts'
 import { retryWhileBusy, retryWhileBusySync } from '../../../../src/io/storage/files/node-busy-files.ts'
 
 describe.each([

@@ -6,7 +6,7 @@ import {
   readSmallFile,
   writeFully,
 } from '../../../../src/io/storage/files/file-system.ts'
-import { OverlayFileSystem } from '../../../../src/io/storage/files/overlay-file-system.ts'
+import { OverlayFileSystem } from '../../../../src/io/storage/files/file-system-views.ts'
 import { memoryDisk } from '../memory-disk.ts'
 
 const PATHS = ['/d/a', '/d/b', '/d/c']

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { concatBytes } from '../../../../src/base/bytes.ts'
-import { posixError } from '../../../../src/io/storage/files/memory-file-system.ts'
+import { posixError } from '../../../../src/io/storage/files/file-system.ts'
 import { walkBatches } from '../../../../src/io/storage/inspect/batch-walk.ts'
 import { cpu, stamped } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'

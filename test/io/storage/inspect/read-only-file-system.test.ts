@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { readOnlyFileSystem } from '../../../../src/io/storage/inspect/read-only-file-system.ts'
+import { readOnlyFileSystem } from '../../../../src/io/storage/files/file-system-views.ts'
 import { readFile, writeFile } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 

@@ -2,9 +2,9 @@
 // and replays. A model knows what each log has reported as written and as flushed.
 import { describe, expect, it } from 'vitest'
 import type { Random } from '../../../../src/base/random.ts'
+import { posixError } from '../../../../src/io/storage/files/file-system.ts'
 import {
   type MemoryFileSystem,
-  posixError,
   randomPowerLoss,
 } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { RING_POSITION } from '../../../../src/io/storage/journal/journal-file.ts'

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { KeyHasher } from '../../../../src/core/keys/key-entry.ts'
-import { posixError, randomPowerLoss } from '../../../../src/io/storage/files/memory-file-system.ts'
+import { posixError } from '../../../../src/io/storage/files/file-system.ts'
+import { randomPowerLoss } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { LOG_PATH, openTestLog, seededRandom, segmentPath } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 import { compact } from '../upkeep/compaction-fixtures.ts'

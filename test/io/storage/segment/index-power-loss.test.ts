@@ -4,7 +4,7 @@ import {
   type MemoryFileSystem,
   randomPowerLoss,
 } from '../../../../src/io/storage/files/memory-file-system.ts'
-import { TimeIndexCheck } from '../../../../src/io/storage/inspect/index-check.ts'
+import { TimeIndexCheck } from '../../../../src/io/storage/inspect/segment-check.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { batchOf, between, LOG_PATH, openTestLog, seededRandom, segmentPath } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'

@@ -2,11 +2,12 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import { silentLog } from '../../../../src/base/log.ts'
 import { StorageFailure } from '../../../../src/io/storage/files/disk-health.ts'
 import { FilePool, SegmentRemovedError } from '../../../../src/io/storage/files/file-pool.ts'
+import { posixError } from '../../../../src/io/storage/files/file-system.ts'
 import {
   FlushLimiter,
   guardFileSystemFsyncs,
 } from '../../../../src/io/storage/files/fsync-guarded-file-system.ts'
-import { type MemoryFileSystem, posixError } from '../../../../src/io/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { memoryDisk } from '../memory-disk.ts'
 
 const OPEN_FILES_MAX = 3

@@ -1,6 +1,7 @@
-// The memory budget that all key indexes of a broker share. An index keeps its newest entries in memory (its tail), and writes them to a
-// sorted file (a run) when the tail is large. Half of the budget is for the tails, and half for the Bloom filters of the runs.
+// The memory that all key indexes of a broker share. An index keeps its newest entries in memory (its tail), and writes them to a sorted
+// file (a run) when the tail is large. Half of the budget is for the tails, and half for the Bloom filters of the runs.
 import { type KeyTail, TAIL_BYTES_PER_ENTRY } from '../../../core/keys/key-tail.ts'
+import { BLOCK_WORDS } from '../../../core/keys/run-format.ts'
 
 /** Sorting this many entries blocks the event loop for a few milliseconds. */
 const TAIL_ENTRIES_MAX = 128 * 1024
@@ -64,4 +65,20 @@ function largeBytesOf(tailBytes: number): number {
 /** A tail grows by doubling. */
 function capacityWithin(sizeBytes: number): number {
   return 1 << (31 - Math.clz32(Math.max(GUARANTEED_ENTRIES, sizeBytes / TAIL_BYTES_PER_ENTRY)))
+}
+
+const SPARE_BLOCKS_MAX = 64
+
+/** Reuses the read buffers of lookups in a key index, because allocating a buffer costs more than filling it from the page cache. */
+export class SpareBlocks {
+  readonly #blocks: Int32Array[] = []
+
+  /** Its contents are arbitrary. */
+  take(): Int32Array {
+    return this.#blocks.pop() ?? new Int32Array(BLOCK_WORDS)
+  }
+
+  release(block: Int32Array): void {
+    if (this.#blocks.length < SPARE_BLOCKS_MAX) this.#blocks.push(block)
+  }
 }

@@ -1,5 +1,4 @@
-// A copy-on-write view of a file system: it reads the real files, and keeps every change in memory. So a dry run can replay the
-// journal and recover the logs with the code that a start uses, and leave the disk as it was.
+// Two views of a file system that leave the disk as it was: a copy-on-write overlay for dry runs, and a read-only wrapper for inspection.
 import {
   baseNameOf,
   type DirectoryEntry,
@@ -9,6 +8,7 @@ import {
   type FileHolds,
   type FileSystem,
   type OpenMode,
+  posixError,
   readFully,
 } from './file-system.ts'
 
@@ -24,17 +24,12 @@ interface OverlayFile {
 
 type Entry = OverlayFile | 'directory' | 'removed'
 
-class OverlayError extends Error {
-  override readonly name = 'OverlayError'
-  readonly code: string
-
-  constructor(code: string, path: string) {
-    super(`${code}: ${path}`)
-    this.code = code
-  }
-}
-
-/** Renames only files, not directories. */
+/**
+ * A copy-on-write view of a file system: it reads the real files, and keeps every change in memory. So a dry run can replay the
+ * journal and recover the logs with the code that a start uses, and leave the disk as it was.
+ *
+ * Renames only files, not directories.
+ */
 export class OverlayFileSystem implements FileSystem {
   /** The operating system's locks on files. The overlay sees those of other processes, but takes none. */
   readonly holds: FileHolds | undefined
@@ -59,7 +54,7 @@ export class OverlayFileSystem implements FileSystem {
 
   async list(directory: string): Promise<readonly DirectoryEntry[]> {
     const entry = this.#get(directory)
-    if (entry === 'removed') throw new OverlayError('ENOENT', directory)
+    if (entry === 'removed') throw posixError('ENOENT', directory)
     const isNew = entry === 'directory' && !(await this.#base.exists(directory))
     const changed = this.#entries.get(directory) ?? new Map<string, Entry>()
     const listed = (isNew ? [] : await this.#base.list(directory)).filter(({ name }) => !changed.has(name))
@@ -74,7 +69,7 @@ export class OverlayFileSystem implements FileSystem {
   }
 
   async link(path: string, newPath: string): Promise<void> {
-    if (await this.exists(newPath)) throw new OverlayError('EEXIST', newPath)
+    if (await this.exists(newPath)) throw posixError('EEXIST', newPath)
     this.#set(newPath, await this.#file(path))
   }
 
@@ -85,7 +80,7 @@ export class OverlayFileSystem implements FileSystem {
   }
 
   async remove(path: string): Promise<void> {
-    if (!(await this.exists(path))) throw new OverlayError('ENOENT', path)
+    if (!(await this.exists(path))) throw posixError('ENOENT', path)
     this.#set(path, 'removed')
   }
 
@@ -94,7 +89,7 @@ export class OverlayFileSystem implements FileSystem {
   }
 
   async removeDirectory(path: string): Promise<void> {
-    if ((await this.list(path)).length > 0) throw new OverlayError('ENOTEMPTY', path)
+    if ((await this.list(path)).length > 0) throw posixError('ENOTEMPTY', path)
     this.#set(path, 'removed')
   }
 
@@ -128,7 +123,7 @@ export class OverlayFileSystem implements FileSystem {
         this.#set(path, { basePath: path, baseBytes: sizeBytes, sizeBytes, pages: new Map() })
     }
     const entry = this.#get(path)!
-    if (typeof entry === 'string') throw new OverlayError(entry === 'removed' ? 'ENOENT' : 'EISDIR', path)
+    if (typeof entry === 'string') throw posixError(entry === 'removed' ? 'ENOENT' : 'EISDIR', path)
     return entry
   }
 }
@@ -215,4 +210,39 @@ function* pagesOf(position: number, rangeBytes: number): Generator<PagePart> {
     yield { index: Math.floor((position + inRange) / PAGE_BYTES), inPage, inRange, length }
     inRange += length
   }
+}
+
+/** A file system wrapper that rejects writes, so that inspection commands cannot modify the data directory of a running broker. */
+export function readOnlyFileSystem(fileSystem: FileSystem): FileSystem {
+  return {
+    holds: fileSystem.holds && { ...fileSystem.holds, hold: () => null },
+    async open(path, mode) {
+      if (mode !== 'read') return rejectReadOnly(`open of ${path} for writing`)
+      return readOnlyHandle(await fileSystem.open(path, 'read'), path)
+    },
+    list: (directory) => fileSystem.list(directory),
+    exists: (path) => fileSystem.exists(path),
+    space: (path) => fileSystem.space(path),
+    link: (path) => rejectReadOnly(`link of ${path}`),
+    rename: (path) => rejectReadOnly(`rename of ${path}`),
+    remove: (path) => rejectReadOnly(`removal of ${path}`),
+    makeDirectory: (path) => rejectReadOnly(`making of ${path}`),
+    removeDirectory: (path) => rejectReadOnly(`removal of ${path}`),
+    syncDirectory: (path) => rejectReadOnly(`sync of ${path}`),
+  }
+}
+
+function readOnlyHandle(handle: FileHandle, path: string): FileHandle {
+  return {
+    read: (target, position) => handle.read(target, position),
+    write: () => rejectReadOnly(`write to ${path}`),
+    sync: () => rejectReadOnly(`sync of ${path}`),
+    truncate: () => rejectReadOnly(`truncation of ${path}`),
+    size: () => handle.size(),
+    close: () => handle.close(),
+  }
+}
+
+function rejectReadOnly(operation: string): Promise<never> {
+  return Promise.reject(posixError('EROFS', `${operation}, but this file system is only read`))
 }

@@ -1,0 +1,118 @@
+// Reads the records to which a key index points.
+//
+// A lookup reads one record without its whole batch, which may be far larger. Its entry has the record's *extent*, which is its position
+// and approximate length within the batch, and a checksum over the batch header and the record (core/keys/record-extent.ts).
+//
+// An *erasure marker* is a record that asks every replica to remove all older records of its key. The index knows the offsets of the
+// markers in its log.
+import { AssertionError } from '../../../base/assert.ts'
+import type { KeyEntry } from '../../../core/keys/key-entry.ts'
+import { extentMaxBytes, extentPosition, NO_EXTENT, verifyExtent } from '../../../core/keys/record-extent.ts'
+import { bytesOfWords } from '../../../core/keys/run-format.ts'
+import { fitHeaderToRecords } from '../../../formats/record/batch-cut.ts'
+import {
+  batchSizeOf,
+  HEADER_BYTES,
+  maxTimestampOf,
+  nextOffsetOf,
+} from '../../../formats/record/batch-format.ts'
+import { isErasureMarker } from '../../../formats/record/erasure-marker.ts'
+import { RecordCursor } from '../../../formats/record/record-cursor.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { readFully } from '../files/file-system.ts'
+import type { SegmentView } from '../segment/open-segment.ts'
+import type { KeyIndex } from './key-index.ts'
+
+/** With the default index.interval.bytes, the batch header is in the first or second block after the offset index's position. */
+const HEADER_READS_MAX = 3
+
+/**
+ * Resolves to a batch with only the entry's record. Only the entry's checksum vouches for it, so any doubt gives null. The caller
+ * then reads the whole batch, which also reports and repairs corruption.
+ */
+export async function readExtent({ log, context }: KeyIndex, entry: KeyEntry): Promise<Uint8Array | null> {
+  const segment = log.files.segments.floor(entry.offset)
+  if (entry.extent === NO_EXTENT || segment === undefined) return null
+  const block = context.spareBlocks.take()
+  try {
+    const read = await segment.use((view) => readHeaderAndExtent(view, entry, bytesOfWords(block)))
+    const verified = read && verifyExtent(read, entry.checksum, context.cpu)
+    return verified && fitHeaderToRecords(verified, 1)
+  } catch (error) {
+    if (error instanceof AssertionError) throw error
+    return null
+  } finally {
+    context.spareBlocks.release(block)
+  }
+}
+
+async function readHeaderAndExtent(
+  view: SegmentView,
+  { offset, extent }: KeyEntry,
+  block: Uint8Array,
+): Promise<Uint8Array | null> {
+  let { position } = view.offsetIndex.floor(offset)
+  for (let reads = 0; reads < HEADER_READS_MAX && position < view.sizeBytes; reads++) {
+    const filled = await view.handle.read(block, position, true)
+    let at = 0
+    while (at + HEADER_BYTES <= filled && nextOffsetOf(block, at) <= offset)
+      at += Math.max(HEADER_BYTES, batchSizeOf(block, at))
+    position += at
+    if (at + HEADER_BYTES > filled) continue
+    const start = extentPosition(extent)
+    const length = Math.min(extentMaxBytes(extent), batchSizeOf(block, at) - start)
+    if (length <= 0) return null
+    const pooled = Buffer.allocUnsafe(HEADER_BYTES + length)
+    const bytes = new Uint8Array(pooled.buffer, pooled.byteOffset, pooled.length)
+    bytes.set(block.subarray(at, at + HEADER_BYTES))
+    if (at + start + length <= filled)
+      bytes.set(block.subarray(at + start, at + start + length), HEADER_BYTES)
+    else if ((await readFully(view.handle, bytes.subarray(HEADER_BYTES), position + start, true)) < length)
+      return null
+    return bytes
+  }
+  return null
+}
+
+const PAGE_MARKERS = 1_024
+
+export interface ErasureMarker {
+  readonly offset: Offset
+  /** null if compaction has removed the marker, which it does only after the key's older records. */
+  readonly key: Uint8Array | null
+  /** The leader's time; -1 if the marker was removed. */
+  readonly timestampMs: number
+}
+
+/** Yields the markers below `belowOffset` whose erasure the log has not carried out yet, oldest first, as far as the index reaches. */
+export function pendingMarkers(index: KeyIndex, belowOffset: Offset): AsyncGenerator<ErasureMarker> {
+  return markersBetween(index, index.log.compaction.erasedBelow, belowOffset)
+}
+
+/** Yields the markers in the range, oldest first, as far as the index reaches. */
+export async function* markersBetween(
+  index: KeyIndex,
+  fromOffset: Offset,
+  belowOffset: Offset,
+): AsyncGenerator<ErasureMarker> {
+  const endOffset = Math.min(belowOffset, index.coveredBelow)
+  for (let startOffset = Math.max(fromOffset, index.log.firstReadableOffset); startOffset < endOffset; ) {
+    const offsets = await index.erasures({ startOffset, endOffset }, PAGE_MARKERS)
+    for (const offset of offsets) yield await readErasureMarker(index, offset)
+    startOffset = offsets.length < PAGE_MARKERS ? endOffset : offsets.at(-1)! + 1
+  }
+}
+
+/** @throws VltavaError OFFSET_OUT_OF_RANGE or OFFSET_NOT_AVAILABLE if the log has shrunk meanwhile */
+export async function readErasureMarker({ log }: KeyIndex, offset: Offset): Promise<ErasureMarker> {
+  const parts = await log.read({ offset, endOffset: log.logEndOffset, maxBytes: 1, atLeastOneBatch: true })
+  const [first] = parts
+  if (first === undefined) throw new VltavaError('OFFSET_NOT_AVAILABLE')
+  const batch = isErasureMarker(first, 0) ? new Uint8Array(first.subarray(0, batchSizeOf(first, 0))) : null
+  log.files.readBuffers.recycle(parts)
+  if (batch === null) return { offset, key: null, timestampMs: -1 }
+  const cursor = new RecordCursor(batch)
+  cursor.next()
+  return { offset, key: cursor.key(), timestampMs: maxTimestampOf(batch, 0) }
+}
