@@ -5,8 +5,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll } from 'vitest'
 import { DirectoryStore } from '../../src/io/object-storage/node/directory-store.ts'
-import { MemoryBuckets } from '../../src/io/object-storage/store/memory-bucket.ts'
-import { MemoryObjectStore } from '../../src/io/object-storage/store/memory-store.ts'
+import { MemoryBuckets, MemoryObjectStore } from '../../src/io/object-storage/store/memory-store.ts'
 import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
 import { objectStoreContract } from './object-store-contract.ts'
 
@@ -17,6 +16,5 @@ afterAll(() => rmSync(root, { recursive: true, force: true }))
 objectStoreContract('memory', (name) => new MemoryObjectStore({ url: `memory://bucket/${name}`, buckets }))
 objectStoreContract(
   'directory',
-  (name) =>
-    new DirectoryStore(pathToFileURL(join(root, name)).href, { clock: createNodeClock(), timeoutMs: 60_000 }),
+  (name) => new DirectoryStore(pathToFileURL(join(root, name)).href, createNodeClock(), 60_000),
 )

@@ -1,6 +1,6 @@
 // The metrics of the object store, tiered topics, backups and restores. Leaders report their partitions, so sum those over the
 // brokers. Every broker reports the same backups.
-import { STORE_OPERATIONS } from '../../io/object-storage/store/store-checks.ts'
+import { STORE_OPERATIONS } from '../../io/object-storage/store/object-store.ts'
 import { type BackupManifest, isIntact } from '../../model/object-storage/backup-state.ts'
 import { brokerCounter, brokerGauge, topicSumGauge } from './broker-metrics.ts'
 import { countWhere, hostedPartitions } from './hosted-partitions.ts'

@@ -22,7 +22,7 @@ import { WsListenerFactory } from '../../io/net/node/ws-listener.ts'
 import { WsTransport } from '../../io/net/node/ws-transport.ts'
 import { formatHostPort, type HostPort } from '../../io/net/server-address.ts'
 import type { ListenerFactory, Transport } from '../../io/net/transport.ts'
-import { MemoryBuckets } from '../../io/object-storage/store/memory-bucket.ts'
+import { MemoryBuckets } from '../../io/object-storage/store/memory-store.ts'
 import { createNodeClock } from '../../io/platform/node/node-clock.ts'
 import { createNodeRandom } from '../../io/platform/node/node-crypto.ts'
 import {

@@ -2,7 +2,7 @@
 import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
-import { MemoryBuckets } from '../../io/object-storage/store/memory-bucket.ts'
+import { MemoryBuckets } from '../../io/object-storage/store/memory-store.ts'
 import type { MemoryFileSystem } from '../../io/storage/files/memory-file-system.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'

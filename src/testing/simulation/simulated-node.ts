@@ -1,7 +1,6 @@
 // A node of a simulated cluster, across restarts: a real NodeServer on a simulated network, disk and clock.
 
-import type { MemoryBuckets } from '../../io/object-storage/store/memory-bucket.ts'
-import { MemoryObjectStore } from '../../io/object-storage/store/memory-store.ts'
+import { type MemoryBuckets, MemoryObjectStore } from '../../io/object-storage/store/memory-store.ts'
 import type { FileRules } from '../../io/storage/files/memory-file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'

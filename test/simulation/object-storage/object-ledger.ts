@@ -1,5 +1,5 @@
 // Knows which objects the committed metadata names, and judges every write and deletion in the bucket.
-import type { MemoryBucket } from '../../../src/io/object-storage/store/memory-bucket.ts'
+import type { MemoryBucket } from '../../../src/io/object-storage/store/memory-store.ts'
 import { demand } from '../invariants/violation.ts'
 import { isSameBytes } from './committed-log.ts'
 

@@ -1,6 +1,6 @@
 // Faults of the object store, one at a time, independent of those of the nodes.
 import type { Random } from '../../../src/base/random.ts'
-import type { MemoryBucket } from '../../../src/io/object-storage/store/memory-bucket.ts'
+import type { MemoryBucket } from '../../../src/io/object-storage/store/memory-store.ts'
 import {
   randomElement,
   randomExponential,

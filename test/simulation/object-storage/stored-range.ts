@@ -3,7 +3,7 @@
 import { decodeManifest, type ManifestReference, rootOf } from '../../../src/core/object-storage/manifest.ts'
 import { indexNameOf } from '../../../src/core/object-storage/object-names.ts'
 import { baseOffsetOf, nextOffsetOf } from '../../../src/formats/record/batch-format.ts'
-import type { MemoryBucket } from '../../../src/io/object-storage/store/memory-bucket.ts'
+import type { MemoryBucket } from '../../../src/io/object-storage/store/memory-store.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import type { RemoteRange } from '../../../src/model/object-storage/remote-log.ts'
 import { demand } from '../invariants/violation.ts'

@@ -22,9 +22,8 @@ import {
   MANIFEST_NAME,
 } from '../../../io/object-storage/backups/backup-catalog.ts'
 import { MANIFEST_FILE } from '../../../io/object-storage/backups/backup-format.ts'
-import { ErasureJournal } from '../../../io/object-storage/backups/erasure-journal.ts'
-import { TopicOrigins } from '../../../io/object-storage/backups/topic-origins.ts'
-import { isRefusal } from '../../../io/object-storage/store/store-checks.ts'
+import { ErasureJournal, TopicOrigins } from '../../../io/object-storage/backups/erasure-journal.ts'
+import { isRefusal } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { TopicId } from '../../../model/ids.ts'
 import { describeAffected } from '../../../model/object-storage/backup-damage.ts'

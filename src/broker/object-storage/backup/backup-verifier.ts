@@ -14,8 +14,7 @@ import {
 } from '../../../formats/protocol/object-storage/backup-apis.ts'
 import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
-import type { ReadContext } from '../../../io/object-storage/log/object-loads.ts'
-import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import { PartitionObjects, type ReadContext } from '../../../io/object-storage/log/partition-objects.ts'
 import {
   damageText,
   findObjectDamage,

@@ -8,7 +8,7 @@ import { type ClusterImage, partitionOf } from '../../../core/metadata/cluster-i
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import { isDamage, RangeCheck } from '../../../io/object-storage/log/range-check.ts'
-import { withReadsThrough } from '../../../io/object-storage/store/reads-through.ts'
+import { withReadsThrough } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import {
   type MetadataOffset,

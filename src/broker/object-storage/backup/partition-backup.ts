@@ -13,8 +13,11 @@ import type {
   backUpPartition,
   UploadStep,
 } from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
-import { type ManifestContext, updateRange } from '../../../io/object-storage/log/manifest-writer.ts'
-import type { WrittenObject } from '../../../io/object-storage/log/object-writer.ts'
+import {
+  type ManifestContext,
+  updateRange,
+  type WrittenObject,
+} from '../../../io/object-storage/log/object-writer.ts'
 import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
 import { offsetAfter } from '../../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../../model/errors.ts'

@@ -25,8 +25,7 @@ import {
   rivalClaims,
 } from '../../../core/object-storage/claims.ts'
 import { claimObjectStore } from '../../../formats/protocol/object-storage/store-ownership.ts'
-import { listObjects } from '../../../io/object-storage/store/list-objects.ts'
-import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
+import { listObjects, type ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ClaimKind, StoreOwnership } from '../../../model/object-storage/store-ownership.ts'
 import type { FeatureContext } from '../../feature/broker-feature.ts'

@@ -15,8 +15,7 @@ import {
   DELETION_MARK_NAME,
   isPublished,
 } from '../../../io/object-storage/backups/backup-catalog.ts'
-import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
-import { unavailableError } from '../../../io/object-storage/store/store-checks.ts'
+import { type ObjectStore, unavailableError } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { type BrokerSite, highestGeneration } from '../../../model/object-storage/store-ownership.ts'

@@ -1,17 +1,15 @@
 import { type Bytes, equalBytes } from '../../../base/bytes.ts'
 import type { StoreSettings } from '../../../core/metadata/settings/current-settings.ts'
-import type {
-  ObjectStore,
-  OpenObjectStore,
-  StreamedBody,
-} from '../../../io/object-storage/store/object-store.ts'
 import {
   bodyBytes,
   closedError,
   isRefusal,
+  type ObjectStore,
+  type OpenObjectStore,
   type StoreOperation,
+  type StreamedBody,
   zeroPerOperation,
-} from '../../../io/object-storage/store/store-checks.ts'
+} from '../../../io/object-storage/store/object-store.ts'
 import { parseStoreUrl } from '../../../io/object-storage/store/store-url.ts'
 import { VltavaError } from '../../../model/errors.ts'
 

@@ -9,7 +9,7 @@ import {
 } from '../../../formats/protocol/object-storage/restore-apis.ts'
 import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
-import { isRefusal } from '../../../io/object-storage/store/store-checks.ts'
+import { isRefusal } from '../../../io/object-storage/store/object-store.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { InPlaceChange, RestoreChange } from '../../../model/object-storage/restore-change.ts'
 import type { RestoreState } from '../../../model/object-storage/restore-state.ts'

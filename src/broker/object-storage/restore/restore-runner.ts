@@ -13,7 +13,7 @@ import {
   restoringPartitions,
 } from '../../../core/metadata/object-storage/decide-restore.ts'
 import type { JournaledErasure } from '../../../io/object-storage/backups/backup-format.ts'
-import { copyRange } from '../../../io/object-storage/log/range-files.ts'
+import { copyRange } from '../../../io/object-storage/log/object-writer.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { partitionKey } from '../../../model/ids.ts'
 import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/object-storage/restore-change.ts'

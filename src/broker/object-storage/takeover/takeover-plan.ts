@@ -15,10 +15,12 @@ import {
   TAKEOVER_ROWS_MAX,
 } from '../../../formats/protocol/object-storage/store-ownership.ts'
 import { BackupCatalog, isPublished } from '../../../io/object-storage/backups/backup-catalog.ts'
-import { loadManifest } from '../../../io/object-storage/log/object-loads.ts'
-import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
-import { listInBatches, listObjects } from '../../../io/object-storage/store/list-objects.ts'
-import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
+import { loadManifest, PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import {
+  listInBatches,
+  listObjects,
+  type ObjectStore,
+} from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { BACKUPS_MAX } from '../../../model/object-storage/backup-state.ts'

@@ -13,8 +13,8 @@ import {
   type ManifestContext,
   replaceObjects,
   updateRange,
-} from '../../../io/object-storage/log/manifest-writer.ts'
-import type { WrittenObject } from '../../../io/object-storage/log/object-writer.ts'
+  type WrittenObject,
+} from '../../../io/object-storage/log/object-writer.ts'
 import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import { ProducerTracker } from '../../../io/object-storage/log/producer-tracker.ts'
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'

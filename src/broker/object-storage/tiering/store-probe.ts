@@ -28,8 +28,11 @@ import {
   probeObjectStore,
 } from '../../../formats/protocol/object-storage/object-store.ts'
 import { describeBrokerSite } from '../../../formats/protocol/object-storage/store-ownership.ts'
-import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
-import { ignoreRefusal, unavailableError } from '../../../io/object-storage/store/store-checks.ts'
+import {
+  ignoreRefusal,
+  type ObjectStore,
+  unavailableError,
+} from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import type { BrokerSite } from '../../../model/object-storage/store-ownership.ts'

@@ -2,9 +2,12 @@
 // reason not to use it, but its test objects must not pile up.
 import { equalBytes, toBase64Url } from '../../../base/bytes.ts'
 import { type Random, randomBytes } from '../../../base/random.ts'
-import { listObjects } from '../../../io/object-storage/store/list-objects.ts'
-import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
-import { isRefusal, unavailableError } from '../../../io/object-storage/store/store-checks.ts'
+import {
+  isRefusal,
+  listObjects,
+  type ObjectStore,
+  unavailableError,
+} from '../../../io/object-storage/store/object-store.ts'
 
 const OBJECT_BYTES = 16
 /** If this number of test objects cannot be deleted, the broker reuses one instead of writing another. */

@@ -33,14 +33,14 @@ export interface BackupRef {
   readonly backupId: string
 }
 
-export interface BackupSelector {
+interface BackupSelector {
   /** Needed only to find the latest backup in a store with those of several clusters. */
   readonly clusterId?: ClusterId | null | undefined
   /** Default: the latest. */
   readonly backupId?: string | null | undefined
 }
 
-export interface BackupListing {
+interface BackupListing {
   /** By cluster, oldest first. */
   readonly backups: readonly BackupManifest[]
   readonly unreadable: readonly (BackupRef & { readonly error: VltavaError })[]

@@ -83,7 +83,7 @@ export interface BackupContents {
 }
 
 /** The uploads of a backup in progress. */
-export type BackupCheckpoint = ReadonlyMap<PartitionKey, StablePrefix>
+type BackupCheckpoint = ReadonlyMap<PartitionKey, StablePrefix>
 
 export interface BackupFile<T> {
   toEntries(value: T): Iterable<Entry>

@@ -1,27 +1,53 @@
-// Uploads a stretch of a partition's log as one data object and its index. A first pass over the source verifies the batches and finds the
-// size and the checksum, which a PUT must know in advance. A small object is kept in memory during that pass. For a large one, the PUT
-// reads the source again, so that the object is never in memory as a whole.
+// Writes a partition's log to the object store: uploads data objects, derives new manifests, and copies the objects of a restore.
+//
+// Manifests form a tree whose leaves (level 0) are the data objects, and a *range* (`RemoteRange`) names the root of such a tree and the
+// offsets that it covers. Appending, trimming or repairing derives a new range from an old one. No manifest is ever changed: the new root
+// shares all unchanged subtrees with the old root, which stays valid for readers and backups.
 
-import { concatBytes } from '../../../base/bytes.ts'
+import { assert } from '../../../base/assert.ts'
+import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { concatBytes, totalBytes } from '../../../base/bytes.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Random } from '../../../base/random.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
-import type { EpochEntry } from '../../../core/log/epoch-history.ts'
+import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'
 import { BatchSelector, type ObjectBounds } from '../../../core/object-storage/batch-selector.ts'
 import { IndexBuilder } from '../../../core/object-storage/index-builder.ts'
-import type { ManifestEntry } from '../../../core/object-storage/manifest.ts'
+import {
+  decodeManifest,
+  encodeManifest,
+  endsWithFullLevel,
+  firstEndingAfter,
+  type Manifest,
+  type ManifestEntry,
+  type ManifestReference,
+  rootOf,
+  summarize,
+} from '../../../core/object-storage/manifest.ts'
 import { seal } from '../../../core/object-storage/object-encoding.ts'
 import { abortedOverlapping, type Block, encodeIndex } from '../../../core/object-storage/object-index.ts'
-import { indexNameOf, newObjectName, type WriterTag } from '../../../core/object-storage/object-names.ts'
+import {
+  indexNameOf,
+  newObjectName,
+  parseObjectName,
+  type WriterTag,
+} from '../../../core/object-storage/object-names.ts'
 import { batchSizeOf } from '../../../formats/record/batch-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { OBJECT_BUFFER_MAX_BYTES } from '../../../model/object-storage/object-limits.ts'
-import type { BodyChecksum, StreamedBody } from '../store/object-store.ts'
-import { isRefusal } from '../store/store-checks.ts'
-import type { PartitionObjects } from './partition-objects.ts'
-import { loadIndexObject } from './range-files.ts'
+import { MANIFEST_FAN_OUT, OBJECT_BUFFER_MAX_BYTES } from '../../../model/object-storage/object-limits.ts'
+import { emptyRange, type RemoteRange } from '../../../model/object-storage/remote-log.ts'
+import { type BodyChecksum, isRefusal, type StreamedBody } from '../store/object-store.ts'
+import {
+  type IndexedObject,
+  loadIndexObject,
+  loadManifest,
+  type PartitionObjects,
+  type ReadContext,
+  verifiedChunks,
+} from './partition-objects.ts'
+import type { RemoteLogReader } from './remote-log-reader.ts'
 
 export interface WriteContext {
   /** Where the partition's objects are in the store. */
@@ -60,17 +86,17 @@ export interface WrittenObject {
 }
 
 /**
+ * Uploads a stretch of the log as one data object and its index. A first pass over the source verifies the batches and finds the size and
+ * the checksum, which a PUT must know in advance. A small object is kept in memory during that pass. For a large one, the PUT reads the
+ * source again, so that the object is never in memory as a whole.
  * @throws VltavaError CORRUPT_MESSAGE if the source is damaged, OFFSET_NOT_AVAILABLE if it ends early or changes between the passes, and
  * the errors of the store. Whatever was stored by then is left to the garbage collection of unreferenced objects.
  */
 export async function writeObject(context: WriteContext, source: ObjectSource): Promise<WrittenObject> {
   const { objects, tag } = context
   const { cpu, clock, random } = context.environment
-  const {
-    builder: { blocks, epochs, sizeBytes },
-    buffered,
-    checksum,
-  } = await scanSource(context, source)
+  const { builder, buffered, checksum } = await scanSource(context, source)
+  const { blocks, epochs, sizeBytes } = builder
   const last = blocks.at(-1)
   if (last === undefined) throw noBatchError(source.baseOffset)
   const baseOffset = epochs[0]!.startOffset
@@ -87,7 +113,7 @@ export async function writeObject(context: WriteContext, source: ObjectSource): 
   const { store, key } = objects.locateOwn(name)
   if (buffered !== null) await source.throttle?.(sizeBytes, 'send')
   await store.put(key, buffered ?? { ...streamedBody(context, source, last), checksum })
-  await store.put(objects.locateOwn(indexName).key, concatBytes([index, sealedState]))
+  await objects.put(indexName, concatBytes([index, sealedState]))
   const entry: ManifestEntry = {
     name,
     level: 0,
@@ -118,8 +144,7 @@ export async function putBackObject(
   try {
     const { object } = await loadIndexObject({ objects, cpu: environment.cpu }, entry)
     const whole = { ...source, baseOffset, endOffset, maxBytes: Number.POSITIVE_INFINITY }
-    const { store, key } = objects.locateOwn(entry.name)
-    await store.put(key, streamedBody(context, whole, object.index.blocks.at(-1)!))
+    await objects.put(entry.name, streamedBody(context, whole, object.index.blocks.at(-1)!))
     return true
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
@@ -193,10 +218,7 @@ async function* readRuns(
     const batches = await source.read(selector.nextOffset)
     const runs = batches.flatMap((bytes) => selector.select(bytes))
     if (runs.length === 0 && !selector.isComplete) throw noBatchError(selector.nextOffset)
-    await source.throttle?.(
-      runs.reduce((sum, run) => sum + run.length, 0),
-      pass,
-    )
+    await source.throttle?.(totalBytes(runs), pass)
     yield* runs
     source.release?.(batches)
     // Yield to the event loop. A source in memory would otherwise keep producers waiting for the whole object (OBJ-27).
@@ -209,4 +231,246 @@ function noBatchError(offset: Offset): VltavaError {
     'OFFSET_NOT_AVAILABLE',
     `The log has no whole batch to upload at offset ${offset}; try again.`,
   )
+}
+
+export interface ManifestContext extends WriteContext {
+  readonly reader: Pick<RemoteLogReader, 'manifest'>
+  /** Default: MANIFEST_FAN_OUT. */
+  readonly fanOut?: number
+}
+
+export interface RangeChange {
+  readonly append?: readonly WrittenObject[]
+  /** The new start. Objects that end at or below it are dropped. The start of a range never moves back. */
+  readonly startOffset?: Offset
+}
+
+/**
+ * Appends objects to a range and moves its start. Whenever the root ends with `fanOut` entries of one level, they move into a new manifest.
+ * @throws VltavaError INVALID_REQUEST if the objects do not continue the range, and the errors of the store.
+ */
+export async function updateRange(
+  context: ManifestContext,
+  range: RemoteRange,
+  change: RangeChange,
+): Promise<RemoteRange> {
+  const { objects, reader, fanOut = MANIFEST_FAN_OUT } = context
+  const { append = [] } = change
+  requireContinuation(context, range, append)
+  const startOffset = Math.max(range.startOffset, change.startOffset ?? 0)
+  const endOffset = append.at(-1)?.entry.endOffset ?? range.endOffset
+  if (startOffset >= endOffset) return emptyRange(startOffset)
+  if (append.length === 0 && startOffset === range.startOffset) return range
+
+  const root = rootOf(range)
+  const old = root === null ? { entries: [], epochs: [] } : await reader.manifest(objects, root)
+  const epochs = extendEpochs(old, append)
+  const entries =
+    startOffset > range.startOffset ? await trim(context, old.entries, startOffset) : [...old.entries]
+  if (append.length === 0 && entries[0] === old.entries[0]) return { ...range, startOffset }
+  for (const { entry } of append) {
+    if (entry.endOffset > startOffset) entries.push(entry)
+    while (endsWithFullLevel(entries, fanOut))
+      entries.push(await putManifest(context, { entries: entries.splice(-fanOut), epochs: [] }))
+  }
+  epochs.truncateFromStart(entries[0]!.baseOffset)
+  const { name, baseOffset, sizeBytes, objectCount } = await putManifest(context, {
+    entries,
+    epochs: epochs.entries,
+  })
+  return {
+    manifest: name,
+    startOffset: Math.max(startOffset, baseOffset),
+    endOffset,
+    sizeBytes,
+    objectCount,
+    lastEpoch: epochs.latestEpoch,
+  }
+}
+
+/**
+ * Puts new objects in the place of damaged ones, and drops what lies before the start of the range. It reads only the manifests above the
+ * damaged objects. It bypasses the cache, which may still have a manifest that the store has lost.
+ * @param replacements maps the name of a damaged data object or manifest to the new objects that cover its retained offsets
+ */
+export async function replaceObjects(
+  context: ManifestContext,
+  range: RemoteRange,
+  replacements: ReadonlyMap<string, readonly WrittenObject[]>,
+): Promise<RemoteRange> {
+  const source = { objects: context.objects, cpu: context.environment.cpu }
+  const offsets = [...replacements.values()].map((written) => written.at(-1)!.entry.endOffset - 1)
+  const rebuild = async (entries: readonly ManifestEntry[]): Promise<ManifestEntry[]> => {
+    const rebuilt: ManifestEntry[] = []
+    for (const entry of entries.filter(({ endOffset }) => endOffset > range.startOffset)) {
+      const written = replacements.get(entry.name)
+      if (written !== undefined) rebuilt.push(await packObjects(context, written))
+      else if (entry.level > 0 && offsets.some((at) => entry.baseOffset <= at && at < entry.endOffset)) {
+        const children = await rebuild((await loadManifest(source, entry)).entries)
+        rebuilt.push(await putManifest(context, { entries: children, epochs: [] }))
+      } else rebuilt.push(entry)
+    }
+    return rebuilt
+  }
+  const whole = replacements.get(range.manifest!)
+  const old = whole === undefined ? await loadManifest(source, rootOf(range)!) : { entries: [], epochs: [] }
+  const entries = whole === undefined ? await rebuild(old.entries) : [await packObjects(context, whole)]
+  const epochs = extendEpochs(old, whole ?? [])
+  epochs.truncateFromStart(entries[0]!.baseOffset)
+  const root = await putManifest(context, { entries, epochs: epochs.entries })
+  assert(root.endOffset === range.endOffset, 'a repair keeps the end of the range')
+  return { ...range, manifest: root.name, sizeBytes: root.sizeBytes, objectCount: root.objectCount }
+}
+
+/** Resolves to one entry for all the objects. */
+async function packObjects(
+  context: ManifestContext,
+  written: readonly WrittenObject[],
+): Promise<ManifestEntry> {
+  const { fanOut = MANIFEST_FAN_OUT } = context
+  let entries = written.map(({ entry }) => entry)
+  while (entries.length > 1) {
+    const packed: ManifestEntry[] = []
+    for (let i = 0; i < entries.length; i += fanOut)
+      packed.push(await putManifest(context, { entries: entries.slice(i, i + fanOut), epochs: [] }))
+    entries = packed
+  }
+  return entries[0]!
+}
+
+function requireContinuation(
+  { tag }: ManifestContext,
+  range: RemoteRange,
+  append: readonly WrittenObject[],
+): void {
+  let endOffset = range.manifest === null ? null : range.endOffset
+  for (const { entry } of append) {
+    const writer = parseObjectName(entry.name)
+    assert(
+      tag.version === 'backup' || (writer?.version === tag.version && writer.leaderEpoch === tag.leaderEpoch),
+      'an object is committed only with the version and leader epoch in its name, or the collector may delete it',
+    )
+    if (endOffset !== null && entry.baseOffset !== endOffset)
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        `An object that starts at offset ${entry.baseOffset} cannot continue a remote log that ends at ${endOffset}.`,
+      )
+    endOffset = entry.endOffset
+  }
+}
+
+function extendEpochs(old: Manifest, append: readonly WrittenObject[]): EpochHistory {
+  const history = new EpochHistory(old.epochs)
+  for (const { epoch, startOffset } of append.flatMap(({ epochs }) => epochs)) {
+    if (epoch < history.latestEpoch)
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        `A batch of leader epoch ${epoch} at offset ${startOffset} cannot continue a remote log that has reached epoch ${history.latestEpoch}.`,
+      )
+    history.assign(epoch, startOffset)
+  }
+  return history
+}
+
+/** Rewrites the manifests on the path to the new first object. An entry that loses no object is returned itself. */
+async function trim(
+  context: ManifestContext,
+  entries: readonly ManifestEntry[],
+  startOffset: Offset,
+): Promise<ManifestEntry[]> {
+  const kept = entries.slice(firstEndingAfter(entries, startOffset))
+  const [first] = kept
+  if (first === undefined || first.level === 0 || first.baseOffset >= startOffset) return kept
+  const child = await context.reader.manifest(context.objects, first)
+  const trimmed = await trim(context, child.entries, startOffset)
+  if (trimmed[0] !== child.entries[0]) kept[0] = await putManifest(context, { entries: trimmed, epochs: [] })
+  return kept
+}
+
+async function putManifest(
+  { objects, tag, environment }: ManifestContext,
+  manifest: Manifest,
+): Promise<ManifestEntry> {
+  const name = newObjectName(
+    'manifest',
+    { ...tag, baseOffset: manifest.entries[0]!.baseOffset },
+    environment.random,
+  )
+  await objects.put(name, encodeManifest(name, manifest, environment.cpu))
+  return summarize(name, manifest.entries)
+}
+
+/** How many data objects are copied at once. Each copy has one chunk in memory. */
+const CONCURRENT_COPIES = 4
+
+interface CopyOptions {
+  /** Called for each finished data object, not necessarily in order. It may throw to cancel. */
+  onObject?(entry: ManifestEntry): void
+  /** Called for the bytes that are sent. It may throw to cancel. */
+  throttle?(bytes: number): void | Promise<void>
+}
+
+/**
+ * Copies the objects of a restored partition from the backup (its source) to its own directory. It skips those of an earlier attempt. It
+ * bypasses the cache, which would hide a lost object, and from which these reads would evict everything else.
+ */
+export async function copyRange(
+  context: ReadContext,
+  range: RemoteRange,
+  options: CopyOptions = {},
+): Promise<void> {
+  const { objects, cpu } = context
+  const visit = async (expected: ManifestReference): Promise<void> => {
+    const { name } = expected
+    const bytes = await objects.get(name)
+    const { entries } = decodeManifest(objects.identify(name), bytes, { expected, cpu })
+    for (const entry of entries) if (entry.level > 0) await visit(entry)
+    const dataObjects = entries.filter(({ level }) => level === 0)
+    await forEachConcurrently(dataObjects, CONCURRENT_COPIES, async (entry) => {
+      await copyDataObject(context, entry, options)
+      options.onObject?.(entry)
+    })
+    if (await needsCopy(context, name, bytes.length)) await context.objects.put(name, bytes)
+  }
+  const root = rootOf(range)
+  if (root !== null) await visit(root)
+}
+
+async function copyDataObject(
+  context: ReadContext,
+  entry: ManifestEntry,
+  options: CopyOptions,
+): Promise<void> {
+  const { name, sizeBytes } = entry
+  const lacksData = await needsCopy(context, name, sizeBytes)
+  if (
+    !lacksData &&
+    !(await needsCopy(context, indexNameOf(name), entry.indexBytes + entry.producerStateBytes))
+  )
+    return
+  const { object, bytes } = await loadIndexObject(context, entry)
+  if (lacksData) await context.objects.put(name, copiedBody(context, object, options))
+  await context.objects.put(indexNameOf(name), bytes)
+}
+
+function copiedBody(context: ReadContext, object: IndexedObject, options: CopyOptions): StreamedBody {
+  const { sizeBytes } = object.entry
+  // The store may read the body twice, to checksum it and to send it. An object that fits in one chunk is fetched only once.
+  let whole: Uint8Array[] | null = null
+  return {
+    sizeBytes,
+    async *pieces(purpose) {
+      for await (const piece of whole ?? verifiedChunks(context, object)) {
+        if (piece.length === sizeBytes) whole = [piece]
+        if (purpose === 'send') await options.throttle?.(piece.length)
+        yield piece
+      }
+    },
+  }
+}
+
+async function needsCopy({ objects }: ReadContext, name: string, sizeBytes: number): Promise<boolean> {
+  if (!objects.isInSource(name)) return false
+  const { store, key } = objects.locateOwn(name)
+  return (await store.head(key))?.sizeBytes !== sizeBytes
 }

@@ -18,7 +18,7 @@ interface StateOwner {
   readonly directory: string
 }
 
-export interface ProducerTrackerOptions extends StateOwner {
+interface ProducerTrackerOptions extends StateOwner {
   /** The producer state of the preceding object; null if there is none. */
   readonly previous: Uint8Array | null
   readonly wallMs: number
@@ -26,7 +26,7 @@ export interface ProducerTrackerOptions extends StateOwner {
   readonly expirationMs: number
 }
 
-export interface StoredProducerState {
+interface StoredProducerState {
   readonly savedAtMs: number
   /** In the format of a log's `producer-state` file. */
   readonly snapshot: unknown

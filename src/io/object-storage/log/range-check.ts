@@ -3,6 +3,7 @@
 // request, says nothing about an object.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import { type ManifestEntry, type ManifestReference, rootOf } from '../../../core/object-storage/manifest.ts'
+import { damagedObjectError } from '../../../core/object-storage/object-encoding.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { DAMAGE_PROBLEM_MAX_CHARACTERS } from '../../../model/object-storage/log-damage.ts'
 import {
@@ -12,8 +13,7 @@ import {
   unionOf,
 } from '../../../model/object-storage/offset-ranges.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import { loadManifest, type ReadContext } from './object-loads.ts'
-import { verifyObject } from './range-files.ts'
+import { loadIndexObject, loadManifest, type ReadContext, verifiedChunks } from './partition-objects.ts'
 
 /** How many data objects are checked at once. Each check has one chunk in memory. */
 const CONCURRENT_OBJECTS = 4
@@ -33,7 +33,7 @@ export interface RangeDamage {
   readonly problem: string
 }
 
-export interface RangeCheckOptions {
+interface RangeCheckOptions {
   /** Whether to read the records of a data object. Its size and its index are checked in any case. */
   readonly readsRecords: (entry: ManifestEntry) => boolean
   /** Called for each data object and manifest that was checked. */
@@ -127,6 +127,28 @@ export function findObjectDamage(
   readsRecords = true,
 ): Promise<VltavaError | null> {
   return verifyObject(context, entry, { readsRecords }).then(() => null, asDamage)
+}
+
+/**
+ * Checks the size of a data object and both sections of its `.index` object (the blocks and the producer state). Unless `readsRecords` is
+ * false, it then checks the records too.
+ * @throws VltavaError REMOTE_OBJECT_DAMAGED, and the errors of the store.
+ */
+export async function verifyObject(
+  context: ReadContext,
+  entry: ManifestEntry,
+  { readsRecords = true } = {},
+): Promise<void> {
+  const { store, key } = context.objects.locate(entry.name)
+  const sizeBytes = (await store.head(key))?.sizeBytes
+  if (sizeBytes !== entry.sizeBytes) {
+    const reason =
+      sizeBytes === undefined ? 'is missing' : `has ${sizeBytes} bytes instead of ${entry.sizeBytes}`
+    throw damagedObjectError(context.objects.identify(entry.name), reason)
+  }
+  const { object } = await loadIndexObject(context, entry)
+  if (!readsRecords) return
+  for await (const _chunk of verifiedChunks(context, object));
 }
 
 export function isDamage(error: unknown): error is VltavaError & { readonly code: 'REMOTE_OBJECT_DAMAGED' } {

@@ -3,6 +3,7 @@
 // A broker has one reader, so all its partitions share one cache. A failure is REMOTE_STORAGE_UNAVAILABLE or REMOTE_OBJECT_DAMAGED, and
 // never an empty result. Failures are not cached, so callers must back off.
 import { andThen } from '../../../base/async/maybe-async.ts'
+import { totalBytes } from '../../../base/bytes.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
@@ -14,25 +15,33 @@ import {
   type ManifestReference,
   rootOf,
 } from '../../../core/object-storage/manifest.ts'
-import { abortedOverlapping } from '../../../core/object-storage/object-index.ts'
+import { abortedOverlapping, blockOffset, blockPosition } from '../../../core/object-storage/object-index.ts'
 import { type ReadStream, ReadStreams } from '../../../core/object-storage/read-streams.ts'
-import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
+import {
+  baseOffsetOf,
+  batchSizeOf,
+  maxTimestampOf,
+  nextOffsetOf,
+} from '../../../formats/record/batch-format.ts'
+import { decompressStoredBatch } from '../../../formats/record/batch-validation.ts'
 import { clipEmptyBatch, isEmptyBatch } from '../../../formats/record/empty-batch.ts'
+import { RecordCursor } from '../../../formats/record/record-cursor.ts'
+import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
+import {
+  REMOTE_CHUNK_BYTES,
+  REMOTE_READ_AHEAD_MAX_OBJECTS,
+} from '../../../model/object-storage/object-limits.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import type { TimestampAndOffset } from '../../storage/partition-log/timestamp-lookup.ts'
+import { firstMatchingRecord, type TimestampAndOffset } from '../../storage/partition-log/timestamp-lookup.ts'
 import { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import { TailCacheBudget } from '../../storage/segment/tail-cache.ts'
-import { type CachedChunk, CachedObjects } from './cached-objects.ts'
-import { ObjectCache } from './object-cache.ts'
-import { type IndexedObject, loadProducerState } from './object-loads.ts'
-import type { PartitionObjects } from './partition-objects.ts'
-import { RemoteReadAhead } from './remote-read-ahead.ts'
-import { findRemoteMaxTimestamp, findRemoteTimestamp, type OffsetBounds } from './remote-timestamps.ts'
+import { type CachedChunk, CachedObjects, ObjectCache } from './object-cache.ts'
+import { type IndexedObject, loadProducerState, type PartitionObjects } from './partition-objects.ts'
 
 const SCAN_READ_BYTES = 1024 * 1024
 
-export interface RemoteLogReaderOptions {
+interface RemoteLogReaderOptions {
   readonly environment: { readonly cpu: ChecksumsAndCodecs; readonly clock: Clock }
   readonly cacheBytes: number
   /** For the cache and for the results of reads. By default no buffer is used twice. */
@@ -57,7 +66,7 @@ export interface RemoteRead {
   readonly aborted: readonly AbortedTransaction[]
 }
 
-export interface RemoteReadStats {
+interface RemoteReadStats {
   readonly cachedBytes: number
   /** Reads that did not wait for the store, and those that did. */
   readonly hits: number
@@ -102,7 +111,7 @@ export class RemoteLogReader {
       const block = firstEndingAfter(object.index.blocks, offset)
       const sizeBytes = Math.min(maxBytes, this.#streams.demandBytes)
       const reading = cached.withChunk(object, { block, sizeBytes }, (chunk) => {
-        const read = collectBatches(cached, { object, chunk, block }, { ...request, atLeastOneBatch })
+        const read = collectBatches(cached, object, chunk, block, { ...request, atLeastOneBatch })
         this.#advance(stream, read, cached.blockKey(object, chunk.firstBlock))
         return read
       })
@@ -194,7 +203,7 @@ export class RemoteLogReader {
     if (stream.chunkKey !== null && stream.chunkKey !== chunkKey) this.#cache.markConsumed(stream.chunkKey)
     stream.chunkKey = chunkKey
     stream.nextOffset = nextOffset
-    stream.readBytes = batches.reduce((sum, run) => sum + run.length, 0)
+    stream.readBytes = totalBytes(batches)
   }
 }
 
@@ -203,11 +212,9 @@ export class RemoteLogReader {
  */
 function collectBatches(
   cached: CachedObjects,
-  {
-    object,
-    chunk,
-    block,
-  }: { readonly object: IndexedObject; readonly chunk: CachedChunk; readonly block: number },
+  object: IndexedObject,
+  chunk: CachedChunk,
+  block: number,
   { offset, endOffset = Number.POSITIVE_INFINITY, maxBytes, atLeastOneBatch }: RemoteReadRequest,
 ): RemoteRead {
   const { bytes } = chunk
@@ -237,4 +244,179 @@ function collectBatches(
   if (end === start) return { batches: [], nextOffset, aborted: [] }
   const aborted = abortedOverlapping(object.index.aborted, baseOffsetOf(bytes, start), nextOffset)
   return { batches: [cached.context.buffers.copy(bytes.subarray(start, end))], nextOffset, aborted }
+}
+
+/** A small window is still fetched in this many chunks, so that some are in flight while one is consumed. */
+const CHUNKS_PER_WINDOW_MIN = 4
+
+/**
+ * Read-ahead for a consumer that reads a partition sequentially from the object store. It starts the GETs for the window, which is the next
+ * `windowBytes` after the reader's position, in parallel and across the borders of objects. Nothing waits for these GETs, and their errors
+ * are dropped: the read that needs the data fetches it again, and reports its own error.
+ *
+ * The index of an object divides it into blocks. A chunk is a run of blocks that one GET fetches, and the cache has one key for each block.
+ */
+class RemoteReadAhead {
+  readonly #objects: CachedObjects
+  readonly #stream: ReadStream
+  readonly #windowBytes: number
+
+  constructor(objects: CachedObjects, stream: ReadStream, windowBytes: number) {
+    this.#objects = objects
+    this.#stream = stream
+    this.#windowBytes = windowBytes
+  }
+
+  /** @param current the object that is being read at `offset` */
+  start(range: RemoteRange, current: IndexedObject, offset: Offset): void {
+    const objects = this.#objects
+    const block = firstEndingAfter(current.index.blocks, offset)
+    let windowEnd = blockPosition(current.index, block) + this.#windowBytes
+    this.#fetchBlocks(current, block, windowEnd)
+    let { entry } = current
+    for (let count = 0; count < REMOTE_READ_AHEAD_MAX_OBJECTS; count++) {
+      windowEnd -= entry.sizeBytes
+      // Indexes are fetched half a window early, or the pipeline would drain for a round trip at every border.
+      if (
+        windowEnd <= -this.#windowBytes / 2 ||
+        entry.endOffset >= range.endOffset ||
+        !objects.cache.mayReadAhead(0)
+      )
+        return
+      const next = objects.objectAt(range, entry.endOffset)
+      this.#watch(next)
+      if (next instanceof Promise) return
+      entry = next
+      const endPosition = windowEnd
+      this.#watch(andThen(objects.open(entry), (object) => this.#fetchBlocks(object, 0, endPosition)))
+    }
+  }
+
+  #fetchBlocks(object: IndexedObject, firstBlock: number, endPosition: number): void {
+    const objects = this.#objects
+    const { blocks } = object.index
+    const chunkBytes = Math.min(REMOTE_CHUNK_BYTES, this.#windowBytes / CHUNKS_PER_WINDOW_MIN)
+    for (let block = firstBlock; block < blocks.length && blocks[block]!.endPosition <= endPosition; ) {
+      const key = objects.blockKey(object, block)
+      // Unlike `has`, this counts as a use. The window of a slow reader would otherwise look abandoned.
+      if (objects.cache.get(key) === undefined) {
+        if (!objects.cache.mayReadAhead(chunkBytes)) return
+        this.#watch(objects.withChunk(object, { block, sizeBytes: chunkBytes }, () => {}))
+      }
+      const keys = objects.cache.keysOfEntry(key)
+      block += keys.length - keys.indexOf(key)
+    }
+  }
+
+  /**
+   * If a GET fails, this resets the bytes that the reader has consumed, from which the size of its window follows. That closes the window,
+   * so that a store in trouble does not get a burst of requests for each read.
+   */
+  #watch(result: unknown): void {
+    if (!(result instanceof Promise)) return
+    result.catch(() => {
+      this.#stream.consumedBytes = 0
+    })
+  }
+}
+
+interface OffsetBounds {
+  readonly startOffset?: Offset
+  /** A batch that extends beyond it is ignored. */
+  readonly endOffset?: Offset
+}
+
+type Summary = Pick<ManifestEntry, 'baseOffset' | 'endOffset' | 'maxTimestampMs'>
+
+/**
+ * The first record within the bounds whose timestamp is at least `timestampMs`; null if there is none. Manifests and blocks carry their max
+ * timestamps, so a lookup follows one path down the tree.
+ */
+async function findRemoteTimestamp(
+  objects: CachedObjects,
+  range: RemoteRange,
+  search: OffsetBounds & { readonly timestampMs: number },
+): Promise<TimestampAndOffset | null> {
+  const { timestampMs } = search
+  const bounds = clampBounds(range, search)
+  const mayMatch = (part: Summary): boolean => overlaps(part, bounds) && part.maxTimestampMs >= timestampMs
+  for await (const bytes of blocksWhere(objects, range, mayMatch)) {
+    for (const batch of batchesWithin(bytes, bounds)) {
+      if (maxTimestampOf(batch, 0) < timestampMs) continue
+      const found = firstMatchingRecord(batch, { ...bounds, timestampMs }, objects.context.cpu)
+      if (found !== null) return found
+    }
+  }
+  return null
+}
+
+/**
+ * The largest timestamp within the bounds, or -1. It reads records only at the two bounds, where the max timestamp of a manifest or a block
+ * may come from a record outside them.
+ */
+async function findRemoteMaxTimestamp(
+  objects: CachedObjects,
+  range: RemoteRange,
+  within: OffsetBounds,
+): Promise<number> {
+  const bounds = clampBounds(range, within)
+  let maxMs = -1
+  const needsDetail = (part: Summary): boolean => {
+    if (part.baseOffset >= bounds.startOffset && part.endOffset <= bounds.endOffset)
+      maxMs = Math.max(maxMs, part.maxTimestampMs)
+    return overlaps(part, bounds) && part.maxTimestampMs > maxMs
+  }
+  for await (const bytes of blocksWhere(objects, range, needsDetail)) {
+    for (const batch of batchesWithin(bytes, bounds))
+      maxMs = Math.max(maxMs, maxTimestampFrom(batch, bounds.startOffset, objects.context.cpu))
+  }
+  return maxMs
+}
+
+function maxTimestampFrom(batch: Uint8Array, startOffset: Offset, cpu: ChecksumsAndCodecs): number {
+  if (baseOffsetOf(batch, 0) >= startOffset) return maxTimestampOf(batch, 0)
+  const decompressed = decompressStoredBatch(batch, cpu)
+  if (decompressed instanceof VltavaError) return maxTimestampOf(batch, 0)
+  let maxMs = -1
+  for (const cursor = new RecordCursor(batch, decompressed); cursor.next(); )
+    if (cursor.offset >= startOffset) maxMs = Math.max(maxMs, cursor.timestampMs)
+  return maxMs
+}
+
+function clampBounds(
+  range: RemoteRange,
+  { startOffset = 0, endOffset = range.endOffset }: OffsetBounds,
+): Required<OffsetBounds> {
+  return { startOffset: Math.max(startOffset, range.startOffset), endOffset }
+}
+
+function overlaps(part: Summary, { startOffset, endOffset }: Required<OffsetBounds>): boolean {
+  return part.endOffset > startOffset && part.baseOffset < endOffset
+}
+
+/** Yields the bytes of the wanted blocks in offset order. It opens only the manifests and data objects that `isWanted` accepts too. */
+async function* blocksWhere(
+  objects: CachedObjects,
+  range: RemoteRange,
+  isWanted: (part: Summary) => boolean,
+): AsyncGenerator<Uint8Array> {
+  for await (const entry of objects.dataObjects(range, isWanted)) {
+    const object = await objects.open(entry)
+    for (const [block, { endOffset, maxTimestampMs }] of object.index.blocks.entries()) {
+      if (isWanted({ baseOffset: blockOffset(object.index, block), endOffset, maxTimestampMs }))
+        yield await objects.withChunk(
+          object,
+          { block, sizeBytes: 1 },
+          (chunk) => new Uint8Array(objects.requireBlock(object, chunk, block)),
+        )
+    }
+  }
+}
+
+function* batchesWithin(
+  bytes: Uint8Array,
+  { startOffset, endOffset }: Required<OffsetBounds>,
+): Generator<Uint8Array> {
+  for (let at = 0; at < bytes.length && nextOffsetOf(bytes, at) <= endOffset; at += batchSizeOf(bytes, at))
+    if (nextOffsetOf(bytes, at) > startOffset) yield bytes.subarray(at, at + batchSizeOf(bytes, at))
 }

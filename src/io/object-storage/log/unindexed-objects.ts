@@ -20,7 +20,7 @@ const CANDIDATES_MAX = 16
 /** Bounds a listing to about 30 MB of memory. */
 const LISTED_OBJECTS_MAX = 200_000
 
-export interface UnindexedObject {
+interface UnindexedObject {
   readonly name: string
   readonly baseOffset: Offset
   readonly sizeBytes: number

@@ -2,7 +2,17 @@
 // key, and syncs the directories above it. So a key changes as a whole, and survives a power loss once the put has resolved.
 
 import { randomUUID } from 'node:crypto'
-import { type FileHandle, mkdir, open, readdir, rename, rmdir, stat, unlink } from 'node:fs/promises'
+import {
+  type FileHandle,
+  mkdir,
+  open,
+  readdir,
+  readFile,
+  rename,
+  rmdir,
+  stat,
+  unlink,
+} from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Bytes } from '../../../base/bytes.ts'
@@ -10,25 +20,22 @@ import type { Clock } from '../../../base/clock.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { retryWhileBusy } from '../../storage/files/node-busy-files.ts'
-import type {
-  ByteRange,
-  ListOptions,
-  ObjectInfo,
-  ObjectPage,
-  ObjectStore,
-  StreamedBody,
-} from '../store/object-store.ts'
 import {
+  type ByteRange,
   checkKey,
   checkPrefix,
+  type ListOptions,
+  type ObjectInfo,
+  type ObjectPage,
+  type ObjectStore,
   refusalError,
   type StoreOperation,
+  type StreamedBody,
   shortObjectError,
   unavailableError,
   WHOLE_OBJECT_MAX_BYTES,
-} from '../store/store-checks.ts'
+} from '../store/object-store.ts'
 import { isValidKey } from '../store/store-url.ts'
-import { isInPrivateTmp } from './private-tmp.ts'
 import { type WatchedCall, WatchedCalls } from './watched-calls.ts'
 
 /**
@@ -59,7 +66,7 @@ export class DirectoryStore implements ObjectStore {
   /** `.incoming` is created only once. If it vanishes, the directory was unmounted, and must not be mistaken for an empty store. */
   #hasIncoming = false
 
-  constructor(url: string, { clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number }) {
+  constructor(url: string, clock: Clock, timeoutMs: number) {
     this.url = url
     try {
       this.#root = resolve(fileURLToPath(url))
@@ -141,7 +148,7 @@ export class DirectoryStore implements ObjectStore {
   list(prefix: string, { token, shallow = false }: ListOptions = {}): Promise<ObjectPage> {
     return this.#run('list', prefix, async (io) => {
       const entries: string[] = []
-      for await (const entry of this.#walk(io, prefix, { after: token ?? '', shallow }))
+      for await (const entry of this.#walk(io, prefix, token ?? '', shallow))
         if (entries.push(entry) === PAGE_SIZE) break
       const objects: ObjectInfo[] = []
       for (const entry of entries) {
@@ -159,11 +166,7 @@ export class DirectoryStore implements ObjectStore {
   }
 
   /** Yields keys in sorted order. With `shallow`, a directory that has any object stands for all of them. */
-  async *#walk(
-    io: Io,
-    prefix: string,
-    { after, shallow }: { readonly after: string; readonly shallow: boolean },
-  ): AsyncGenerator<string> {
+  async *#walk(io: Io, prefix: string, after: string, shallow: boolean): AsyncGenerator<string> {
     const found = await io(() =>
       retryWhileBusy(() => readdir(join(this.#root, prefix), { withFileTypes: true })).catch(nullIfMissing),
     )
@@ -173,8 +176,8 @@ export class DirectoryStore implements ObjectStore {
       .filter((entry) => entry > after || (!shallow && entry.endsWith('/') && after.startsWith(entry)))
     for (const entry of entries.sort()) {
       if (!entry.endsWith('/')) yield entry
-      else if (!shallow) yield* this.#walk(io, entry, { after, shallow })
-      else if (!(await this.#walk(io, entry, { after, shallow }).next()).done) yield entry
+      else if (!shallow) yield* this.#walk(io, entry, after, shallow)
+      else if (!(await this.#walk(io, entry, after, shallow).next()).done) yield entry
     }
   }
 
@@ -310,4 +313,23 @@ async function syncParents(io: Io, path: string, top: string): Promise<void> {
       }
     })
   }
+}
+
+/**
+ * systemd can give a service its own /tmp (`PrivateTmp`), which it erases whenever the service stops. An object store in such a directory
+ * would lose its data, so the store refuses it.
+ *
+ * Whether the absolute path is in the `PrivateTmp` of Vltava's systemd unit. That of another service, such as a CI runner, does not count,
+ * because tests may keep a store there.
+ */
+export async function isInPrivateTmp(path: string, mountTable = '/proc/self/mountinfo'): Promise<boolean> {
+  let innermost = { source: '', target: '' }
+  for (const line of (await readFile(mountTable, 'utf8').catch(() => '')).split('\n')) {
+    // Fields 4 and 5 of proc_pid_mountinfo(5). Of two mounts on one directory, the later hides the earlier.
+    const [, , , source = '', target = ''] = line.replaceAll('\\040', '\0').split(' ')
+    const directory = `${target.replaceAll('\0', ' ').replace(/\/$/, '')}/`
+    if (target !== '' && `${path}/`.startsWith(directory) && target.length >= innermost.target.length)
+      innermost = { source, target }
+  }
+  return /\/systemd-private-\w+-vltava/.test(innermost.source)
 }

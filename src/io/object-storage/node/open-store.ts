@@ -8,8 +8,7 @@ import { S3Store, type S3StoreOptions } from './s3-store.ts'
 /** Opens a directory or a bucket, without any I/O. @throws VltavaError INVALID_CONFIG */
 export function openNodeStore(url: string, access: StoreAccess, options: S3StoreOptions): ObjectStore {
   const location = parseStoreUrl(url)
-  if (location.scheme === 'file')
-    return new DirectoryStore(location.url, { clock: options.clock, timeoutMs: access.timeoutMs })
+  if (location.scheme === 'file') return new DirectoryStore(location.url, options.clock, access.timeoutMs)
   if (location.scheme === 's3') return new S3Store(location, access, options)
   throw new VltavaError(
     'INVALID_CONFIG',

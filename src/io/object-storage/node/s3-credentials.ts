@@ -14,7 +14,7 @@ const FILE_MAX_BYTES = 1024 * 1024
 const RELOAD_INTERVAL_MS = 5_000
 const CHAIN_PACKAGE = '@aws-sdk/credential-provider-node'
 
-export interface S3Credentials {
+interface S3Credentials {
   readonly accessKeyId: string
   readonly secretAccessKey: string
   readonly sessionToken?: string | undefined

@@ -1,6 +1,5 @@
 // Reads S3's errors and listings. Their XML is flat and escapes `<` in values, so searching for tags is exact.
-import type { ObjectPage } from '../store/object-store.ts'
-import type { StoreOperation } from '../store/store-checks.ts'
+import type { ObjectPage, StoreOperation } from '../store/object-store.ts'
 import { isValidKey } from '../store/store-url.ts'
 import type { HttpResponse } from './http-exchange.ts'
 

@@ -10,28 +10,25 @@ import type { Random } from '../../../base/random.ts'
 import type { StoreAccess } from '../../../core/metadata/settings/current-settings.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OBJECT_BUFFER_MAX_BYTES } from '../../../model/object-storage/object-limits.ts'
-import type {
-  BodyChecksum,
-  ByteRange,
-  ListOptions,
-  ObjectInfo,
-  ObjectPage,
-  ObjectStore,
-  StreamedBody,
-} from '../store/object-store.ts'
 import {
+  type BodyChecksum,
+  type ByteRange,
   bodyBytes,
   checkKey,
   checkPrefix,
+  type ListOptions,
+  type ObjectInfo,
+  type ObjectPage,
+  type ObjectStore,
   refusalError,
   type StoreOperation,
+  type StreamedBody,
   shortObjectError,
   unavailableError,
   WHOLE_OBJECT_MAX_BYTES,
-} from '../store/store-checks.ts'
-import { exchange, type HttpResponse, nodeHttp } from './http-exchange.ts'
+} from '../store/object-store.ts'
+import { exchange, type HttpResponse, nodeHttp, RangeReads } from './http-exchange.ts'
 import { Md5Checksums, md5OnEventLoop, tryStartThread } from './md5-checksums.ts'
-import { RangeReads } from './range-reads.ts'
 import {
   type CredentialOptions,
   type CredentialSource,

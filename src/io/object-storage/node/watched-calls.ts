@@ -1,8 +1,7 @@
 // The timeout of calls to a real object store. A large transfer may take any time, so a call fails only if it has made no progress for
 // `remote.storage.timeout.ms`.
 import type { Clock } from '../../../base/clock.ts'
-import type { StreamedBody } from '../store/object-store.ts'
-import { checkedPieces, closedError } from '../store/store-checks.ts'
+import { checkedPieces, closedError, type StreamedBody } from '../store/object-store.ts'
 
 /** Hashing this much blocks the event loop for about half a millisecond. */
 const SLICE_BYTES = 256 * 1024
@@ -17,7 +16,7 @@ export interface WatchedCall {
 }
 
 /** `failure` is an error or a timeout of the store, for the adapter to explain or retry. */
-export type CallResult<Value> = { readonly value: Value } | { readonly failure: unknown }
+type CallResult<Value> = { readonly value: Value } | { readonly failure: unknown }
 
 /** Ends the calls of a real store when they stall or the store closes, even if the I/O below them never returns. */
 export class WatchedCalls {

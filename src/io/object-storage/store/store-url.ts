@@ -2,7 +2,7 @@
 import { VltavaError } from '../../../model/errors.ts'
 
 /** `url` is canonical, and has no trailing slash. `prefix` is empty, or ends in `/`. */
-export type StoreLocation =
+type StoreLocation =
   | { readonly scheme: 'file'; readonly url: string }
   | {
       readonly scheme: 's3' | 'memory'

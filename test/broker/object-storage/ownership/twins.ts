@@ -2,7 +2,7 @@
 import { expect, onTestFinished } from 'vitest'
 import type { Client } from '../../../../src/client/client.ts'
 import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
-import { MemoryBuckets } from '../../../../src/io/object-storage/store/memory-bucket.ts'
+import { MemoryBuckets } from '../../../../src/io/object-storage/store/memory-store.ts'
 import type { FileSystem } from '../../../../src/io/storage/files/file-system.ts'
 import { DATA_DIR } from '../../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulatedNode } from '../../../../src/testing/simulation/simulated-node.ts'

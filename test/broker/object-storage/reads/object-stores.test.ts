@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest'
 import { ObjectStores } from '../../../../src/broker/object-storage/reads/object-stores.ts'
 import { storeSettings } from '../../../../src/core/metadata/settings/current-settings.ts'
-import { MemoryBuckets } from '../../../../src/io/object-storage/store/memory-bucket.ts'
-import { MemoryObjectStore } from '../../../../src/io/object-storage/store/memory-store.ts'
+import { MemoryBuckets, MemoryObjectStore } from '../../../../src/io/object-storage/store/memory-store.ts'
 
 function setUp() {
   const buckets = new MemoryBuckets()

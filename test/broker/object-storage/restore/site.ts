@@ -8,7 +8,7 @@ import type {
 import type { Client } from '../../../../src/client/client.ts'
 import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { type MemoryBucket, MemoryBuckets } from '../../../../src/io/object-storage/store/memory-bucket.ts'
+import { type MemoryBucket, MemoryBuckets } from '../../../../src/io/object-storage/store/memory-store.ts'
 import { VirtualCluster } from '../../../scenarios/virtual-cluster.ts'
 
 export const OLD = 'memory://old'

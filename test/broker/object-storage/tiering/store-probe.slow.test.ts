@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { text } from '../../../../src/client/node.ts'
-import { MemoryBuckets } from '../../../../src/io/object-storage/store/memory-bucket.ts'
-import { STORE_OPERATIONS } from '../../../../src/io/object-storage/store/store-checks.ts'
+import { MemoryBuckets } from '../../../../src/io/object-storage/store/memory-store.ts'
+import { STORE_OPERATIONS } from '../../../../src/io/object-storage/store/object-store.ts'
 import { VirtualCluster } from '../../../scenarios/virtual-cluster.ts'
 
 const STORE = 'memory://store'

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
+import { copyRange } from '../../../../src/io/object-storage/log/object-writer.ts'
 import { PartitionObjects } from '../../../../src/io/object-storage/log/partition-objects.ts'
-import { copyRange, verifyObject } from '../../../../src/io/object-storage/log/range-files.ts'
+import { verifyObject } from '../../../../src/io/object-storage/log/range-check.ts'
 import { MemoryObjectStore } from '../../../../src/io/object-storage/store/memory-store.ts'
 import { cpu, utf8 } from '../../../formats/record/batches.ts'
 import { DAMAGED, DIRECTORY, MIB, StoredLog, toArray, UNAVAILABLE } from './stored-log.ts'

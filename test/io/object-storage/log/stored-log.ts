@@ -5,11 +5,9 @@ import { partitionDirectory, type WriterTag } from '../../../../src/core/object-
 import { nextOffsetOf } from '../../../../src/formats/record/batch-format.ts'
 import {
   type ManifestContext,
+  type ObjectSource,
   type RangeChange,
   updateRange,
-} from '../../../../src/io/object-storage/log/manifest-writer.ts'
-import {
-  type ObjectSource,
   type WrittenObject,
   writeObject,
 } from '../../../../src/io/object-storage/log/object-writer.ts'

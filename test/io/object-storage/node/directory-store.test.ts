@@ -27,7 +27,7 @@ function setUp() {
   const root = join(parent, 'store')
   const clock = new ManualClock()
   clock.jumpWall(Date.now() - clock.wallMs())
-  const open = (): DirectoryStore => new DirectoryStore(pathToFileURL(root).href, { clock, timeoutMs: 1_000 })
+  const open = (): DirectoryStore => new DirectoryStore(pathToFileURL(root).href, clock, 1_000)
   return { root, clock, open, store: open() }
 }
 

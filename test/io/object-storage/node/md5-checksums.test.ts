@@ -3,10 +3,10 @@ import { expect, onTestFinished, test } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import {
   Md5Checksums,
+  Md5Thread,
   THREAD_IDLE_MS,
   tryStartThread,
 } from '../../../../src/io/object-storage/node/md5-checksums.ts'
-import { Md5Thread } from '../../../../src/io/object-storage/node/md5-thread.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 
 const EMPTY_MD5 = createHash('md5').digest('base64')

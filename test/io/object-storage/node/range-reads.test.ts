@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RangeReadBuffers } from '../../../../src/io/object-storage/node/range-reads.ts'
+import { RangeReadBuffers } from '../../../../src/io/object-storage/node/http-exchange.ts'
 
 const head = (headers: string, status = 206): string =>
   `HTTP/1.1 ${status} X\r\n${headers}\r\nETag: a\r\n\r\n`

@@ -17,7 +17,7 @@ import { writeObject } from '../../../../src/io/object-storage/log/object-writer
 import { PartitionObjects } from '../../../../src/io/object-storage/log/partition-objects.ts'
 import { openNodeStore } from '../../../../src/io/object-storage/node/open-store.ts'
 import { bucketAddress, type S3Store } from '../../../../src/io/object-storage/node/s3-store.ts'
-import { isRefusal } from '../../../../src/io/object-storage/store/store-checks.ts'
+import { isRefusal } from '../../../../src/io/object-storage/store/object-store.ts'
 import { createNodeClock } from '../../../../src/io/platform/node/node-clock.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { listAll } from '../../../contracts/object-store-contract.ts'

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { isInPrivateTmp } from '../../../../src/io/object-storage/node/private-tmp.ts'
+import { isInPrivateTmp } from '../../../../src/io/object-storage/node/directory-store.ts'
 import { isTemporaryStore } from '../../../../src/io/object-storage/store/store-url.ts'
 
 const MOUNTS = `30 1 8:1 / / ro - ext4 /dev/sda1 rw
