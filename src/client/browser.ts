@@ -4,11 +4,9 @@ import { AsyncScope } from '../base/async/async-scope.ts'
 import { type BrowserWebSocketConstructor, WebTransport } from '../io/net/web/web-transport.ts'
 import { createRequestCheck } from '../io/net/web/worker-request.ts'
 import { isTracingSdkRegistered } from '../io/platform/web/open-telemetry-sdk.ts'
-import { createWebClock } from '../io/platform/web/web-clock.ts'
 import { warnOnConsole } from '../io/platform/web/web-console.ts'
 import { createWebCpu } from '../io/platform/web/web-cpu.ts'
-import { createWebHashing } from '../io/platform/web/web-hashing.ts'
-import { createWebRandom } from '../io/platform/web/web-random.ts'
+import { createWebClock, createWebHashing, createWebRandom } from '../io/platform/web/web-platform.ts'
 import { Client } from './client.ts'
 import {
   type CreateClientOptions,

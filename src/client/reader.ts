@@ -3,12 +3,14 @@
 
 import { type BrowserWebSocketConstructor, WebTransport } from '../io/net/web/web-transport.ts'
 import { createRequestCheck } from '../io/net/web/worker-request.ts'
-import { createWebChecksums } from '../io/platform/web/web-checksums.ts'
-import { createWebClock } from '../io/platform/web/web-clock.ts'
 import { createWebCodecLoader } from '../io/platform/web/web-codec-loader.ts'
 import { warnOnConsole } from '../io/platform/web/web-console.ts'
-import { createWebHashing } from '../io/platform/web/web-hashing.ts'
-import { createWebRandom } from '../io/platform/web/web-random.ts'
+import {
+  createWebChecksums,
+  createWebClock,
+  createWebHashing,
+  createWebRandom,
+} from '../io/platform/web/web-platform.ts'
 import { VltavaError } from '../model/errors.ts'
 import { createDefaultLog } from './common/environment.ts'
 import { Reader } from './reader/reader.ts'

@@ -4,7 +4,7 @@ import { constants, lstatSync, readdirSync } from 'node:fs'
 import { dirname, join, resolve, sep } from 'node:path'
 import { shellQuote } from '../base/printable.ts'
 import { corruptMetadataLogMessage } from '../controller/corrupt-metadata-log.ts'
-import { currentRunner, type Runner } from '../io/platform/node/runner.ts'
+import { currentRunner, type Runner } from '../io/platform/node/node-process.ts'
 import { CorruptLogError } from '../io/storage/segment/batch-scan.ts'
 import { VltavaError } from '../model/errors.ts'
 import {

@@ -4,7 +4,7 @@ import { type CreateClientOptions, resolveCreateClientOptions } from '../client/
 import { closedError, requireObject } from '../client/common/options.ts'
 import { createNodeAsyncScope } from '../io/platform/node/node-async-scope.ts'
 import { createNodeClientCpu } from '../io/platform/node/node-cpu.ts'
-import { requireOptional } from '../io/platform/node/optional-package.ts'
+import { requireOptional } from '../io/platform/node/node-modules.ts'
 import { isTracingSdkRegistered } from '../io/platform/web/open-telemetry-sdk.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeConfig } from './config.ts'

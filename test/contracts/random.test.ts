@@ -1,6 +1,6 @@
 import { seededRandom } from '../../src/base/random.ts'
 import { createNodeRandom } from '../../src/io/platform/node/node-crypto.ts'
-import { createWebRandom } from '../../src/io/platform/web/web-random.ts'
+import { createWebRandom } from '../../src/io/platform/web/web-platform.ts'
 import { randomContract } from './random-contract.ts'
 
 randomContract('node', createNodeRandom)

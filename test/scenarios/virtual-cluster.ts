@@ -1,7 +1,7 @@
 // A cluster of whole nodes on virtual time and a healthy network, for scenarios in which times matter.
 
 import type { MemoryBuckets } from '../../src/io/object-storage/store/memory-store.ts'
-import { createMacrotaskRunner } from '../../src/io/platform/node/node-fence.ts'
+import { createMacrotaskRunner } from '../../src/io/platform/node/node-clock.ts'
 import { SimulatedNetwork } from '../../src/testing/network/simulated-network.ts'
 import { RandomStreams } from '../../src/testing/process/random-choices.ts'
 import { SimulatedCluster } from '../../src/testing/simulation/simulated-cluster.ts'

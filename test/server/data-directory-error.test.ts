@@ -2,7 +2,7 @@
 import { chmodSync, mkdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import type { Runner } from '../../src/io/platform/node/runner.ts'
+import type { Runner } from '../../src/io/platform/node/node-process.ts'
 import { CorruptLogError } from '../../src/io/storage/segment/batch-scan.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import {

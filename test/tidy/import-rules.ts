@@ -16,7 +16,7 @@ import { type Finding, globalReferences, lineOf, type SourceTree } from './sourc
 /** These read the package version at run time. package.json has the same relative path from src and from dist. */
 const PACKAGE_JSON_READERS: readonly string[] = ['src/server/', 'src/cli/']
 /** Deliberately hides its imports from bundlers. Its parameter type lists the allowed packages. */
-const OPTIONAL_PACKAGE_LOADER = 'src/io/platform/node/optional-package.ts'
+const OPTIONAL_PACKAGE_LOADER = 'src/io/platform/node/node-modules.ts'
 
 function* relativeLoads(tree: SourceTree): Generator<{ path: string; target: string; load: ModuleLoad }> {
   for (const [path, module] of tree.modules) {

@@ -1,5 +1,5 @@
 // The search parameters, as stored in the URL.
-import { createWebClock } from '../../../src/io/platform/web/web-clock.ts'
+import { createWebClock } from '../../../src/io/platform/web/web-platform.ts'
 import { compileFilter } from './filter.ts'
 import type { ReaderOptions, RecordReader } from './reader.ts'
 import { Search, type SearchStart } from './search.ts'

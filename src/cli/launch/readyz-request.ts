@@ -1,5 +1,5 @@
 // Requests a node's readiness. A node serves it without TLS and authentication, whatever its settings.
-import { nodeHttp } from '../../io/platform/node/builtins.ts'
+import { nodeHttp } from '../../io/platform/node/node-modules.ts'
 
 const RESPONSE_MAX_LENGTH = 64 * 1024
 

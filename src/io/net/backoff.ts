@@ -1,7 +1,7 @@
 import { backoffDelayMs } from '../../base/backoff.ts'
 import type { Random } from '../../base/random.ts'
 
-export interface BackoffOptions {
+interface BackoffOptions {
   /** Failed attempts so far, from 1. */
   readonly attempt: number
   /** Delay after the first failure; default 50 (Kafka's reconnect.backoff.ms). */

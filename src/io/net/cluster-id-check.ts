@@ -1,7 +1,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId } from '../../model/ids.ts'
 
-export interface ClusterIdClaim {
+interface ClusterIdClaim {
   /** Names the client or node in the mismatch error, which both ends of the connection see. */
   readonly claimantName: string
   /** null if the cluster id is not known yet. */

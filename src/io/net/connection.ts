@@ -53,7 +53,7 @@ export interface PeerIdentity {
 }
 
 /** A `new` remote end may call only hello, a `greeted` one only authentication, a `client` the client APIs, a `peer` all. */
-export type HandshakeStage = 'new' | 'greeted' | 'client' | 'peer'
+type HandshakeStage = 'new' | 'greeted' | 'client' | 'peer'
 
 /** The payload is not copied, so the caller must not modify it afterwards. */
 export interface OutgoingMessage<T> {
@@ -101,7 +101,7 @@ export interface Dispatcher {
   dispatch(connection: Connection, frame: Frame): void
 }
 
-export interface ConnectionOptions {
+interface ConnectionOptions {
   readonly listenerName?: string | null
   readonly channel: Channel
   readonly router: Dispatcher

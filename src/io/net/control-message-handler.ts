@@ -24,7 +24,7 @@ import type { Channel, LivenessSignals } from './transport.ts'
 /** This interval must stay well below the 500 ms after which the sender of a slow message suspects a stuck connection. */
 const PROGRESS_REPORT_INTERVAL_MS = 200
 
-export interface ControlMessageHandlerOptions {
+interface ControlMessageHandlerOptions {
   readonly channel: Channel
   readonly clock: Clock
   /** Returns false if the connection is closed. */

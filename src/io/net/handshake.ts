@@ -45,7 +45,7 @@ export interface ClientAdmission {
   checkHello(connection: Connection, logsIn: boolean): void
 }
 
-export interface AcceptorOptions extends PeerIdentity {
+interface AcceptorOptions extends PeerIdentity {
   /** Decides which clients must authenticate. Default: every client is anonymous. */
   readonly admission?: ClientAdmission
   readonly router: Router

@@ -23,7 +23,7 @@ export interface PeerHistory extends NodeHistory {
  */
 export type AskToRejoin = () => Promise<readonly NodeAddress[] | null>
 
-export interface HistoryGateOptions {
+interface HistoryGateOptions {
   readonly own: () => PeerHistory
   /** Durably stores the recovery id, unless the node has joined a cluster or a later recovery meanwhile. */
   readonly adopt: (recoveryId: string) => Promise<void>

@@ -1,7 +1,7 @@
 // Identifies the protocol of a client that connected to the wrong port, for logging.
 import { SUBPROTOCOL } from './transport.ts'
 
-export type ProtocolGuess = 'TLS' | 'HTTP' | 'a native client' | 'a Kafka client'
+type ProtocolGuess = 'TLS' | 'HTTP' | 'a native client' | 'a Kafka client'
 
 /** Enough for the headers of a WebSocket upgrade. */
 const SNIFF_BYTES = 1_024

@@ -14,7 +14,7 @@ import type { Frame } from '../../formats/protocol/wire/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TransferMonitor } from './link/transfer-monitor.ts'
 
-export interface PendingRequest {
+interface PendingRequest {
   readonly api: AnyApi
   readonly timeoutMs: number
   /** Hard timeout that applies even while bytes are being transferred. */

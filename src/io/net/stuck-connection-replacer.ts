@@ -35,7 +35,7 @@ const DOWNLOAD_PROGRESS_MIN_BYTES = 8 * 1024
 /** Several connection attempts may overlap, so that the first one after an outage need not wait for hanging ones. */
 const CONCURRENT_DIALS_MAX = 4
 
-export interface ReplaceableConnection {
+interface ReplaceableConnection {
   readonly connection: Connection
   readonly dial: (signal: AbortSignal) => Promise<Connection>
   /** Called with the replacement just before the old connection is aborted. */

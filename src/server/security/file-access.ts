@@ -1,7 +1,7 @@
 // Facts for errors about files: who this process is, and who owns the file or directory that stands in its way.
 import { accessSync, type Stats, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import type { Runner } from '../../io/platform/node/runner.ts'
+import type { Runner } from '../../io/platform/node/node-process.ts'
 import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
 
 export interface FoundPath {

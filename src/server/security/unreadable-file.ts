@@ -3,7 +3,7 @@
 import { constants } from 'node:fs'
 import { resolve } from 'node:path'
 import { shellQuote } from '../../base/printable.ts'
-import { currentRunner, type Runner } from '../../io/platform/node/runner.ts'
+import { currentRunner, type Runner } from '../../io/platform/node/node-process.ts'
 import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
 import { describeOwner, describeUser, nearestVisible } from './file-access.ts'
 

@@ -2,8 +2,7 @@
 // lifetime, from a start to the next kill, crash or shutdown.
 import type { Clock } from '../../base/clock.ts'
 import { createNodeCpu } from '../../io/platform/node/node-cpu.ts'
-import { createNodeMac } from '../../io/platform/node/node-crypto.ts'
-import { createSyncHashing } from '../../io/platform/node/node-hashing.ts'
+import { createNodeMac, createSyncHashing } from '../../io/platform/node/node-crypto.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { readConfig } from '../../server/config.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'

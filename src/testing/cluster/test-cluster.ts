@@ -23,13 +23,12 @@ import { WsTransport } from '../../io/net/node/ws-transport.ts'
 import { formatHostPort, type HostPort } from '../../io/net/server-address.ts'
 import type { ListenerFactory, Transport } from '../../io/net/transport.ts'
 import { MemoryBuckets } from '../../io/object-storage/store/memory-store.ts'
-import { createNodeClock } from '../../io/platform/node/node-clock.ts'
+import { createNodeClock, offerTestClock } from '../../io/platform/node/node-clock.ts'
 import { createNodeRandom } from '../../io/platform/node/node-crypto.ts'
 import {
   makeTemporaryDirectory,
   removeTemporaryDirectory,
 } from '../../io/platform/node/temporary-directory.ts'
-import { offerTestClock } from '../../io/platform/node/test-clocks.ts'
 import type { FileSystem } from '../../io/storage/files/file-system.ts'
 import type { MemoryFileSystemOptions, PowerLoss } from '../../io/storage/files/memory-file-system.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,7 +1,7 @@
 // What `startCluster()` and `simulate()` both check: the seed, the real timers, and the node settings. A test may set all settings except
 // those that the cluster assigns itself.
 import type { NodeSettingName } from '../../core/metadata/settings/node-settings.ts'
-import { hasRealTimers } from '../../io/platform/node/real-timers.ts'
+import { hasRealTimers } from '../../io/platform/node/node-clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { readConfig } from '../../server/config.ts'
 import { checkSettingNames, nodeSettingsOption } from '../../server/settings-option.ts'

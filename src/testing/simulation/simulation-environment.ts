@@ -1,9 +1,9 @@
 // Wires up one simulation, which runs a whole cluster in memory and is determined by its seed. The *kernel* runs all events on virtual
 // time, the *trace* records them, and the *nemesis* injects faults into the network and the nodes. Shared by `simulate` and `npm run sim`.
 
+import { createMacrotaskRunner } from '../../io/platform/node/node-clock.ts'
 import { createNodeCpu } from '../../io/platform/node/node-cpu.ts'
 import { createNodeDigest } from '../../io/platform/node/node-crypto.ts'
-import { createMacrotaskRunner } from '../../io/platform/node/node-fence.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { SimulatedNetwork } from '../network/simulated-network.ts'
 import type { RandomStreams } from '../process/random-choices.ts'

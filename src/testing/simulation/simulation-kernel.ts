@@ -3,7 +3,7 @@
 // turn of Node's event loop.
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
-import type { SequentialMacrotaskRunner } from '../../io/platform/node/node-fence.ts'
+import type { SequentialMacrotaskRunner } from '../../io/platform/node/node-clock.ts'
 
 const EVENTS_PER_EVENT_LOOP_TURN = 64
 const RUN_LAST_PRIORITY = 2 ** 32

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import type { Clock } from '../../../src/base/clock.ts'
 import { createNodeClock } from '../../../src/io/platform/node/node-clock.ts'
-import { createWebClock } from '../../../src/io/platform/web/web-clock.ts'
+import { createWebClock } from '../../../src/io/platform/web/web-platform.ts'
 import { IS_WINDOWS } from '../../support/system.ts'
 
 const closers: (() => Promise<void> | void)[] = []

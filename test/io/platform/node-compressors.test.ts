@@ -1,8 +1,7 @@
 import zlib from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { equalBytes } from '../../../src/base/bytes.ts'
-import { createBackgroundCompressors } from '../../../src/io/platform/node/node-compressors.ts'
-import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
+import { createBackgroundCompressors, createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { sample } from '../../formats/compression/samples.ts'
 
 const PLAIN = zlib.gunzipSync(sample('tool.gzip'))

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createMacrotaskRunner } from '../../../src/io/platform/node/node-fence.ts'
+import { createMacrotaskRunner } from '../../../src/io/platform/node/node-clock.ts'
 
 describe('node fence', () => {
   it('SIM-8: steps of one call -> each when all that the one before set off is over, nothing else in between', async () => {

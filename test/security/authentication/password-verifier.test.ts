@@ -8,8 +8,8 @@ import {
   readServerFirst,
 } from '../../../src/core/security/sasl-messages.ts'
 import { keysFromPassword } from '../../../src/io/net/scram-keys.ts'
-import { createNodeHashing } from '../../../src/io/platform/node/node-hashing.ts'
-import { createWebHashing } from '../../../src/io/platform/web/web-hashing.ts'
+import { createNodeHashing } from '../../../src/io/platform/node/node-crypto.ts'
+import { createWebHashing } from '../../../src/io/platform/web/web-platform.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { PBKDF2_QUEUE_MAX } from '../../../src/model/limits.ts'
 import { PasswordVerifier } from '../../../src/security/authentication/password-verifier.ts'

@@ -1,6 +1,6 @@
 // Kernels for the tests of the simulator.
 import { seededRandom } from '../../../src/base/random.ts'
-import { createMacrotaskRunner } from '../../../src/io/platform/node/node-fence.ts'
+import { createMacrotaskRunner } from '../../../src/io/platform/node/node-clock.ts'
 import {
   SimulationKernel,
   type SimulationKernelOptions,

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { createClient, text } from '../../../src/client/node.ts'
-import { findTestClock } from '../../../src/io/platform/node/test-clocks.ts'
+import { findTestClock } from '../../../src/io/platform/node/node-clock.ts'
 import { simulate, simulateMany, startCluster } from '../../../src/testing/index.ts'
 import { createTopic, HOUR_MS, storedValues } from './topics.ts'
 

@@ -15,7 +15,7 @@ const FAST_CONNECTION_WINDOW_BYTES = 64 * 1024 * 1024
 /** If two throughput measurements are further apart than this, the connection may have been idle in between. */
 const THROUGHPUT_SAMPLE_GAP_MAX_MS = 750
 
-export interface TransferMonitorOptions {
+interface TransferMonitorOptions {
   readonly clock: Clock
   /** Total bytes received, including those of an incomplete message. */
   readonly receivedBytes: () => number

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../../model/memory-budgets.ts'
 
-export interface ConnectionSlotsOptions {
+interface ConnectionSlotsOptions {
   readonly connectionsMax: number
   readonly reservedPeerSlots: number
 }

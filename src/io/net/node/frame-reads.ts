@@ -7,7 +7,7 @@
 import type { Socket } from 'node:net'
 import { connectWithDirectReads } from '../../../base/async/direct-reads.ts'
 import { MESSAGE_MAX_BYTES } from '../../../model/limits.ts'
-import { nodeNet } from '../../platform/node/builtins.ts'
+import { nodeNet } from '../../platform/node/node-modules.ts'
 import type { HostPort } from '../server-address.ts'
 import { FrameHeaderParser } from './frame-header-parser.ts'
 import type { ReceiveBufferPool } from './receive-buffer-pool.ts'

@@ -3,7 +3,7 @@
 import type { Socket } from 'node:net'
 import type { Clock } from '../../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS } from '../../../model/limits.ts'
-import { setImmediate } from '../../platform/node/real-timers.ts'
+import { setImmediate } from '../../platform/node/node-clock.ts'
 import type { FrameHandlers, FrameStream } from '../frame-stream.ts'
 import type { TlsInfo } from '../tls.ts'
 import { DRAIN_THRESHOLD_BYTES } from '../transport.ts'
@@ -13,7 +13,7 @@ import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
 import { ConnectionMemoryAccount, type RequestMemoryPool } from './request-memory-pool.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
 
-export interface FrameSocketOptions {
+interface FrameSocketOptions {
   readonly clock: Clock
   readonly memoryPool: RequestMemoryPool
   readonly outputBuffers: OutputBuffers

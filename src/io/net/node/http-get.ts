@@ -3,7 +3,7 @@ import { get } from 'node:https'
 import type { TlsCredentials } from '../tls.ts'
 import { secureContextOptions } from './tls-credentials.ts'
 
-export interface HttpGetRequest {
+interface HttpGetRequest {
   readonly url: URL
   readonly headers: Headers
   readonly signal: AbortSignal

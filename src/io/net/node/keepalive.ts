@@ -6,7 +6,7 @@ import {
   UNFINISHED_MESSAGE_PROGRESS_BYTES,
 } from '../../../model/limits.ts'
 
-export interface KeepaliveOptions {
+interface KeepaliveOptions {
   readonly clock: Clock
   readonly bytesRead: () => number
   readonly bytesWritten?: () => number

@@ -10,7 +10,7 @@
 
 import type { ReceiveBuffers } from '../../../base/receive-buffers.ts'
 import type { MemoryUse } from '../../../model/memory-budgets.ts'
-import { setImmediate } from '../../platform/node/real-timers.ts'
+import { setImmediate } from '../../platform/node/node-clock.ts'
 import { freeMemory, moveMemory } from './array-buffers.ts'
 
 /** Smaller buffers are cheaper to allocate than to track. */

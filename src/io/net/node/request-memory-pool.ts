@@ -23,7 +23,7 @@ export interface PausableSocket {
   abort(): void
 }
 
-export interface RequestMemoryOptions {
+interface RequestMemoryOptions {
   readonly clock: Clock
   readonly maxBytes: number
 }

@@ -3,7 +3,7 @@
 import type { KeyObject, X509Certificate } from 'node:crypto'
 import type { SecureContextOptions } from 'node:tls'
 import { VltavaError } from '../../../model/errors.ts'
-import { nodeCrypto, nodeTls } from '../../platform/node/builtins.ts'
+import { nodeCrypto, nodeTls } from '../../platform/node/node-modules.ts'
 import type { PemPart, TlsCredentials } from '../tls.ts'
 import { formatPem, type PemBlock, parsePem } from './pem-blocks.ts'
 

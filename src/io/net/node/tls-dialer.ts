@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { SecureContext } from 'node:tls'
-import { nodeNet, nodeTls } from '../../platform/node/builtins.ts'
+import { nodeNet, nodeTls } from '../../platform/node/node-modules.ts'
 import type { ServerUrl } from '../server-address.ts'
 import type { TlsCredentials } from '../tls.ts'
 import { secureContextOptions } from './tls-credentials.ts'

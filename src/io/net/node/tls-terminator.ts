@@ -6,7 +6,7 @@ import { setTimerAfterIo } from '../../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import type { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../../model/limits.ts'
-import { nextTick } from '../../platform/node/real-timers.ts'
+import { nextTick } from '../../platform/node/node-clock.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from '../tls.ts'
 import { certificateName } from './certificate-name.ts'
 import { secureContextOptions } from './tls-credentials.ts'
@@ -26,7 +26,7 @@ export interface AcceptedSocket {
   readonly tls: TlsInfo | null
 }
 
-export interface TlsTerminatorOptions {
+interface TlsTerminatorOptions {
   readonly tls: ListenerTls
   readonly clock: Clock
   readonly warnings: RateLimitedLog

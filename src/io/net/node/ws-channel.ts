@@ -32,7 +32,7 @@ import { type CorkMode, type Masking, WsFrameWriter } from './ws-frame-writer.ts
 import { MASK_BYTES } from './ws-mask.ts'
 import { assemblePayloads } from './ws-payload-assembler.ts'
 
-export interface WsChannelOptions {
+interface WsChannelOptions {
   /** An open WebSocket, paused until the channel is started. */
   readonly ws: WebSocket
   readonly socket: Socket

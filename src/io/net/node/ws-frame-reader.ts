@@ -12,7 +12,7 @@ import {
 } from './ws-frame-header.ts'
 import { toggleMask } from './ws-mask.ts'
 
-export interface WholeFrameHandlers {
+interface WholeFrameHandlers {
   /** True for a server, which accepts only masked frames; a client accepts only unmasked ones. */
   readonly isMasked: boolean
   /** Whether ws is open, and holds no part of a frame or message. */

@@ -3,8 +3,8 @@
 import type { Socket } from 'node:net'
 import { queueMicrotask } from '../../../base/async/microtask.ts'
 import type { Random } from '../../../base/random.ts'
+import { setImmediate } from '../../platform/node/node-clock.ts'
 import { createNodeRandom } from '../../platform/node/node-crypto.ts'
-import { setImmediate } from '../../platform/node/real-timers.ts'
 import { FIN_AND_BINARY_OPCODE, LENGTH_OF_16_BITS, LENGTH_OF_64_BITS, MASK_BIT } from './ws-frame-header.ts'
 import { MASK_BYTES, toggleMask } from './ws-mask.ts'
 

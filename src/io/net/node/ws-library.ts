@@ -5,8 +5,7 @@ import {
   MESSAGE_MAX_BYTES,
   WEBSOCKET_FRAGMENTS_MAX,
 } from '../../../model/limits.ts'
-import { withGlobalRequire } from '../../platform/node/global-require.ts'
-import { requireNodeEntry } from '../../platform/node/optional-package.ts'
+import { requireNodeEntry, withGlobalRequire } from '../../platform/node/node-modules.ts'
 import { requireWs } from './ws-package.ts'
 
 type WsLibrary = Pick<ReturnType<typeof requireWs>, 'WebSocket' | 'WebSocketServer'>

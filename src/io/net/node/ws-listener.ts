@@ -17,7 +17,7 @@ import {
   HTTP_KEEP_ALIVE_MS,
   HTTP_REQUEST_TIMEOUT_MS,
 } from '../../../model/limits.ts'
-import { nodeHttp } from '../../platform/node/builtins.ts'
+import { nodeHttp } from '../../platform/node/node-modules.ts'
 import { CLOSE_CODES } from '../close-codes.ts'
 import { EARLY_HELLO_SUBPROTOCOL, earlyHelloIn } from '../early-hello.ts'
 import { guessProtocol } from '../protocol-guess.ts'

@@ -7,7 +7,7 @@ import { freeSocketRead } from './array-buffers.ts'
 import { FrameHeaderParser, HEADER_MAX_BYTES } from './frame-header-parser.ts'
 import { POOLED_MIN_BYTES, type ReceiveBufferPool } from './receive-buffer-pool.ts'
 
-export interface PayloadAssemblerOptions {
+interface PayloadAssemblerOptions {
   readonly pool: ReceiveBufferPool
   /** No memory is allocated for a larger frame. */
   readonly messageMaxBytes: () => number

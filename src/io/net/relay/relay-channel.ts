@@ -12,7 +12,7 @@ import type { Channel, ChannelHandlers, CloseReason } from '../transport.ts'
 
 const RELAY_ENDED: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: 'the relay ended' }
 
-export interface RelayChannelOptions {
+interface RelayChannelOptions {
   readonly clock: Pick<Clock, 'afterPendingIo'>
   /** The connection that carries the tunnel, between the dialing node and the node that forwards its messages. */
   readonly carrierConnection: Connection

@@ -12,7 +12,7 @@ import type { Call, Router } from '../router.ts'
 import type { Channel, Transport } from '../transport.ts'
 import { RelayChannel } from './relay-channel.ts'
 
-export interface RelaysOptions {
+interface RelaysOptions {
   readonly clock: Clock
   readonly router: Pick<Router, 'handle'>
   /** Opens a channel to another node, without a handshake. */

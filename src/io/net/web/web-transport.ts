@@ -38,7 +38,7 @@ export interface BrowserWebSocket {
 
 export type BrowserWebSocketConstructor = new (url: string, protocols: string | string[]) => BrowserWebSocket
 
-export interface WebTransportOptions {
+interface WebTransportOptions {
   readonly clock: Clock
   readonly WebSocket: BrowserWebSocketConstructor
 }

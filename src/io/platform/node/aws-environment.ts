@@ -1,4 +1,4 @@
-import { requireOptional } from './optional-package.ts'
+import { requireOptional } from './node-modules.ts'
 
 /** Where a real node finds S3 credentials that its settings do not name. Test clusters get neither source. */
 export function awsEnvironment(): {

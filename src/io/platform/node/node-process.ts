@@ -1,11 +1,10 @@
-// The `Process` interface for Node: the identity and the limits of this process, whether another process still runs, and the exit after a
+// What a node knows about its own process: its identity, its user and its limits, whether another process still runs, and the exit after a
 // fatal error. The lock of a data directory uses the identity to recognize an owner that has died.
-import { readlinkSync, writeSync } from 'node:fs'
-import { hostname } from 'node:os'
+import { existsSync, readFileSync, readlinkSync, writeSync } from 'node:fs'
+import { hostname, totalmem, userInfo } from 'node:os'
+import { posix } from 'node:path'
 import { inspect } from 'node:util'
 import type { Process, ProcessIdentity } from '../../../base/process.ts'
-import { readMemoryMaxBytes } from './memory-limit.ts'
-import { readProcText } from './proc-files.ts'
 
 interface NodeProcessOptions {
   readonly exit?: (code: number) => void
@@ -122,4 +121,106 @@ function writeToStderr(text: string): void {
   } catch {
     // A closed or full stderr must not prevent the exit.
   }
+}
+
+/**
+ * The smallest of the machine's memory and the limits of the process. Node reports only the limit of the process's own cgroup, but the
+ * kernel also enforces those of its ancestors, such as a systemd slice or a task of several containers.
+ */
+function readMemoryMaxBytes(procDirectory = '/proc'): number {
+  // Node returns 0 for an unknown limit, and 2^64 for none. A file of cgroup v2 has "max" for none.
+  const limits = [process.constrainedMemory(), ...readCgroupLimits(procDirectory)]
+  return Math.min(totalmem(), ...limits.filter((bytes) => bytes > 0))
+}
+
+function readCgroupLimits(procDirectory: string): readonly number[] {
+  const memberships = readProcText(`${procDirectory}/self/cgroup`) ?? ''
+  const mounts = (readProcText(`${procDirectory}/self/mountinfo`) ?? '').split('\n')
+  // A machine may mount both versions, but only one of them has the memory controller.
+  const v1Path = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.+)$/m.exec(memberships)?.[1]
+  if (v1Path !== undefined) {
+    const [own] = visibleAncestry(v1Path, mounts, / - cgroup \S+ \S*\bmemory\b/)
+    // This figure includes the ancestors that a container cannot see.
+    const stat = own === undefined ? null : readProcText(`${own}/memory.stat`)
+    return [Number(/^hierarchical_memory_limit (\d+)$/m.exec(stat ?? '')?.[1])]
+  }
+  const v2Path = /^0::(.+)$/m.exec(memberships)?.[1]
+  if (v2Path === undefined) return []
+  // The kernel kills a process at memory.max, and throttles it heavily from memory.high on.
+  return visibleAncestry(v2Path, mounts, / - cgroup2 /).flatMap((directory) =>
+    ['memory.max', 'memory.high'].map((name) => Number(readProcText(`${directory}/${name}`))),
+  )
+}
+
+/**
+ * The directories of a cgroup and its ancestors, innermost first, as far as they are mounted. A container usually mounts only a subtree,
+ * whose root is the fourth field of a line of mountinfo. The fifth is the mount point.
+ */
+function visibleAncestry(cgroup: string, mounts: readonly string[], fileSystem: RegExp): readonly string[] {
+  // A cgroup outside the process's cgroup namespace is named like "/../other", and is not mounted.
+  if (cgroup.split('/').includes('..')) return []
+  for (const line of mounts.filter((mount) => fileSystem.test(mount))) {
+    const [root = '', mountPoint = ''] = line.split(' ').slice(3, 5).map(unescapeOctal)
+    if (!`${cgroup}/`.startsWith(posix.join(root, '/'))) continue
+    const names = cgroup.slice(root.length).split('/').filter(Boolean)
+    return [...names, ''].map((_, up) => posix.join(mountPoint, ...names.slice(0, names.length - up)))
+  }
+  return []
+}
+
+/** mountinfo writes whitespace and backslashes as octal escapes. */
+function unescapeOctal(field: string): string {
+  return field.replace(/\\([0-7]{3})/g, (_, digits: string) =>
+    String.fromCodePoint(Number.parseInt(digits, 8)),
+  )
+}
+
+/** Reads a file that Linux provides in /proc or /sys; null if this system lacks it, or the process may not read it. */
+function readProcText(path: string): string | null {
+  // On Windows, /proc is a directory of the current drive. Under Wine it can be the host's, which has other pids.
+  if (process.platform === 'win32' && path.startsWith('/proc/')) return null
+  try {
+    return readFileSync(path, 'utf8')
+  } catch {
+    return null
+  }
+}
+
+export interface Runner {
+  /** Null if the user has no entry in /etc/passwd, as is common in containers. */
+  readonly name: string | null
+  /** Null on Windows. */
+  readonly ids: { readonly uid: number; readonly gid: number } | null
+  readonly place: 'kubernetes' | 'container' | 'host'
+}
+
+/**
+ * Finds out which user runs this process, and whether it runs on a host, in a container or in Kubernetes. Error messages about file
+ * permissions suggest a different remedy for each.
+ */
+export function currentRunner(): Runner {
+  const [uid, gid] = [process.geteuid?.(), process.getegid?.()]
+  // Podman sets the variable `container`, and does not always create /run/.containerenv.
+  const isContainer =
+    process.env['container'] !== undefined || existsSync('/.dockerenv') || existsSync('/run/.containerenv')
+  return {
+    name: userName(),
+    ids: uid === undefined || gid === undefined ? null : { uid, gid },
+    place: process.env['KUBERNETES_SERVICE_HOST'] ? 'kubernetes' : isContainer ? 'container' : 'host',
+  }
+}
+
+function userName(): string | null {
+  try {
+    return userInfo().username
+  } catch {
+    return null
+  }
+}
+
+const LIBUV_DEFAULT_THREADS = 4
+
+/** The size of libuv's thread pool, which runs the file operations of this process. */
+export function threadPoolSize(): number {
+  return Number(process.env['UV_THREADPOOL_SIZE']) || LIBUV_DEFAULT_THREADS
 }

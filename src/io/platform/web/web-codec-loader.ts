@@ -2,7 +2,7 @@
 import { assert } from '../../../base/assert.ts'
 import type { Codec, CodecName } from '../../../base/codec.ts'
 
-export interface CodecLoader {
+interface CodecLoader {
   /** Returns null if the codec is loaded. A failure is not cached, so the next call tries again. */
   readonly load: (name: CodecName) => Promise<void> | null
   readonly codec: (name: CodecName) => Codec

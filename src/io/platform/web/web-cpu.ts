@@ -1,9 +1,19 @@
-// Browser and Bun implementations of the interfaces in base/ that a client needs.
-import { createLazyCodecCache } from '../../../base/codec.ts'
+// Checksums and all codecs for browsers and Bun, for a client that loads none on demand.
+import { type Codec, type CodecName, type Compress, createLazyCodecCache } from '../../../base/codec.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { createWebChecksums } from './web-checksums.ts'
-import { createWebCodec } from './web-codecs.ts'
+import { createPortableCodec } from '../../../formats/compression/portable-codecs.ts'
+import { createGzipCodec } from './web-gzip.ts'
+import { createWebChecksums } from './web-platform.ts'
 
 export function createWebCpu(): ChecksumsAndCodecs {
   return { ...createWebChecksums(), codec: createLazyCodecCache(createWebCodec) }
+}
+
+declare const Bun: { readonly zstdCompressSync?: Compress } | undefined
+
+function createWebCodec(name: CodecName): Codec {
+  if (name === 'gzip') return createGzipCodec()
+  const portable = createPortableCodec(name)
+  if (name !== 'zstd' || typeof Bun === 'undefined') return portable
+  return { ...portable, compress: Bun.zstdCompressSync ?? null }
 }
