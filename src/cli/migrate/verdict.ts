@@ -3,8 +3,10 @@
 // equal, nothing changed between the snapshots, and no group would skip a record. This file does no I/O.
 //
 // Unverified records are those that only the target has. A comparison's `doubt` says why the source cannot simply have deleted them.
+
+import { partitionName } from '../../model/ids.ts'
 import type { CommittedOffset } from '../kafka-client/group-admin.ts'
-import { partitionName, type TopicPartition } from '../kafka-client/partition-logs.ts'
+import type { TopicPartition } from '../kafka-client/partition-logs.ts'
 import { plural } from '../terminal/output.ts'
 import type { Comparison } from './comparison.ts'
 import { type Finding, Findings } from './findings.ts'

@@ -5,14 +5,10 @@ import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { createNodeClientCpu } from '../../io/platform/node/node-cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { partitionName } from '../../model/ids.ts'
 import { MIGRATE_PARTITIONS_AT_ONCE_MAX } from '../../model/limits.ts'
 import type { KafkaCluster } from '../kafka-client/kafka-cluster.ts'
-import {
-  type LogOffsets,
-  partitionName,
-  readLog,
-  type TopicPartition,
-} from '../kafka-client/partition-logs.ts'
+import { type LogOffsets, readLog, type TopicPartition } from '../kafka-client/partition-logs.ts'
 import { splitCommas } from '../security/acl-options.ts'
 import { formatByteSize, formatCount, type Paint, painter, plural, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
