@@ -7,7 +7,7 @@ import type { OngoingReassignment, WantedReplicas } from '../client/admin/reassi
 import { parseBoundedJson } from '../model/bounded-json.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
-import { readBoundedFile } from '../server/security/bounded-file.ts'
+import { readBoundedFile } from '../server/security/input-files.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'

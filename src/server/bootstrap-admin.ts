@@ -8,9 +8,12 @@ import { SCRAM_MECHANISMS, userNameValidationError } from '../model/users.ts'
 import type { NodeConfig } from './config.ts'
 import { invalidSettingError } from './config-sources.ts'
 import type { Environment } from './node-environment.ts'
-import { readBoundedFileSync } from './security/bounded-file.ts'
-import { CREDENTIAL_FILE_MAX_BYTES, parsePasswordFile } from './security/credential-file.ts'
-import { cannotBeRead } from './security/unreadable-file.ts'
+import {
+  CREDENTIAL_FILE_MAX_BYTES,
+  cannotBeRead,
+  parsePasswordFile,
+  readBoundedFileSync,
+} from './security/input-files.ts'
 
 const FILE_SETTING = 'bootstrap.admin.password.file'
 const USER_SETTING = 'bootstrap.admin.user'
@@ -18,7 +21,7 @@ const POLL_INTERVAL_MS = 50
 const REQUEST_TIMEOUT_MS = 5_000
 const RETRY_BACKOFF_MS = 5_000
 
-export interface AdminLogin {
+interface AdminLogin {
   readonly name: string
   readonly password: string
 }

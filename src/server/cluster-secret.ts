@@ -6,9 +6,7 @@ import { detectEncoding } from '../base/text-encoding.ts'
 import { CLUSTER_SECRET_MIN_BYTES, SECRET_FILE_MAX_BYTES } from '../model/limits.ts'
 import type { NodeConfig } from './config.ts'
 import { invalidSettingError } from './config-sources.ts'
-import { readBoundedFileSync } from './security/bounded-file.ts'
-import { mayExist } from './security/file-access.ts'
-import { cannotBeRead } from './security/unreadable-file.ts'
+import { cannotBeRead, mayExist, readBoundedFileSync } from './security/input-files.ts'
 
 /**
  * Returns null if no secret is configured. A secret file with an encoding problem (UTF-16, quotes) is rejected on a new node; a

@@ -2,9 +2,8 @@ import type { Document, LineCounter, ParsedNode, Scalar, YAMLMap } from 'yaml'
 import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../core/metadata/settings/node-settings.ts'
 import { CONFIG_FILE_ENTRIES_MAX, CONFIG_FILE_MAX_BYTES } from '../model/limits.ts'
 import { type ConfigSources, invalidSettingError } from './config-sources.ts'
-import { readBoundedFile } from './security/bounded-file.ts'
-import { cannotBeRead } from './security/unreadable-file.ts'
-import { countEntries, decodeYaml, firstSyntaxError, REPLACEMENT_CHARACTER } from './yaml/yaml-syntax.ts'
+import { cannotBeRead, readBoundedFile } from './security/input-files.ts'
+import { countEntries, decodeYaml, firstSyntaxError, REPLACEMENT_CHARACTER } from './yaml-syntax.ts'
 
 type ConfigFile = NonNullable<ConfigSources['file']>
 type SettingValue = string | number

@@ -77,7 +77,7 @@ export function resolveValue(name: NodeSettingName, sources: ConfigSources): Sou
   return null
 }
 
-export type SecretName = 'cluster.secret' | 'cluster.secret.file'
+type SecretName = 'cluster.secret' | 'cluster.secret.file'
 
 export function isSecretName(name: NodeSettingName): name is SecretName {
   return name === 'cluster.secret' || name === 'cluster.secret.file'

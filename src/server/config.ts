@@ -2,6 +2,7 @@
 // core/metadata/settings/node-settings.ts says which values are allowed.
 import { existsSync } from 'node:fs'
 import { homedir, hostname } from 'node:os'
+import { splitList } from '../base/text-list.ts'
 import { isQuantityUnit, plainConfigRate, readQuantity } from '../base/units.ts'
 import { allowedValues, canonicalValue } from '../core/metadata/settings/config-values.ts'
 import {
@@ -24,7 +25,12 @@ import {
   TOPIC_DEFAULTS,
   type TopicDefaultName,
 } from '../core/metadata/settings/topic-defaults.ts'
+import { parseServerAddress, withoutBrackets } from '../io/net/server-address.ts'
+import { parseOrigin } from '../io/net/web-origin.ts'
+import { readStoreUrl } from '../io/object-storage/store/store-url.ts'
 import { JOURNAL_MIN_BYTES } from '../io/storage/journal/journal-file.ts'
+import { INT32_MAX } from '../model/id-schemas.ts'
+import type { NodeId } from '../model/ids.ts'
 import {
   type ConfigSources,
   checkSources,
@@ -35,12 +41,18 @@ import {
   resolveValue,
   type SourcedValue,
 } from './config-sources.ts'
-import { nodeIdFromHostname } from './hostname-ordinal.ts'
 import { findListenerConflict } from './listeners/listener-conflicts.ts'
-import { mayExist } from './security/file-access.ts'
-import { TLS_FILE_SETTINGS } from './security/tls-config.ts'
+import {
+  ADVERTISED_HOSTS,
+  ADVERTISED_URLS,
+  advertisedUrlProblem,
+  BIND_ADDRESSES,
+  PROTOCOL_MAP,
+  readEntries,
+  readListenerName,
+} from './listeners/listener-syntax.ts'
+import { mayExist, TLS_FILE_SETTINGS } from './security/input-files.ts'
 import { type UnknownSettingName, unknownEnvVariables, unknownSettingMessage } from './setting-names.ts'
-import { type PeerAddress, parseVoters, readSetting } from './setting-readers.ts'
 
 /** The validated configuration of one node. */
 export interface NodeConfig extends StaticSettings {
@@ -54,69 +66,6 @@ export interface NodeConfig extends StaticSettings {
   readonly rules: AuthorizerSettings
   /** The controller quorum voters; null for a single-node cluster. */
   readonly peers: readonly PeerAddress[] | null
-}
-
-function checkInteger(name: string, setting: IntegerSetting, { value, source }: SourcedValue): number {
-  const text = plainConfigRate(name, String(value).trim())
-  if (isQuantityUnit(setting.unit)) {
-    const read = readQuantity(text, setting.unit, setting)
-    if ('problem' in read) throw invalidSettingError(source, read.problem)
-    return read.value
-  }
-  const parsed = typeof value === 'number' ? value : /^-?\d+$/.test(text) ? Number(text) : Number.NaN
-  if (Number.isSafeInteger(parsed) && parsed >= setting.min && parsed <= setting.max) return parsed
-  throw invalidSettingError(
-    source,
-    `must be an integer from ${setting.min} to ${setting.max}, got ${JSON.stringify(value)}`,
-  )
-}
-
-function checkText(setting: TextSetting, { value, source }: SourcedValue): string {
-  // Docker env files with Windows line endings leave a carriage return in the value.
-  const given = String(value).replace(/[\r\n]+$/, '')
-  const read = readSetting(setting.form, given)
-  const allowed = setting.pattern === undefined ? '' : `must be ${setting.pattern.meaning}`
-  if ('problem' in read) {
-    throw invalidSettingError(source, allowed === '' ? read.problem : `${read.problem}; it ${allowed}`)
-  }
-  if (setting.synonyms !== undefined && Object.hasOwn(setting.synonyms, read.text))
-    return setting.synonyms[read.text]!
-  if (setting.pattern !== undefined && !setting.pattern.regex.test(read.text)) {
-    throw invalidSettingError(source, `${allowed}, got ${JSON.stringify(given)}`)
-  }
-  return read.text
-}
-
-function checkTopicDefault(name: TopicDefaultName, { value, source }: SourcedValue): string {
-  const { setting } = TOPIC_DEFAULTS[name]
-  const given = String(value).trim()
-  let plain = setting.type === 'choice' ? given.replaceAll(/[\s,]+/g, ',') : given
-  if (setting.type === 'integer' && isQuantityUnit(setting.unit) && !/^[+-]?\d+$/.test(given)) {
-    const read = readQuantity(given, setting.unit, setting)
-    if ('problem' in read) throw invalidSettingError(source, read.problem)
-    plain = String(read.value)
-  }
-  const checked = canonicalValue(setting, plain)
-  if (checked !== null) return checked
-  throw invalidSettingError(source, `must be ${allowedValues(setting)}, got ${JSON.stringify(given)}`)
-}
-
-/** An unknown environment variable only causes a warning, because other programs share the environment. */
-function checkSettingNames({ flags, file }: ConfigSources): void {
-  for (const [name, value] of Object.entries(flags))
-    if (value !== undefined && !isNodeSetting(name))
-      throw invalidSettingError('flags', unknownSettingMessage(name))
-  if (file === null) return
-  for (const [name, value] of Object.entries(file.values)) {
-    // Allow an empty section, such as "ssl:" with all its keys commented out.
-    const isEmptySection = value === '' && NODE_SETTING_NAMES.some((known) => known.startsWith(`${name}.`))
-    if (isNodeSetting(name) || isEmptySection) continue
-    const known = Object.keys(NODE_SETTINGS).join(', ')
-    throw invalidSettingError(
-      fileLocation(file, name),
-      `${unknownSettingMessage(name)}; the settings are ${known}`,
-    )
-  }
 }
 
 /**
@@ -164,6 +113,69 @@ export function readSettings(sources: ConfigSources): Omit<NodeConfig, 'roles' |
     ...(secret === null ? {} : { secretSource: secret.source }),
     ...(unknownNames.length === 0 ? {} : { unknownNames }),
   }
+}
+
+/** An unknown environment variable only causes a warning, because other programs share the environment. */
+function checkSettingNames({ flags, file }: ConfigSources): void {
+  for (const [name, value] of Object.entries(flags))
+    if (value !== undefined && !isNodeSetting(name))
+      throw invalidSettingError('flags', unknownSettingMessage(name))
+  if (file === null) return
+  for (const [name, value] of Object.entries(file.values)) {
+    // Allow an empty section, such as "ssl:" with all its keys commented out.
+    const isEmptySection = value === '' && NODE_SETTING_NAMES.some((known) => known.startsWith(`${name}.`))
+    if (isNodeSetting(name) || isEmptySection) continue
+    const known = Object.keys(NODE_SETTINGS).join(', ')
+    throw invalidSettingError(
+      fileLocation(file, name),
+      `${unknownSettingMessage(name)}; the settings are ${known}`,
+    )
+  }
+}
+
+function checkInteger(name: string, setting: IntegerSetting, { value, source }: SourcedValue): number {
+  const text = plainConfigRate(name, String(value).trim())
+  if (isQuantityUnit(setting.unit)) {
+    const read = readQuantity(text, setting.unit, setting)
+    if ('problem' in read) throw invalidSettingError(source, read.problem)
+    return read.value
+  }
+  const parsed = typeof value === 'number' ? value : /^-?\d+$/.test(text) ? Number(text) : Number.NaN
+  if (Number.isSafeInteger(parsed) && parsed >= setting.min && parsed <= setting.max) return parsed
+  throw invalidSettingError(
+    source,
+    `must be an integer from ${setting.min} to ${setting.max}, got ${JSON.stringify(value)}`,
+  )
+}
+
+function checkText(setting: TextSetting, { value, source }: SourcedValue): string {
+  // Docker env files with Windows line endings leave a carriage return in the value.
+  const given = String(value).replace(/[\r\n]+$/, '')
+  const read = readSetting(setting.form, given)
+  const allowed = setting.pattern === undefined ? '' : `must be ${setting.pattern.meaning}`
+  if ('problem' in read) {
+    throw invalidSettingError(source, allowed === '' ? read.problem : `${read.problem}; it ${allowed}`)
+  }
+  if (setting.synonyms !== undefined && Object.hasOwn(setting.synonyms, read.text))
+    return setting.synonyms[read.text]!
+  if (setting.pattern !== undefined && !setting.pattern.regex.test(read.text)) {
+    throw invalidSettingError(source, `${allowed}, got ${JSON.stringify(given)}`)
+  }
+  return read.text
+}
+
+function checkTopicDefault(name: TopicDefaultName, { value, source }: SourcedValue): string {
+  const { setting } = TOPIC_DEFAULTS[name]
+  const given = String(value).trim()
+  let plain = setting.type === 'choice' ? given.replaceAll(/[\s,]+/g, ',') : given
+  if (setting.type === 'integer' && isQuantityUnit(setting.unit) && !/^[+-]?\d+$/.test(given)) {
+    const read = readQuantity(given, setting.unit, setting)
+    if ('problem' in read) throw invalidSettingError(source, read.problem)
+    plain = String(read.value)
+  }
+  const checked = canonicalValue(setting, plain)
+  if (checked !== null) return checked
+  throw invalidSettingError(source, `must be ${allowedValues(setting)}, got ${JSON.stringify(given)}`)
 }
 
 function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): NodeConfig {
@@ -270,4 +282,140 @@ export function expandTilde(path: string, source: string): string {
   if (!path.startsWith('~') || (existsSync(path.split(/[/\\]/, 1)[0]!) && mayExist(path))) return path
   if (path === '~' || /^~[/\\]/.test(path)) return homedir() + path.slice(1)
   throw invalidSettingError(source, `write the whole path instead of ${JSON.stringify(path)}`)
+}
+
+const FROM_HOSTNAME_SETTING = 'node.id.from.hostname'
+
+/**
+ * Returns the ordinal at the end of the host name's first label. The hyphen before it is required, because the random host name
+ * of a Docker container often ends in digits.
+ */
+export function nodeIdFromHostname(hostname: string, sources: ConfigSources): NodeId {
+  const source = resolveValue(FROM_HOSTNAME_SETTING, sources)?.source ?? FROM_HOSTNAME_SETTING
+  const explicit = resolveValue('node.id', sources)
+  if (explicit !== null)
+    throw invalidSettingError(source, `conflicts with ${explicit.source}; remove one of the two`)
+  const ordinal = Number(/^[^.]*-(\d+)(?:\.|$)/.exec(hostname)?.[1])
+  if (ordinal <= NODE_SETTINGS['node.id'].max) return ordinal
+  throw invalidSettingError(
+    source,
+    `the host name ${JSON.stringify(hostname)} does not end in a hyphen and a node id, as vltava-2 does; rename the host, or set node.id instead`,
+  )
+}
+
+type ParseResult = { readonly text: string } | { readonly problem: string }
+
+type SettingReader = (text: string) => ParseResult
+
+interface PeerAddress {
+  readonly nodeId: NodeId
+  readonly url: string
+}
+
+/**
+ * Parses a text setting that has a syntax of its own, such as a list, an address or the voters. Returns canonical text, or the problem with
+ * the value. The setting's `form` selects its reader; without one, the text is unchanged.
+ */
+function readSetting(form: TextSetting['form'], text: string): ParseResult {
+  return form === undefined ? { text } : READERS[form](text)
+}
+
+const readUrl: SettingReader = (text) => {
+  const url = parseServerAddress(text.trim())
+  if (url === null) return { problem: `${JSON.stringify(text)} is no address with a port from 1 to 65535` }
+  const problem = advertisedUrlProblem(url)
+  return problem === null ? { text: url } : { problem: `${JSON.stringify(text)} ${problem}` }
+}
+
+/** Entries are `id@host:port`, or `id@` and a URL, which may have a path. */
+const readVoters: SettingReader = (text) => {
+  const peers: PeerAddress[] = []
+  for (const entry of splitList(text)) {
+    const peer = parsePeer(entry)
+    if (peer === null) {
+      const problem = `${JSON.stringify(entry)} is no id@host:port with a port from 1 to 65535 (an IPv6 address in brackets)`
+      return { problem }
+    }
+    const urlProblem = advertisedUrlProblem(peer.url)
+    if (urlProblem !== null) return { problem: `${JSON.stringify(entry)} ${urlProblem}` }
+    if (peers.some(({ nodeId }) => nodeId === peer.nodeId)) {
+      return { problem: `names a node id twice in ${JSON.stringify(text)}` }
+    }
+    peers.push(peer)
+  }
+  return {
+    text: peers.map(({ nodeId, url }) => `${nodeId}@${url.replace(/^ws:\/\/(?=[^/]+$)/, '')}`).join(','),
+  }
+}
+
+/** The voter list must already be validated. */
+function parseVoters(text: string): readonly PeerAddress[] {
+  return splitList(text).map((entry) => parsePeer(entry)!)
+}
+
+const readOrigins: SettingReader = (text) => {
+  const origins = new Set<string>()
+  for (const entry of splitList(text)) {
+    const origin = parseOrigin(entry)
+    if (origin === null) {
+      return {
+        problem: `${JSON.stringify(entry)} is no origin such as https://console.example.com: the scheme, the host, and its port if it has one`,
+      }
+    }
+    origins.add(origin)
+  }
+  return { text: [...origins].join(',') }
+}
+
+/** The problem does not quote the text, which may contain credentials. */
+const readEndpoint: SettingReader = (text) => {
+  const url = /^https?:\/\/[^@?#]+$/i.test(text.trim()) && URL.canParse(text) ? new URL(text) : null
+  if (url !== null) return { text: url.href.replace(/\/+$/, '') }
+  return {
+    problem:
+      'must be an http or https URL without credentials or a query, such as https://minio.example.com:9000',
+  }
+}
+
+const READERS: Readonly<Record<NonNullable<TextSetting['form']>, SettingReader>> = {
+  name: (text) => ({ text: text.trim().toLowerCase() }),
+  names: (text) => ({ text: splitList(text.toLowerCase()).join(',') }),
+  host: (text) => ({ text: withoutBrackets(text.trim()) }),
+  url: readUrl,
+  'store-url': (text) => {
+    const read = readStoreUrl(text)
+    return 'problem' in read ? read : { text: read.url }
+  },
+  endpoint: readEndpoint,
+  voters: readVoters,
+  origins: readOrigins,
+  mechanisms: (text) => ({ text: splitList(text.toUpperCase()).join(',') }),
+  principals: (text) => ({ text: splitAtSeparator(text, ';').join(';') }),
+  claims: (text) => ({ text: splitAtSeparator(text, ',').join(',') }),
+  listeners: (text) => readEntries(BIND_ADDRESSES, text),
+  'listener-name': readListenerName,
+  'advertised-urls': (text) => readEntries(ADVERTISED_URLS, text),
+  'advertised-hosts': (text) => readEntries(ADVERTISED_HOSTS, text),
+  'security-protocols': (text) => readEntries(PROTOCOL_MAP, text),
+}
+
+/** Splits at the separator and at line breaks, for entries that may contain spaces, such as certificate subjects. */
+function splitAtSeparator(text: string, separator: string): readonly string[] {
+  return text
+    .split(/[\r\n]/)
+    .flatMap((line) => line.split(separator))
+    .map((entry) => entry.trim())
+    .filter((entry) => entry !== '')
+}
+
+/** Parses an origin list that was already validated, into the form that browsers send. */
+export function parseOrigins(text: string): readonly string[] {
+  return splitList(text).map((entry) => parseOrigin(entry)!)
+}
+
+function parsePeer(entry: string): PeerAddress | null {
+  const [, id, address] = /^(\d{1,10})@(.+)$/.exec(entry) ?? []
+  const url = address === undefined ? null : parseServerAddress(address)
+  if (url === null || Number(id) > INT32_MAX) return null
+  return { nodeId: Number(id), url }
 }

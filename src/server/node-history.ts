@@ -25,16 +25,14 @@ import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import type { NodeAddress, Refusal } from '../model/recovery.ts'
-import { enterRecovery } from './enter-recovery.ts'
-import type { Environment } from './node-environment.ts'
-import { askForRecoveries, type InquiryOptions } from './recovery-inquiry.ts'
+import { askForRecoveries, type InquiryOptions } from './later-recovery.ts'
 
 /** A stuck disk must not keep a superseded node running. */
 const MARKER_WRITE_TIMEOUT_MS = 5_000
 /** How long a connection from a node of a later recovery is reported as a problem. Such a node dials its old voters every few seconds. */
 const LATER_CALLER_REPORT_MS = 60_000
 
-export interface NodeHistoryOptions extends Omit<InquiryOptions, 'own' | 'secret'> {
+interface NodeHistoryOptions extends Omit<InquiryOptions, 'own' | 'secret'> {
   readonly directory: LogDirectory
   readonly nodeId: NodeId
   /** null if the node has generated its secret, so that no other node can prove it. */
@@ -181,21 +179,4 @@ export class NodeHistory {
     await settledWithin(clock, [written], MARKER_WRITE_TIMEOUT_MS)
     return isStored
   }
-}
-
-/** Does what `vltava cluster recover --join` does, on a directory that has just been opened. */
-export async function rejoinAsStandby(
-  environment: Environment,
-  directory: LogDirectory,
-  { recoveryId, by, voters }: Rejoin,
-): Promise<void> {
-  // The node that answered is known to be in reach at this address, even if the voters advertise addresses that are not.
-  const addresses = voters.map((voter) => (voter.nodeId === by.nodeId ? by : voter))
-  const oldMetadataPath = await enterRecovery(environment, directory, { recoveryId, voters: addresses })
-  environment.log.warn('rejoined-as-standby', {
-    recoveryId,
-    voters: voters.map(({ nodeId }) => nodeId),
-    oldMetadataPath,
-    reason: 'The cluster was recovered without this node, and now lists it as a standby.',
-  })
 }

@@ -9,7 +9,6 @@ import { TaskScope } from '../base/async/task-scope.ts'
 import type { Timer } from '../base/clock.ts'
 import { randomBytes, randomId } from '../base/random.ts'
 import { BrokerNode } from '../broker/broker-node.ts'
-import type { BrokerIdentity } from '../broker/common/broker-environment.ts'
 import { addNativeHandlers } from '../broker/native-handlers.ts'
 import { PointGuard } from '../broker/partition/point-guard.ts'
 import { PointFile } from '../broker/standby/point-file.ts'
@@ -36,35 +35,42 @@ import { NativeAuthentication } from '../security/authentication/native-authenti
 import type { SecurityServices } from '../security/guard.ts'
 import { NativeQuotas } from '../security/quotas/native-quotas.ts'
 import { BootstrapAdmin, readBootstrapAdmin } from './bootstrap-admin.ts'
-import type { NodeConfig } from './config.ts'
+import { type NodeConfig, parseOrigins } from './config.ts'
 import { withConsole } from './console.ts'
 import { addControllerRequests } from './controller-requests.ts'
-import { explainDataDirectoryError, explainPartitionFileError } from './data-directory-error.ts'
-import { computeReadiness, healthHandler, type Readiness } from './health.ts'
-import { InSyncLatch } from './in-sync-latch.ts'
-import { KafkaListeners } from './listeners/kafka-listeners.ts'
+import { explainDataDirectoryError, explainPartitionFileError } from './data-directory.ts'
+import { computeReadiness, healthHandler, InSyncLatch, type Readiness } from './health.ts'
+import { describeOwnCopy, rejoinAsStandby } from './later-recovery.ts'
 import { type PlannedListener, planListeners } from './listeners/listener-plan.ts'
-import { missingListenerLogger, missingListenerWarnings } from './listeners/missing-listeners.ts'
-import { type NativeListener, openNativeListeners, warnOfGuessedUrls } from './listeners/native-listeners.ts'
-import { brokerAddresses } from './listeners/registered-addresses.ts'
-import { withMemoryDefaults } from './memory-defaults.ts'
-import { DiskSampler } from './metrics/disk-sampler.ts'
-import type { MetricsSource } from './metrics/metric-row.ts'
+import {
+  brokerAddresses,
+  KafkaListeners,
+  missingListenerLogger,
+  missingListenerWarnings,
+  type NativeListener,
+  openNativeListeners,
+  warnOfGuessedUrls,
+} from './listeners/open-listeners.ts'
+import { DiskSampler } from './metrics/disk-forecast.ts'
+import type { MetricsSource } from './metrics/metric-definition.ts'
 import { MetricsEndpoint } from './metrics/metrics-endpoint.ts'
 import { addStatsHandlers } from './metrics/surveys.ts'
-import type { TrafficSampler } from './metrics/traffic-sampler.ts'
+import type { TrafficSampler } from './metrics/traffic-history.ts'
+import { VitalsMonitor } from './metrics/vitals-monitor.ts'
 import type { Environment } from './node-environment.ts'
-import { makeSecurityServices } from './node-guard.ts'
-import { NodeHistory, rejoinAsStandby } from './node-history.ts'
-import { describeOwnCopy } from './own-copy.ts'
+import { NodeHistory } from './node-history.ts'
+import { makeSecurityServices, type SecuredNetwork, secureNetwork } from './node-security.ts'
 import { PeerConnections } from './peer-connections.ts'
 import { addProblemSurvey } from './problems/problem-survey.ts'
-import { brokerSettings, controllerSettings, roundTripTimeoutMs, storageSettings } from './role-settings.ts'
-import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
+import {
+  brokerSettings,
+  controllerSettings,
+  roundTripTimeoutMs,
+  storageSettings,
+  withMemoryDefaults,
+} from './role-settings.ts'
 import { metricsWithAccessControl } from './security/metrics-access.ts'
 import { operatorToken } from './security/operator-token.ts'
-import { type PeerAddress, parseOrigins } from './setting-readers.ts'
-import { VitalsMonitor } from './vitals/vitals-monitor.ts'
 
 const SECRET_BYTES = 32
 const THREAD_POOL_SIZE_DEFAULT = 4
@@ -174,13 +180,12 @@ export class NodeServer {
       })
     const offered: Rejoin[] = []
     const attempt = (rejoin?: Rejoin): Promise<NodeServer> =>
-      NodeServer.#open(
-        { ...options, config },
-        { rejoin, onMayRejoin: (offer) => void offered.push(offer) },
-      ).catch((error: unknown) => {
-        const path = config.texts['log.dir']
-        throw path === null ? error : explainDataDirectoryError(error, path)
-      })
+      NodeServer.#open({ ...options, config }, rejoin, (offer) => void offered.push(offer)).catch(
+        (error: unknown) => {
+          const path = config.texts['log.dir']
+          throw path === null ? error : explainDataDirectoryError(error, path)
+        },
+      )
     try {
       return await attempt()
     } catch (error) {
@@ -193,10 +198,8 @@ export class NodeServer {
   /** One attempt to start. If it fails, it leaves nothing open. */
   static async #open(
     options: NodeServerOptions,
-    {
-      rejoin,
-      onMayRejoin,
-    }: Pick<OptionsWithSecuredNetwork, 'onMayRejoin'> & { readonly rejoin: Rejoin | undefined },
+    rejoin: Rejoin | undefined,
+    onMayRejoin: (rejoin: Rejoin) => void,
   ): Promise<NodeServer> {
     const { environment, config } = options
     const path = config.texts['log.dir']
@@ -351,6 +354,10 @@ function newestImageOf({ broker, controller }: Roles): ClusterImage | null {
   return broker.image.metadataOffset > controller.image.metadataOffset ? broker.image : controller.image
 }
 
+/**
+ * Builds the node on its open data directory, in this order: what it has stored of its history, the guard and the router, the listeners,
+ * the connections to its peers, the two roles, and their request handlers. Then it starts the roles.
+ */
 async function assembleNodeComponents(
   options: OptionsWithSecuredNetwork,
   directory: LogDirectory,
@@ -359,7 +366,8 @@ async function assembleNodeComponents(
 ): Promise<NodeComponents> {
   const { environment, config, software, bootstrapAdmin } = options
   const { clock, log } = environment
-  const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment.random) }
+  const nodeId = config.integers['node.id']
+  const identity = { nodeId, incarnationId: randomId(environment.random) }
   const connectTimeoutMs = 2 * roundTripTimeoutMs(new CurrentSettings(config))
   const nodeHistory = new NodeHistory({
     ...options,
@@ -379,7 +387,8 @@ async function assembleNodeComponents(
   await metadataCheckpoint.load()
   const pointFile = new PointFile(environment, directory)
   const pointGuard = new PointGuard(pointFile, await pointFile.read(), log)
-  const guard = makeSecurityServices({ ...options, secret, broker: () => roles.broker })
+
+  const guard = makeSecurityServices(environment, config, secret, () => roles.broker)
   const router = new Router(log, (connection, api) =>
     guard.authorizer.permissionsFor(connection, 'native', api.name).denyApi(),
   )
@@ -408,10 +417,11 @@ async function assembleNodeComponents(
     diskSampler: null,
     vitals: null,
   }
+
   const loopback = new MemoryNetwork(clock)
   const tlsFor: SecuredNetwork['tlsFor'] = (listener) => options.network?.tlsFor(listener) ?? {}
   const kafka = new KafkaListeners({ ...options, tlsFor })
-  const own = { nodeId: identity.nodeId, listeners: [] as PlannedListener[] }
+  const own = { nodeId, listeners: [] as PlannedListener[] }
   const warnings = (): readonly string[] => [
     ...(options.network?.warnings() ?? []),
     ...(roles.broker === null ? [] : missingListenerWarnings(roles.broker.image, own)),
@@ -421,7 +431,8 @@ async function assembleNodeComponents(
   const nativePorts = [...native, await loopback.listen({ host: 'self', port: 1, onChannel })]
   const { url } = native.find(({ isDefault }) => isDefault)!
   if (options.secret !== null) warnOfGuessedUrls(log, native)
-  const voters = [...(config.peers ?? [{ nodeId: identity.nodeId, url }]), ...unlistedVoters]
+
+  const voters = [...(config.peers ?? [{ nodeId, url }]), ...unlistedVoters]
   const peers = new PeerConnections({
     connectTimeoutMs,
     environment,
@@ -434,73 +445,111 @@ async function assembleNodeComponents(
     loopback: { transport: loopback, url: LOOPBACK_URL },
     configuredUrl: (id) => voters.find((voter) => voter.nodeId === id)?.url ?? null,
   })
+  const connectPeer = (id: NodeId, url: string | null = null): Promise<Connection> => peers.connect(id, url)
   const tasks = new TaskScope(environment)
   const vitalsTasks = tasks.child()
   const vitals = new VitalsMonitor({
-    nodeId: identity.nodeId,
+    nodeId,
     tasks: vitalsTasks,
     log,
     directory,
     roundTripTimeoutMs: roundTripTimeoutMs(current),
-    connectPeer: (id, advertisedUrl) => peers.connect(id, advertisedUrl),
+    connectPeer,
     image: () => newestImageOf(roles),
     onChange: () => roles.broker?.onVitalsChanged(),
     whileBad: () => roles.controller?.voter?.driver.resignIfDispensable(),
   })
+
   try {
     await kafka.open(native)
     own.listeners.push(...native, ...kafka.listeners)
     if (config.roles.broker) guard.metadata.onImage(missingListenerLogger(log, own))
     const addresses = brokerAddresses(native, kafka.listeners)
-    const host = brokerHostOf(config.texts['broker.host'], options.environment.process.hostName)
-    const broker = { ...identity, ...addresses, rack: config.texts['broker.rack'], host }
-    Object.assign(
-      roles,
-      makeRoles({
-        options,
-        directory,
-        current,
-        peers,
-        voters,
-        guard,
-        history: nodeHistory,
-        metadataCheckpoint,
-        pointGuard,
-        tasks,
-        vitals,
-        identity: broker,
-      }),
-    )
+    const host = brokerHostOf(config.texts['broker.host'], environment.process.hostName)
+
+    // The controller has its own settings object, because each role applies the metadata log independently.
+    const currentOfController = new CurrentSettings(config)
+    const controller = config.roles.controller
+      ? new ControllerNode({
+          ...environment,
+          fileSystem: directory.fileSystem,
+          tasks: tasks.child(),
+          nodeId,
+          incarnationId: identity.incarnationId,
+          voters,
+          url: addresses.url,
+          directory,
+          connectPeer,
+          settings: controllerSettings(currentOfController),
+          authorizer: config.rules,
+          beforeJoiningQuorum: (storedLog) => nodeHistory.askStandbys(storedLog),
+          callers: {
+            member: () => nodeHistory.gate.firstClusterMember,
+            areAwaited: mayBeKnownToCluster(options),
+          },
+        })
+      : null
+    // Register this listener first, so that settings are updated before the controller reacts to new metadata.
+    controller?.onImage((image) => void currentOfController.onImage(image))
+    if (!config.roles.broker) controller?.onImage((image) => guard.metadata.update(image))
+    // Try the local controller first: it needs no network round trip.
+    const ordered = [...voters].sort((a, b) => Number(b.nodeId === nodeId) - Number(a.nodeId === nodeId))
+    const broker = config.roles.broker
+      ? new BrokerNode({
+          environment: {
+            ...environment,
+            explainFileError: (error) => explainPartitionFileError(error, directory.path),
+          },
+          tasks: tasks.child(),
+          settings: brokerSettings(current),
+          currentSettings: current,
+          guard,
+          identity: { ...identity, ...addresses, rack: config.texts['broker.rack'], host },
+          directory,
+          vitals,
+          voters: ordered,
+          metadataCheckpoint,
+          pointGuard,
+          controllerImage: () => controller?.image ?? null,
+          connectPeer,
+          connectVia: (id, viaNodeId) => peers.connectVia(id, viaNodeId),
+          adoptsClusterId: controller === null,
+        })
+      : null
+    // A standby that restarts while its cluster is down must still tell an operator with credentials how old its point is.
+    guard.metadata.fallback = () => (broker?.isMetadataStale === true ? broker.standby.storedImage() : null)
+    Object.assign(roles, { broker, controller })
+
     const authorizing = new AuthorizingRouter(router, guard.authorizer)
-    if (roles.broker !== null) addNativeHandlers(authorizing, roles.broker)
+    if (broker !== null) addNativeHandlers(authorizing, broker)
     addControllerRequests(authorizing, roles, authentication)
     authorizing.handle(describeCopy, perRequest(ACTIONS.readMetadataLog), async () => ({
-      body: await describeOwnCopy({ ...roles, ...identity, pointFile }),
+      body: await describeOwnCopy(nodeId, broker, controller, pointFile),
     }))
     router.handle(probeDisk, () => ({ body: vitals.onPeerAsks() }))
-    kafka.serve(roles.broker)
-    const traffic =
-      roles.broker && addStatsHandlers(authorizing, { ...options, directory, broker: roles.broker })
-    const diskSampler = roles.broker && new DiskSampler(roles.broker)
+    kafka.serve(broker)
+    const traffic = broker && addStatsHandlers(authorizing, { ...options, directory, broker })
+    const diskSampler = broker && new DiskSampler(broker)
     Object.assign(roles, { traffic, diskSampler, vitals })
     addProblemSurvey(authorizing, {
       ...roles,
-      nodeId: identity.nodeId,
+      nodeId,
       directory,
       voters,
       tlsProblems: () => options.network?.problems() ?? [],
       historyProblems: () => nodeHistory.problems,
-      connectPeer: (id, advertisedUrl) => peers.connect(id, advertisedUrl),
+      connectPeer,
     })
+
     options.network?.start(guard.metadata)
-    await roles.controller?.start()
+    await controller?.start()
     vitals.start()
     const startBrokerRole = (): void => {
-      roles.broker?.start()
+      broker?.start()
       diskSampler?.start()
       // Sample the traffic for the console only on a real network: no browser can reach one in memory.
       if (environment.frameListeners !== undefined) traffic?.start()
-      if (roles.broker !== null) bootstrapAdmin?.start(roles.broker)
+      if (broker !== null) bootstrapAdmin?.start(broker)
     }
     if (options.defersBrokerRole !== true) startBrokerRole()
     const heapTuning = environment.tuneHeap?.()
@@ -575,79 +624,6 @@ function listen(
       onChannel: (channel) => void accept(channel, listener.name),
     }),
   })
-}
-
-function makeRoles(parts: {
-  readonly options: NodeServerOptions
-  readonly directory: LogDirectory
-  readonly current: CurrentSettings
-  readonly peers: PeerConnections
-  readonly voters: readonly PeerAddress[]
-  readonly guard: SecurityServices
-  readonly identity: BrokerIdentity
-  readonly history: NodeHistory
-  readonly metadataCheckpoint: MetadataCheckpoint
-  readonly pointGuard: PointGuard
-  readonly tasks: TaskScope
-  readonly vitals: VitalsMonitor
-}): Roles {
-  const { directory, current, voters, guard, identity, tasks, vitals } = parts
-  const { environment, config } = parts.options
-  const connectPeer = (id: NodeId, url: string | null = null): Promise<Connection> =>
-    parts.peers.connect(id, url)
-  const { nodeId } = identity
-  // The controller has its own settings object, because each role applies the metadata log independently.
-  const currentOfController = new CurrentSettings(config)
-  const controller = config.roles.controller
-    ? new ControllerNode({
-        ...environment,
-        fileSystem: directory.fileSystem,
-        tasks: tasks.child(),
-        nodeId,
-        incarnationId: identity.incarnationId,
-        voters,
-        url: identity.url,
-        directory,
-        connectPeer,
-        settings: controllerSettings(currentOfController),
-        authorizer: config.rules,
-        beforeJoiningQuorum: (storedLog) => parts.history.askStandbys(storedLog),
-        callers: {
-          member: () => parts.history.gate.firstClusterMember,
-          areAwaited: mayBeKnownToCluster(parts.options),
-        },
-      })
-    : null
-  // Register this listener first, so that settings are updated before the controller reacts to new metadata.
-  controller?.onImage((image) => void currentOfController.onImage(image))
-  if (!config.roles.broker) controller?.onImage((image) => guard.metadata.update(image))
-  // Try the local controller first: it needs no network round trip.
-  const ordered = [...voters].sort((a, b) => Number(b.nodeId === nodeId) - Number(a.nodeId === nodeId))
-  const broker = config.roles.broker
-    ? new BrokerNode({
-        environment: {
-          ...environment,
-          explainFileError: (error) => explainPartitionFileError(error, directory.path),
-        },
-        tasks: tasks.child(),
-        settings: brokerSettings(current),
-        currentSettings: current,
-        guard,
-        identity,
-        directory,
-        vitals,
-        voters: ordered,
-        metadataCheckpoint: parts.metadataCheckpoint,
-        pointGuard: parts.pointGuard,
-        controllerImage: () => controller?.image ?? null,
-        connectPeer,
-        connectVia: (id, viaNodeId) => parts.peers.connectVia(id, viaNodeId),
-        adoptsClusterId: controller === null,
-      })
-    : null
-  // A standby that restarts while its cluster is down must still tell an operator with credentials how old its point is.
-  guard.metadata.fallback = () => (broker?.isMetadataStale === true ? broker.standby.storedImage() : null)
-  return { broker, controller }
 }
 
 /**

@@ -12,7 +12,7 @@ import type { Environment } from './node-environment.ts'
 
 type Dial = (signal: AbortSignal) => Promise<Connection>
 
-export interface PeerConnectionsOptions {
+interface PeerConnectionsOptions {
   readonly environment: Environment
   readonly router: Router
   readonly nodeId: NodeId

@@ -3,9 +3,9 @@ import { AssertionError } from '../../src/base/assert.ts'
 import { deferred } from '../../src/base/async/deferred.ts'
 import type { BrokerNode } from '../../src/broker/broker-node.ts'
 import { MEMORY_BUDGETS } from '../../src/model/memory-budgets.ts'
-import { MEMORY_READERS } from '../../src/server/metrics/memory-metrics.ts'
-import type { MetricDefinition } from '../../src/server/metrics/metric-row.ts'
-import { TASK_METRICS } from '../../src/server/metrics/task-metrics.ts'
+import type { MetricDefinition } from '../../src/server/metrics/metric-definition.ts'
+import { MEMORY_READERS, TASK_METRICS } from '../../src/server/metrics/node-metrics.ts'
+import { NO_SCRAPE } from '../server/metrics/no-scrape.ts'
 import { TimerStage } from './timers/timer-stage.ts'
 
 async function start() {
@@ -23,7 +23,7 @@ async function start() {
 }
 
 async function samplesOf(broker: BrokerNode, { samples }: MetricDefinition) {
-  return [...(await samples({ broker, controller: null }, undefined as never, undefined as never))]
+  return [...(await samples({ broker, controller: null }, NO_SCRAPE))]
 }
 
 describe('the background work of a broker', () => {

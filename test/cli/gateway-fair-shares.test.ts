@@ -10,7 +10,7 @@ import { VltavaError } from '../../src/model/errors.ts'
 import { oneStretchAtATime } from '../../src/server/gateway/caller-clients.ts'
 import { type Credentials, identityOf, idOf } from '../../src/server/gateway/credentials.ts'
 import { FairTurns } from '../../src/server/gateway/fair-turns.ts'
-import { sourceOf } from '../../src/server/gateway/http-connections.ts'
+import { sourceOf } from '../../src/server/gateway/http-server.ts'
 import { type Sender, TokenRouters } from '../../src/server/gateway/token-routers.ts'
 
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))

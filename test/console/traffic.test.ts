@@ -3,7 +3,7 @@ import { nextTimeline, type Timeline } from '../../console/traffic/timeline.ts'
 import { BrokerCounters } from '../../src/broker/common/broker-counters.ts'
 import type { ClusterImage } from '../../src/core/metadata/cluster-image.ts'
 import type { TopicId } from '../../src/model/ids.ts'
-import { TrafficSampler } from '../../src/server/metrics/traffic-sampler.ts'
+import { TrafficSampler } from '../../src/server/metrics/traffic-history.ts'
 import { type StartClusterOptions, startCluster } from '../../src/testing/cluster/test-cluster.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 

@@ -5,11 +5,8 @@ import { afterAll, describe, expect, it } from 'vitest'
 import type { Runner } from '../../src/io/platform/node/node-process.ts'
 import { CorruptLogError } from '../../src/io/storage/segment/batch-scan.ts'
 import { VltavaError } from '../../src/model/errors.ts'
-import {
-  explainDataDirectoryError,
-  explainPartitionFileError,
-} from '../../src/server/data-directory-error.ts'
-import { cannotBeRead } from '../../src/server/security/unreadable-file.ts'
+import { explainDataDirectoryError, explainPartitionFileError } from '../../src/server/data-directory.ts'
+import { cannotBeRead } from '../../src/server/security/input-files.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 
 const root = makeDirectory('data-directory-error')

@@ -1,7 +1,6 @@
 import { hostname } from 'node:os'
 import { describe, expect, it } from 'vitest'
-import { readConfig } from '../../src/server/config.ts'
-import { nodeIdFromHostname } from '../../src/server/hostname-ordinal.ts'
+import { nodeIdFromHostname, readConfig } from '../../src/server/config.ts'
 
 const sources = { flags: {}, environment: { VLTAVA_NODE_ID_FROM_HOSTNAME: 'true' }, file: null }
 

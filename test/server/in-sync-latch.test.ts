@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { OwnVote } from '../../src/controller/own-vote.ts'
 import type { PartitionImage } from '../../src/core/metadata/cluster-image.ts'
-import { InSyncLatch, type InSyncRoles } from '../../src/server/in-sync-latch.ts'
+import { InSyncLatch, type InSyncRoles } from '../../src/server/health.ts'
 
 function imageOf(...changes: Partial<PartitionImage>[]): InSyncRoles {
   const lagging = { replicas: [1, 2, 3], isr: [1, 2], elr: [], leader: 1, observers: [], reassignment: null }

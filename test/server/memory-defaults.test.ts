@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { readConfig } from '../../src/server/config.ts'
-import { withMemoryDefaults } from '../../src/server/memory-defaults.ts'
+import { withMemoryDefaults } from '../../src/server/role-settings.ts'
 
 const MIB = 2 ** 20
 const SETTINGS = [

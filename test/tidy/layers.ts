@@ -207,7 +207,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['http', ['common', 'reads', 'streams', '.']],
   ['formats/kafka-wire', ['codec', 'apis']],
   ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'policies', 'listener']],
-  ['server', ['vitals', 'listeners', 'metrics', 'problems', 'security', 'yaml', '.', 'recovery', 'gateway']],
+  ['server', ['listeners', 'metrics', 'problems', 'security', '.', 'recovery', 'gateway']],
   ['testing', ['network', 'process', 'recording', 'time', 'cluster', 'simulation', 'scenario', '.']],
   [
     'cli',
@@ -325,7 +325,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
   ['srvx', ['src/server/gateway/']],
   ['pino', ['src/server/']],
   ['prom-client', ['src/server/metrics/']],
-  ['jose', ['src/server/security/jwt-check.ts', 'src/server/security/provider-keys.ts']],
+  ['jose', ['src/server/security/jwt-check.ts']],
   ['yaml', ['src/server/', 'src/cli/apply/']],
   ['re2js', ['src/kafka/serving/regex.ts']],
   ['croner', ['src/broker/timers/cron-times.ts']],

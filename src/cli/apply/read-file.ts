@@ -28,7 +28,7 @@ import {
   withCanonicalIp,
 } from '../../model/quotas.ts'
 import { topicNameValidationError } from '../../model/topic-name.ts'
-import { decodeYaml, REPLACEMENT_CHARACTER } from '../../server/yaml/yaml-syntax.ts'
+import { decodeYaml, REPLACEMENT_CHARACTER } from '../../server/yaml-syntax.ts'
 import { readQuotaValue } from '../security/quota-value.ts'
 import { parseInteger } from '../terminal/text-options.ts'
 import {

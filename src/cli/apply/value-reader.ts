@@ -18,7 +18,7 @@ import {
 import { editDistance } from '../../base/edit-distance.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { APPLY_FILE_DEPTH_MAX, APPLY_FILE_VALUES_MAX } from '../../model/limits.ts'
-import { countEntries, firstSyntaxError } from '../../server/yaml/yaml-syntax.ts'
+import { countEntries, firstSyntaxError } from '../../server/yaml-syntax.ts'
 import { formatCount } from '../terminal/output.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import type { Located, Problem } from './apply-file.ts'

@@ -4,7 +4,7 @@
 import { ClientLogin } from '../../client/cluster/client-login.ts'
 import { resolveTls as resolveClientTls } from '../../client/common/client-options.ts'
 import type { Environment } from '../../server/node-environment.ts'
-import type { Asker } from '../../server/recovery/running-nodes.ts'
+import type { Asker } from '../../server/recovery/other-nodes.ts'
 import { type AuthOptions, resolveAuth, resolveTls, type TlsOptions } from '../terminal/security-options.ts'
 import type { Terminal } from '../terminal/terminal.ts'
 

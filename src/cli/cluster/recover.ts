@@ -99,7 +99,7 @@ async function recover(options: RecoverCommandOptions, terminal: Terminal): Prom
   }
   const keptBrokers = options.keepBrokers?.split(',').map((id) => parseId(id.trim(), '--keep-brokers')) ?? []
   const { recoverDirectory } = await import('../../server/recovery/recover-directory.ts')
-  const { findRunningNodes } = await import('../../server/recovery/running-nodes.ts')
+  const { findRunningNodes } = await import('../../server/recovery/other-nodes.ts')
   const { latest, force } = options
   const { resolveAsker } = await import('./recover-asker.ts')
   const asker = await resolveAsker(environment, options, terminal)

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeConfig } from '../../server/config.ts'
-import { explainDataDirectoryError, toStorageError } from '../../server/data-directory-error.ts'
+import { explainDataDirectoryError, toStorageError } from '../../server/data-directory.ts'
 import {
   enableAuth,
   kafkaAddressOf,

@@ -6,7 +6,7 @@ import { lstatSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync
 import { dirname, join } from 'node:path'
 import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../../io/storage/directory/git-ignore.ts'
 import { retryWhileBusySync } from '../../io/storage/files/node-busy-files.ts'
-import { mayExist } from '../../server/security/file-access.ts'
+import { mayExist } from '../../server/security/input-files.ts'
 import { type BrokerProcess, stopFilePath } from '../launch/broker-identity.ts'
 import {
   type ClusterJson,

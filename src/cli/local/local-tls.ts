@@ -12,7 +12,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isIPv4 } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { ClientTls } from '../../client/node.ts'
-import { mayExist } from '../../server/security/file-access.ts'
+import { mayExist } from '../../server/security/input-files.ts'
 import { localCaFileOf, readClientTls } from '../terminal/security-options.ts'
 
 const DAY_MS = 86_400_000

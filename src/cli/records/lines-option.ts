@@ -43,7 +43,7 @@ interface LinesFile {
 
 export async function parseLinesOption(given = '1-'): Promise<WantedLines> {
   if (!given.startsWith('@')) return fromText(given)
-  const { readBoundedFile } = await import('../../server/security/bounded-file.ts')
+  const { readBoundedFile } = await import('../../server/security/input-files.ts')
   const path = given.slice(1)
   try {
     const text = String(await readBoundedFile(path, FILE_MAX_BYTES))

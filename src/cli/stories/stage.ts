@@ -14,12 +14,12 @@ import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, partitionKey, type TopicId } from '../../model/ids.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import type { NodeServer } from '../../server/node-server.ts'
+import { findRunningNodes } from '../../server/recovery/other-nodes.ts'
 import {
   type RecoverOptions,
   type RecoveryReport,
   recoverDirectory,
 } from '../../server/recovery/recover-directory.ts'
-import { findRunningNodes } from '../../server/recovery/running-nodes.ts'
 import { nodeName } from '../../testing/cluster/node-lifecycle.ts'
 import { TestCluster } from '../../testing/cluster/test-cluster.ts'
 import type { TestSettings } from '../../testing/cluster/test-settings.ts'

@@ -6,7 +6,7 @@ import { addAbortSignal } from 'node:stream'
 import { type Terminal, UsageError } from './terminal.ts'
 
 /** Imported lazily, so that a command without credentials loads no code of a node. */
-const loadFileRules = () => import('../../server/security/credential-file.ts')
+const loadFileRules = () => import('../../server/security/input-files.ts')
 
 export interface SecretFile {
   /** The file's path; null means stdin. */
@@ -57,7 +57,7 @@ async function readBytes({ path, source }: SecretFile, terminal: Terminal): Prom
     return bytes
   } catch (error) {
     // Omit the path from the message, since users sometimes pass the secret itself instead of a path.
-    const { cannotBeRead } = await import('../../server/security/unreadable-file.ts')
+    const { cannotBeRead } = await import('../../server/security/input-files.ts')
     throw new UsageError(`${source}: the file ${cannotBeRead(path ?? '/dev/stdin', error)}`)
   }
 }

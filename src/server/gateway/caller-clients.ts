@@ -1,6 +1,12 @@
-// Creates the Vltava clients with which the gateway acts for its callers. Each logs in with one caller's token or password, so that the
-// brokers enforce that caller's permissions. Invariant: these clients have neither the gateway's own login nor its client certificate.
+// Creates the Vltava clients with which the gateway acts for its callers, and queues their logins. Each logs in with one caller's token or
+// password, so that the brokers enforce that caller's permissions. Invariant: these clients have neither the gateway's own login nor its
+// client certificate.
+
+import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { SerialExecutor } from '../../base/async/serial-executor.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Caller } from '../../base/fair-set.ts'
 import type { Hashing } from '../../base/hashing.ts'
 import { silentLog } from '../../base/log.ts'
 import { Client } from '../../client/client.ts'
@@ -8,9 +14,11 @@ import { metadataRequest } from '../../client/cluster/any-broker.ts'
 import { type Auth, type PasswordAuth, requireHashing } from '../../client/common/auth.ts'
 import { type ClientTls, type CreateClientOptions, createClient } from '../../client/node.ts'
 import { authenticationFailed } from '../../core/security/sasl-messages.ts'
-import { hasCode } from '../../http/common/reply.ts'
+import { HttpError, hasCode } from '../../http/common/reply.ts'
+import { toVltavaError } from '../../model/errors.ts'
 import { SCRAM_MECHANISMS } from '../../model/users.ts'
 import type { Credentials } from './credentials.ts'
+import { FairTurns } from './fair-turns.ts'
 
 export const CLIENT_ID = 'vltava-gateway'
 
@@ -81,4 +89,109 @@ export async function probeCluster(client: Client): Promise<void> {
     attemptTimeoutMs: PROBE_TIMEOUTS.attemptMs,
     deadlineMs: environment.clock.monotonicMs() + PROBE_TIMEOUTS.totalMs,
   })
+}
+
+/** The most logins at once. Each has a connection to a broker. Further logins wait for their turn. */
+const LOGINS_MAX = 32
+
+const WAIT_MAX_MS = 15_000
+
+/** While the brokers refuse connections, logins run one at a time. Otherwise the caller who tries most often would get them all. */
+const PACING = { pauseMs: 100, durationMs: 2_000 } as const
+
+/**
+ * Matches a broker's refusal of a connection, and captures `ip` or `user` for those two limits. The brokers refuse with SERVER_BUSY, and
+ * the client wraps that error, so only its text tells the limit.
+ */
+const LIMIT_PATTERN =
+  /or raise (?:max\.connections\.per\.(ip|user)|[\w.]*creation[._]rate)|as many connections of clients/
+
+interface Turn {
+  readonly started: Deferred<void>
+  readonly ended: Deferred<void>
+}
+
+/**
+ * The brokers limit connections by address, and they see the gateway's address for all callers. So this queue shares what the brokers allow
+ * fairly among the callers, and slows down when the brokers refuse connections (HTTP-12).
+ */
+export class LoginQueue {
+  readonly #clock: Clock
+  readonly #waitingMax: number
+  readonly #sleeper: InterruptibleSleep
+  readonly #turns = new FairTurns<Turn>(LOGINS_MAX, ({ started, ended }) => {
+    started.resolve()
+    return ended.promise
+  })
+  #pacedUntilMs = Number.NEGATIVE_INFINITY
+
+  constructor(clock: Clock, waitingMax: number) {
+    this.#clock = clock
+    this.#waitingMax = waitingMax
+    this.#sleeper = new InterruptibleSleep(clock)
+  }
+
+  /**
+   * Calls `logIn` when it is the caller's turn, and retries while a broker refuses it for a connection limit. At the limit of a user, it
+   * retries only if another client of that user could be closed.
+   * @param makeRoom closes another client, because a broker has too many connections of the gateway or of this user; false if it cannot
+   * @throws HttpError BUSY, or the error of `logIn`
+   */
+  async run<T>(
+    caller: Caller,
+    logIn: () => Promise<T>,
+    makeRoom: (among: 'all' | 'own') => boolean,
+  ): Promise<T> {
+    const clock = this.#clock
+    const deadlineMs = clock.monotonicMs() + WAIT_MAX_MS
+    while (clock.monotonicMs() < deadlineMs) {
+      const turn = await this.#takeTurn(caller, deadlineMs)
+      const wasPaced = this.#turns.countMax === 1
+      try {
+        return await logIn()
+      } catch (thrown) {
+        const { retriable, message } = toVltavaError(thrown)
+        const limit = retriable ? LIMIT_PATTERN.exec(message) : null
+        if (limit === null || (limit[1] === 'user' && !makeRoom('own'))) throw thrown
+        if (limit[1] !== 'user') this.#pacedUntilMs = clock.monotonicMs() + PACING.durationMs
+        // Until the logins are paced, their own connections may be what fills the limit.
+        if (limit[1] === 'ip' && wasPaced) makeRoom('all')
+        await this.#sleeper.sleep(PACING.pauseMs)
+      } finally {
+        this.#applyPace()
+        turn.ended.resolve()
+      }
+    }
+    throw new HttpError('BUSY', 'The brokers take no more connections from this server now. Try again.')
+  }
+
+  stop(): void {
+    this.#sleeper.stop()
+  }
+
+  #applyPace(): void {
+    this.#turns.countMax = this.#clock.monotonicMs() < this.#pacedUntilMs ? 1 : LOGINS_MAX
+  }
+
+  /** Waits until the login may start. If too many logins wait, one is refused, of the caller that has the most of them. */
+  async #takeTurn(caller: Caller, deadlineMs: number): Promise<Turn> {
+    const clock = this.#clock
+    const { waiting } = this.#turns
+    const turn: Turn = { started: deferred(), ended: deferred() }
+    const refuse = (refused: Turn): void => {
+      if (waiting.delete(refused))
+        refused.started.reject(
+          new HttpError('BUSY', 'The server has too many new tokens and passwords to check. Try again.'),
+        )
+    }
+    this.#applyPace()
+    this.#turns.add(turn, caller)
+    if (waiting.size > this.#waitingMax) {
+      const largest = waiting.largestShare(caller)
+      refuse(largest.has(turn) ? turn : largest.values().next().value!)
+    }
+    const timer = clock.setTimer(Math.max(0, deadlineMs - clock.monotonicMs()), () => refuse(turn))
+    await turn.started.promise.finally(() => timer.cancel())
+    return turn
+  }
 }

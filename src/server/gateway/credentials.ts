@@ -1,8 +1,11 @@
 // The *gateway* is an HTTP server in front of the brokers. This file reads the token or password of a request to it, and the identity that
 // it claims. The gateway verifies neither; the brokers do. A token is a JWT, either from an identity provider or a *cluster token*, which
 // Vltava has signed. No error message quotes a token or a password.
+
+import { toBase64 } from '../../base/bytes.ts'
 import { HttpError } from '../../http/common/reply.ts'
 import { badRequest, parameter } from '../../http/common/request.ts'
+import { createNodeMac, createNodeRandom } from '../../io/platform/node/node-crypto.ts'
 import type { Scope } from '../../model/login.ts'
 import { userNameValidationError } from '../../model/users.ts'
 import { isClusterToken } from '../../security/authentication/token-signer.ts'
@@ -101,4 +104,40 @@ export function challengeFor(request: Request, target: string): string {
   const hasToken =
     /^Bearer\b/i.test(request.headers.get('authorization') ?? '') || /[?&]access_token=/.test(target)
   return hasToken || mayBeBrowser(request) ? 'Bearer' : CHALLENGES
+}
+
+const REMEMBERED_USERS_MAX = 10_000
+
+/**
+ * Remembers each user's last accepted password, so that its next login does not wait behind wrong guesses from the same address. That
+ * decides only the order of logins: a broker checks the password each time.
+ */
+export class AcceptedPasswords {
+  readonly #mac = createNodeMac()
+  readonly #key = new Uint8Array(32)
+  /** The user who logged in longest ago comes first. */
+  readonly #digests = new Map<string, string>()
+
+  constructor() {
+    createNodeRandom().fill(this.#key)
+  }
+
+  has(credentials: Credentials): boolean {
+    return 'user' in credentials && this.#digests.get(credentials.user) === this.#digestOf(credentials)
+  }
+
+  add(credentials: Credentials): void {
+    if (!('user' in credentials)) return
+    this.#digests.delete(credentials.user)
+    this.#digests.set(credentials.user, this.#digestOf(credentials))
+    if (this.#digests.size > REMEMBERED_USERS_MAX) this.#digests.delete(this.#digests.keys().next().value!)
+  }
+
+  delete(credentials: Credentials): void {
+    if ('user' in credentials && this.has(credentials)) this.#digests.delete(credentials.user)
+  }
+
+  #digestOf(credentials: Credentials): string {
+    return toBase64(this.#mac.hmacSha256(this.#key, Buffer.from(idOf(credentials))))
+  }
 }

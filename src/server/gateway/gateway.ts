@@ -10,6 +10,7 @@ import type { Caller } from '../../base/fair-set.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { Client } from '../../client/client.ts'
+import { showValue } from '../../client/common/options.ts'
 import { createClient } from '../../client/node.ts'
 import { REQUEST_TIMEOUT_MS } from '../../http/common/budgets.ts'
 import { addBrowserHeaders, preflightReply } from '../../http/common/origins.ts'
@@ -22,9 +23,10 @@ import {
   toFailure,
   toLoggedFailure,
 } from '../../http/common/reply.ts'
+import { badRequest } from '../../http/common/request.ts'
 import { withEventSourceRetry } from '../../http/reads/server-sent-events.ts'
 import { createSharedState, Router, type RouterOptions } from '../../http/router.ts'
-import { type HostPort, isLoopbackHost } from '../../io/net/server-address.ts'
+import { type HostPort, isLoopbackHost, withoutBrackets } from '../../io/net/server-address.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import { GatewayMetrics } from '../metrics/gateway-metrics.ts'
 import type { NodeTls } from '../security/node-tls.ts'
@@ -36,10 +38,9 @@ import {
   probeCluster,
 } from './caller-clients.ts'
 import { challengeFor, credentialsOf, requireIntendedPassword } from './credentials.ts'
-import { sourceOf } from './http-connections.ts'
 import { type Arrival, HttpListener } from './http-listener.ts'
+import { sourceOf } from './http-server.ts'
 import type { Incoming } from './node-messages.ts'
-import { parseUrl, requireKnownHost } from './request-checks.ts'
 import { type Sender, TokenRouters } from './token-routers.ts'
 
 /** The pause between two checks of the cluster. It is longer after a refused login, because brokers audit each refusal. */
@@ -296,4 +297,24 @@ function senderOf(source: string, forwardedFor: string | null): Sender {
     source,
     forwardedFor === null ? '' : sourceOf(forwardedFor.slice(forwardedFor.lastIndexOf(',') + 1).trim()),
   ]
+}
+
+/** URL parsers resolve dot segments and backslashes, and cut at "#". The key would then differ from the one that was sent (HTTP-10). */
+const AMBIGUOUS_TARGET_PATTERN = /^[^?]*(?:\\|\/(?:\.|%2e){1,2}(?:[/?]|$))|#/i
+
+function parseUrl(request: Request, target: string): URL {
+  if (AMBIGUOUS_TARGET_PATTERN.test(target))
+    throw badRequest('The path has a segment "." or "..", a backslash or "#". Percent-encode the whole key.')
+  try {
+    return new URL(request.url)
+  } catch {
+    throw badRequest('The Host header is not a host name or address.')
+  }
+}
+
+/** A page that points its own name at this machine (DNS rebinding) sends no Origin with a GET, but it does send that name. */
+function requireKnownHost({ hostname }: URL, allowedHosts: readonly string[]): void {
+  if (isLoopbackHost(withoutBrackets(hostname)) || allowedHosts.includes(hostname)) return
+  const message = `A request for the host ${showValue(hostname)} needs a token. If that is this gateway's name, as behind a proxy, start it with --allow-host.`
+  throw new HttpError('FORBIDDEN', message)
 }

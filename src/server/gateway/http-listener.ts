@@ -15,7 +15,7 @@ import { listenOn } from '../../io/net/node/listening.ts'
 import { type HostPort, hostInUrl } from '../../io/net/server-address.ts'
 import type { TlsCredentials } from '../../io/net/tls.ts'
 import { FairTurns } from './fair-turns.ts'
-import { type HttpConnection, HttpConnections } from './http-connections.ts'
+import { createNodeServer, type HttpConnection, HttpConnections, type NodeServer } from './http-server.ts'
 import {
   breakOff,
   discardUnreadBody,
@@ -26,7 +26,6 @@ import {
   sendReply,
   toRequest,
 } from './node-messages.ts'
-import { createNodeServer, type NodeServer } from './node-servers.ts'
 
 /** How long a stop waits for readers to take their last bytes. */
 const FLUSH_TIMEOUT_MS = 3_000

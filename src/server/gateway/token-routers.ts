@@ -11,10 +11,8 @@ import { type Caller, FairSet } from '../../base/fair-set.ts'
 import type { Client } from '../../client/client.ts'
 import { HttpError, hasCode, type Reply } from '../../http/common/reply.ts'
 import type { Router } from '../../http/router.ts'
-import { AcceptedPasswords } from './accepted-passwords.ts'
-import type { ConnectCaller } from './caller-clients.ts'
-import { type Credentials, type Identity, identityOf, idOf } from './credentials.ts'
-import { LoginQueue } from './login-queue.ts'
+import { type ConnectCaller, LoginQueue } from './caller-clients.ts'
+import { AcceptedPasswords, type Credentials, type Identity, identityOf, idOf } from './credentials.ts'
 
 /**
  * The most logins that wait, or `clientsMax` if that is higher. Each occupies one of the listener's requests, which known callers need too.
@@ -41,14 +39,14 @@ const ANONYMOUS = ['anonymous', ''] as const
 /** The address of the connection, and the address that a proxy has added to X-Forwarded-For, if any. */
 export type Sender = readonly [source: string, forwardedFor: string]
 
-export interface TokenRoutersOptions {
+interface TokenRoutersOptions {
   readonly clock: Clock
   readonly clientsMax: number
   readonly connect: ConnectCaller
   readonly createRouter: (client: Client) => Router
 }
 
-export interface RoutedCall {
+interface RoutedCall {
   readonly credentials: Credentials | null
   readonly sender: Sender
   readonly isLiveRead: boolean
@@ -85,7 +83,7 @@ export class TokenRouters {
   constructor(options: TokenRoutersOptions) {
     const { clock, clientsMax } = options
     this.#options = options
-    this.#loginQueue = new LoginQueue({ clock, waitingMax: Math.max(clientsMax, WAITING_LOGINS_MAX) })
+    this.#loginQueue = new LoginQueue(clock, Math.max(clientsMax, WAITING_LOGINS_MAX))
     this.#sweepTimer = clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep())
   }
 
@@ -158,11 +156,10 @@ export class TokenRouters {
       }
     }
     try {
-      await this.#loginQueue.run({
-        caller: credentials === null ? ANONYMOUS : this.callerOf(credentials, sender),
-        logIn,
-        makeRoom: (among) => (among === 'all' ? this.#makeRoom(id, identity) : this.#evictIdle(identity[0])),
-      })
+      const caller = credentials === null ? ANONYMOUS : this.callerOf(credentials, sender)
+      await this.#loginQueue.run(caller, logIn, (among) =>
+        among === 'all' ? this.#makeRoom(id, identity) : this.#evictIdle(identity[0]),
+      )
       if (credentials !== null) this.#passwords.add(credentials)
     } catch (thrown) {
       if (!hasCode(thrown, 'SASL_AUTHENTICATION_FAILED')) throw thrown

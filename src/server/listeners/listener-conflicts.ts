@@ -15,7 +15,7 @@ import {
 } from './listener-plan.ts'
 import { ADVERTISED_URLS, PROTOCOL_MAP, parseEntries, securityProtocolNamed } from './listener-syntax.ts'
 
-export interface SettingConflict {
+interface SettingConflict {
   /** The setting whose source the error message begins with. */
   readonly setting: NodeSettingName
   readonly problem: string

@@ -1,6 +1,16 @@
-// Resolves a node's settings into its listeners. `listener.port` and `kafka.listener.port` each give one listener without a name.
+// Resolves a node's settings into its listeners, and into the address that each advertises. `listener.port` and `kafka.listener.port` each
+// give one listener without a name.
 import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
-import type { HostPort } from '../../io/net/server-address.ts'
+import {
+  type HostPort,
+  hostInUrl,
+  isLoopbackHost,
+  isWildcardHost,
+  isWildcardUrl,
+  parseServerUrl,
+} from '../../io/net/server-address.ts'
+import { toSecureUrl } from '../../io/net/tls-transport.ts'
+import type { Listener } from '../../io/net/transport.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ClientListener, ListenerProtocol } from '../../model/listeners/advertised-listeners.ts'
 import {
@@ -9,6 +19,7 @@ import {
   BIND_ADDRESSES,
   PROTOCOL_MAP,
   parseEntries,
+  pathPrefixOf,
   type SecurityProtocol,
   securityProtocolNamed,
 } from './listener-syntax.ts'
@@ -88,4 +99,61 @@ export function ownVoterUrl({ peers, integers }: ListenerConfig): string | null 
 
 export function describeListener({ protocol, name }: Pick<ClientListener, 'protocol' | 'name'>): string {
   return `${protocol === 'kafka' ? 'Kafka ' : ''}listener${name === null ? '' : ` ${name}`}`
+}
+
+type BoundAddress = Pick<Listener, 'port' | 'reachableHost'>
+
+/** A listener that is bound to all interfaces has no obvious address, so unless the configuration gives one, its URL is only a guess. */
+export interface AdvertisedUrl {
+  readonly url: string
+  /** True if the URL may not work for every client; each client is then given the address that it connected to. */
+  readonly isGuess: boolean
+}
+
+/**
+ * Returns a native listener's configured URL, else its listen address. For a wildcard host, the inter-broker listener takes the
+ * node's own entry in the voter list.
+ */
+export function resolveAdvertisedUrl(
+  config: ListenerConfig,
+  bound: BoundAddress,
+  listener: PlannedListener = interBrokerListener(config),
+): AdvertisedUrl {
+  const found = resolveAddress(config, bound, listener)
+  // Advertise ws:// while plaintext is allowed. TLS clients keep using TLS regardless of the scheme.
+  return listener.tls === 'required' ? { ...found, url: toSecureUrl(found.url) } : found
+}
+
+function resolveAddress(
+  config: ListenerConfig,
+  bound: BoundAddress,
+  listener: PlannedListener,
+): AdvertisedUrl {
+  const listening = listener.advertised ?? `ws://${hostInUrl(listener.host)}:${bound.port}`
+  if (!isWildcardUrl(listening)) return { url: listening, isGuess: false }
+  const own = listener.isDefault ? ownVoterUrl(config) : null
+  if (own !== null && !isWildcardUrl(own)) {
+    // Nodes on one machine may list each other by loopback address, which remote clients cannot use.
+    return { url: own, isGuess: isLoopbackHost(parseServerUrl(own).host) }
+  }
+  const host = hostInUrl(bound.reachableHost ?? '127.0.0.1')
+  return { url: `ws://${host}:${parseServerUrl(listening).port}`, isGuess: true }
+}
+
+/** The host to advertise for a Kafka listener without a configured address, given the native listener that it pairs with. */
+export function deriveKafkaHost(
+  kafka: PlannedListener,
+  native: AdvertisedUrl & Pick<PlannedListener, 'host'>,
+): { readonly host: string; readonly isGuess: boolean } {
+  if (kafka.host !== native.host && !isWildcardHost(kafka.host)) return { host: kafka.host, isGuess: false }
+  const { host } = parseServerUrl(native.url)
+  return { host, isGuess: native.isGuess || (kafka.host !== native.host && isLoopbackHost(host)) }
+}
+
+/** The paths under which a proxy may pass requests on to this listener. */
+export function pathPrefixes(config: ListenerConfig, listener: PlannedListener): readonly string[] {
+  const urls = [listener.advertised, listener.isDefault ? ownVoterUrl(config) : null]
+  const prefixes = urls.map((url) => pathPrefixOf(url ?? '')).filter((path) => path !== '')
+  // Longest first, in case one prefix begins with the other.
+  return prefixes.toSorted((a, b) => b.length - a.length)
 }

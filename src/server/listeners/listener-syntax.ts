@@ -5,10 +5,10 @@ import { splitList } from '../../base/text-list.ts'
 import { hostInUrl, isWildcardUrl, parseServerAddress, withoutBrackets } from '../../io/net/server-address.ts'
 import { ADDRESS_MAX_CHARACTERS, LISTENER_NAME_MAX_CHARACTERS, LISTENERS_MAX } from '../../model/limits.ts'
 
-export const SECURITY_PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const
+const SECURITY_PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const
 export type SecurityProtocol = (typeof SECURITY_PROTOCOLS)[number]
 
-export interface BindAddress {
+interface BindAddress {
   /** Without brackets; empty for `listener.host`. */
   readonly host: string
   readonly port: number

@@ -1,15 +1,20 @@
-// Predicts when the topics without a retention limit will have filled a broker's disk. No I/O.
+// Predicts when the topics without a retention limit will have filled a broker's disk.
 //
 // Topics with a limit are left out: their size rises and falls with each deleted segment, and ends at a level. The others are watched on
 // several time scales. A scale has four steps, and remembers each topic's smallest size in each of them, which hides the ups and downs of
 // compaction. Its growth is the smallest rise from step to step. So a burst or an import counts for nothing, and growth that stops ends the
 // forecast.
+
+import type { BrokerNode } from '../../broker/broker-node.ts'
+import { isTiered, localRetentionOf } from '../../core/metadata/settings/topic-configs.ts'
 import type { TopicId } from '../../model/ids.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
+import { type HostedPartition, hostedPartitions } from './hosted-partitions.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 
-export const DISK_SAMPLE_INTERVAL_MS = 600_000
+const DISK_SAMPLE_INTERVAL_MS = 600_000
 
 const STEPS_COUNT = 4
 
@@ -22,7 +27,7 @@ const SCALES = [
 ] as const
 
 /** The bytes that each topic without a limit has on the disk. */
-export type TopicSizes = ReadonlyMap<TopicId, number>
+type TopicSizes = ReadonlyMap<TopicId, number>
 
 export interface DiskForecast {
   /** The time until the broker refuses records. Whatever else grows on the disk shortens it. */
@@ -95,5 +100,59 @@ export class DiskGrowth {
       ]
     })
     return forecasts.sort((a, b) => a.leftMs - b.leftMs)[0] ?? null
+  }
+}
+
+/** Measures the logs of a broker's topics without a retention limit, and feeds them to a `DiskGrowth`. */
+export class DiskSampler {
+  readonly #broker: BrokerNode
+  readonly #growth = new DiskGrowth()
+  /** A log that cannot be measured for a moment keeps its last size, because a dip would end the forecast for a long time. */
+  readonly #logBytes = new WeakMap<HostedPartition['localReplica'], number>()
+
+  constructor(broker: BrokerNode) {
+    this.#broker = broker
+  }
+
+  /** The sampling ends with the broker's tasks. */
+  start(): void {
+    this.#broker.tasks.every(
+      { name: 'disk-forecast', onError: 'fatal' },
+      () => DISK_SAMPLE_INTERVAL_MS,
+      () => this.#sample(),
+    )
+  }
+
+  /** null also while the disk is full, which is a problem of its own. */
+  get forecast(): DiskForecast | null {
+    const { spareBytes } = this.#broker.directory
+    if (spareBytes === null || spareBytes === 0) return null
+    const unlimited = new Set(this.#unlimitedLogs().map(({ topic }) => topic.topicId))
+    return this.#growth.forecast(spareBytes, (topicId) => unlimited.has(topicId))
+  }
+
+  async #sample(): Promise<void> {
+    const { tasks } = this.#broker
+    const sizes = new Map<TopicId, number>()
+    for (const { topic, localReplica } of this.#unlimitedLogs()) {
+      if (tasks.isStopped) return
+      const { retentionStats, localLogStartOffset } = localReplica.log
+      const bytes = await retentionStats
+        .bytesFrom(localLogStartOffset)
+        .catch(() => this.#logBytes.get(localReplica) ?? 0)
+      this.#logBytes.set(localReplica, bytes)
+      sizes.set(topic.topicId, (sizes.get(topic.topicId) ?? 0) + bytes)
+    }
+    this.#growth.sample(tasks.clock.monotonicMs(), sizes)
+  }
+
+  #unlimitedLogs(): readonly HostedPartition[] {
+    return [...hostedPartitions(this.#broker)].filter(({ topic, localReplica: { log } }) => {
+      if (isInternalTopicName(topic.name)) return false
+      const { retentionMs, retentionBytes } = isTiered(topic.configs)
+        ? localRetentionOf(topic.configs)
+        : log.settings
+      return !log.settings.cleanupDeletes || (retentionMs === null && retentionBytes === null)
+    })
   }
 }

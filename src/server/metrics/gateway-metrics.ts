@@ -3,9 +3,9 @@ import type { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { Budgets } from '../../http/common/budgets.ts'
 import { failureReply, HttpError, type Reply, toFailure } from '../../http/common/reply.ts'
 import type { StreamExpiry } from '../../http/streams/stream-expiry.ts'
-import { loadPrometheus, type Sample } from './metric-row.ts'
+import { loadPrometheus, type Sample } from './metric-definition.ts'
 
-export interface GatewayMetricsSource {
+interface GatewayMetricsSource {
   readonly budgets: Budgets
   readonly tokens: { readonly size: number }
   readonly expiries: ReadonlyMap<string, StreamExpiry>

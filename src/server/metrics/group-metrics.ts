@@ -2,8 +2,7 @@
 // kafka-lag-exporter (`kafka_consumergroup_group_...`, label `group`).
 import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
 import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
-import { brokerCounter } from './broker-metrics.ts'
-import type { MetricDefinition, Sample } from './metric-row.ts'
+import { brokerCounter, type MetricDefinition, type Sample } from './metric-definition.ts'
 
 /** The label names of a group metric, and its values for one group. A null value is unknown and yields no sample. */
 interface GroupMetricBreakdown {
@@ -73,7 +72,7 @@ function gauge(suffix: string, help: string, breakdown: GroupMetricBreakdown): M
     help,
     type: 'gauge',
     labels: [label, ...breakdown.labels],
-    samples: async (_node, lagReport) => (await lagReport()).groups.flatMap(groupSamples),
+    samples: async (_node, scrape) => (await scrape.groups()).groups.flatMap(groupSamples),
   }
 }
 
@@ -113,8 +112,8 @@ export const GROUP_METRICS: readonly MetricDefinition[] = [
     help: '1 when the verdict of the group is "falling behind": records have waited for 10 s, and the lag grows.',
     type: 'gauge',
     labels: ['group'],
-    samples: async (_node, lagReport) =>
-      (await lagReport()).groups.map(({ group, verdict }) => ({
+    samples: async (_node, scrape) =>
+      (await scrape.groups()).groups.map(({ group, verdict }) => ({
         labels: { group },
         value: Number(verdict === 'falling behind'),
       })),
@@ -126,7 +125,7 @@ export const GROUP_METRICS: readonly MetricDefinition[] = [
     help: '1 when this broker leaves groups out of its metrics, because they have too many partitions.',
     type: 'gauge',
     labels: [],
-    samples: async ({ broker }, lagReport) =>
-      broker === null ? [] : [{ value: Number((await lagReport()).isTruncated) }],
+    samples: async ({ broker }, scrape) =>
+      broker === null ? [] : [{ value: Number((await scrape.groups()).isTruncated) }],
   },
 ]

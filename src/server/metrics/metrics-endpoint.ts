@@ -1,29 +1,29 @@
 // Renders a node's /metrics in Prometheus's text format. It reads the value of every metric from the node at the time of the scrape.
 import type { Counter, Gauge, Registry } from 'prom-client'
-import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
 import type { HttpResponse } from '../../io/net/transport.ts'
-import { AUDIT_METRICS } from './audit-metrics.ts'
-import { BROKER_METRICS } from './broker-metrics.ts'
-import { CLUSTER_METRICS } from './cluster-metrics.ts'
-import { CONTROLLER_METRICS } from './controller-metrics.ts'
-import { DISK_METRICS } from './disk-metrics.ts'
+import { BROKER_METRICS, PARTITION_METRICS } from './broker-metrics.ts'
+import { CLUSTER_METRICS, CONTROLLER_METRICS, PROBLEM_METRICS, STANDBY_METRICS } from './cluster-metrics.ts'
+import { KEY_METRICS, TIMER_METRICS, TRANSACTION_METRICS } from './feature-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
-import { type GroupLagReport, measureGroupLag } from './group-survey.ts'
 import { HealthMonitor } from './health-monitor.ts'
-import { JOURNAL_METRICS } from './journal-metrics.ts'
-import { KEY_METRICS } from './key-metrics.ts'
-import { MEMORY_METRICS } from './memory-metrics.ts'
-import { loadPrometheus, type MetricDefinition, type MetricsSource, type Prometheus } from './metric-row.ts'
-import { PARTITION_METRICS } from './partition-metrics.ts'
-import { PROBLEM_METRICS } from './problem-metrics.ts'
+import { type GroupLagReport, measureGroupLag, measureQueues, type QueueReport } from './lag-survey.ts'
+import {
+  loadPrometheus,
+  type MetricDefinition,
+  type MetricsSource,
+  type Prometheus,
+  type Scrape,
+} from './metric-definition.ts'
+import {
+  AUDIT_METRICS,
+  DISK_METRICS,
+  JOURNAL_METRICS,
+  MEMORY_METRICS,
+  QUOTA_METRICS,
+  TASK_METRICS,
+} from './node-metrics.ts'
 import { QUEUE_METRICS } from './queue-metrics.ts'
-import { measureQueues, type QueueReport } from './queue-survey.ts'
-import { QUOTA_METRICS } from './quota-metrics.ts'
 import { REMOTE_STORAGE_METRICS } from './remote-storage-metrics.ts'
-import { STANDBY_METRICS } from './standby-metrics.ts'
-import { TASK_METRICS } from './task-metrics.ts'
-import { TIMER_METRICS } from './timer-metrics.ts'
-import { TRANSACTION_METRICS } from './transaction-metrics.ts'
 
 export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...BROKER_METRICS,
@@ -81,12 +81,14 @@ export class MetricsEndpoint {
       this.#reportsOfCurrentScrape ??= Promise.all([measureGroupLag(node.broker), measureQueues(node.broker)])
       return this.#reportsOfCurrentScrape
     }
-    const lagReport = async (): Promise<GroupLagReport> => (await reports())[0]
-    const queueReport = async (): Promise<QueueReport> => (await reports())[1]
-    const readHealth = async (): Promise<ClusterHealth | null> => {
-      if (node.broker === null) return null
-      this.#healthMonitor ??= new HealthMonitor(node.broker)
-      return await this.#healthMonitor.read()
+    const scrape: Scrape = {
+      groups: async () => (await reports())[0],
+      queues: async () => (await reports())[1],
+      health: async () => {
+        if (node.broker === null) return null
+        this.#healthMonitor ??= new HealthMonitor(node.broker)
+        return await this.#healthMonitor.read()
+      },
     }
     for (const { name, help, type, labels, needsCurrentMetadata, samples } of METRIC_DEFINITIONS) {
       const metric = {
@@ -96,7 +98,7 @@ export class MetricsEndpoint {
         registers: [registry],
         async collect(this: Counter | Gauge) {
           const isUnknown = needsCurrentMetadata === true && node.broker?.isMetadataStale === true
-          const found = isUnknown ? [] : await samples(node, lagReport, queueReport, readHealth)
+          const found = isUnknown ? [] : await samples(node, scrape)
           this.reset()
           // For a metric without labels, reset() leaves a sample of 0, even if this node has no value to report.
           if (labels.length === 0) this.remove()

@@ -4,10 +4,9 @@ import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ShareCounts, SharePartitionStatus } from '../../broker/queues/share-sessions-api.ts'
 import { LAG_METRIC_PARTITIONS_MAX } from '../../model/limits.ts'
 import { unfinishedCount } from '../../model/queues/share-state.ts'
-import { brokerCounter, brokerGauge } from './broker-metrics.ts'
 import { countWhere } from './hosted-partitions.ts'
-import type { MetricDefinition, Sample } from './metric-row.ts'
-import type { QueueFigures } from './queue-survey.ts'
+import type { QueueFigures } from './lag-survey.ts'
+import { brokerCounter, brokerGauge, type MetricDefinition, type Sample } from './metric-definition.ts'
 
 function queueGauge(
   suffix: string,
@@ -19,8 +18,8 @@ function queueGauge(
     help,
     type: 'gauge',
     labels: ['group', 'topic'],
-    samples: async (_node, _lagReport, queueReport) =>
-      (await queueReport()).queues.flatMap(({ group, topic, [figure]: value }) =>
+    samples: async (_node, scrape) =>
+      (await scrape.queues()).queues.flatMap(({ group, topic, [figure]: value }) =>
         value === null ? [] : [{ labels: { group, topic }, value }],
       ),
   }
@@ -121,10 +120,10 @@ export const QUEUE_METRICS: readonly MetricDefinition[] = [
     help: '1 when this broker leaves share groups or their partitions out of its metrics, because there are too many.',
     type: 'gauge',
     labels: [],
-    samples: async ({ broker }, _lagReport, queueReport) =>
+    samples: async ({ broker }, scrape) =>
       broker === null
         ? []
-        : [{ value: Number((await queueReport()).isTruncated || leavesOutPartitions(broker)) }],
+        : [{ value: Number((await scrape.queues()).isTruncated || leavesOutPartitions(broker)) }],
   },
   brokerGauge(
     'vltava_queue_sessions',

@@ -2,9 +2,8 @@
 // brokers. Every broker reports the same backups.
 import { STORE_OPERATIONS } from '../../io/object-storage/store/object-store.ts'
 import { type BackupManifest, isIntact } from '../../model/object-storage/backup-state.ts'
-import { brokerCounter, brokerGauge, topicSumGauge } from './broker-metrics.ts'
 import { countWhere, hostedPartitions } from './hosted-partitions.ts'
-import type { MetricDefinition } from './metric-row.ts'
+import { brokerCounter, brokerGauge, type MetricDefinition, topicSumGauge } from './metric-definition.ts'
 
 function operationCounter(name: string, help: string, field: 'requests' | 'errors'): MetricDefinition {
   return {

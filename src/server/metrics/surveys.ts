@@ -28,12 +28,11 @@ import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { type AuthorizingRouter, perRequest, policy } from '../../security/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../security/acl/permissions.ts'
-import { measureGroupLag } from './group-survey.ts'
 import { countWhere, hostedPartitions, isUnderReplicated } from './hosted-partitions.ts'
-import { measureQueues, type QueueReport } from './queue-survey.ts'
-import { TrafficSampler, totalTraffic } from './traffic-sampler.ts'
+import { measureGroupLag, measureQueues, type QueueReport } from './lag-survey.ts'
+import { TrafficSampler, totalTraffic } from './traffic-history.ts'
 
-export interface StatsSource {
+interface StatsSource {
   readonly software: string
   readonly broker: BrokerNode
   readonly directory: LogDirectory

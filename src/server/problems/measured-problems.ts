@@ -1,11 +1,9 @@
 // The findings for `vltava cluster health` that a broker gets only by asking the leaders of partitions: the problems of the queues that it
-// coordinates, and dead letters that nobody has replayed or skipped.
-
+// coordinates, dead letters that nobody has replayed or skipped, and committed offsets beyond the end of a log.
 import { operand, shellQuote } from '../../base/printable.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../../broker/cluster/coordinator-topic.ts'
 import { hasDeadLetterPrefix } from '../../client/dead-letters/dead-letter-names.ts'
-import type { ShareGroupView } from '../../core/groups/group-views.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { fetchPositions } from '../../formats/protocol/groups/positions.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -13,7 +11,7 @@ import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { LAG_METRIC_PARTITIONS_MAX } from '../../model/limits.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { topicProgressGroup } from '../../model/queues/progress-groups.ts'
-import { selectWithinPartitionLimit } from '../metrics/group-survey.ts'
+import { queuesToMeasure, selectWithinPartitionLimit } from '../metrics/lag-survey.ts'
 import { isPartlyMeasured, queueProblems } from './queue-problems.ts'
 
 const PROGRESS_TIMEOUT_MS = 1_000
@@ -62,15 +60,6 @@ interface Progress {
   readonly topic: TopicImage
   /** A partition without an entry starts at 0. */
   readonly offsets?: ReadonlyMap<PartitionIndex, Offset>
-}
-
-function queuesToMeasure(broker: BrokerNode): {
-  readonly chosen: readonly ShareGroupView[]
-  readonly isTruncated: boolean
-} {
-  return selectWithinPartitionLimit(broker.groups.shareGroups.views(), ({ topics }) =>
-    topics.reduce((sum, { partitions }) => sum + partitions.length, 0),
-  )
 }
 
 /**
@@ -125,4 +114,46 @@ async function fetchProgress(broker: BrokerNode, topic: TopicImage): Promise<rea
     if (!(error instanceof VltavaError)) throw error
     return error.code === 'GROUP_ID_NOT_FOUND' ? [{ topic }] : []
   }
+}
+
+/**
+ * Finds the groups whose committed offset is beyond the end of the partition, so that they would skip records. Returns at most one finding
+ * for each group. If there are too many groups to measure, the client's own check of groups reports that.
+ */
+export async function measureOffsetProblems({
+  groups,
+  lagMeter,
+}: BrokerNode): Promise<readonly NodeFinding[]> {
+  const { chosen } = selectWithinPartitionLimit(groups.groupViews(), (view) => view.positions.length)
+  const positions = chosen.flatMap((view) => view.positions.map((one) => ({ ...one, groupId: view.groupId })))
+  if (positions.length === 0) return []
+  const lags = await lagMeter.measure({ relay: true, positions, skipsAges: true })
+  const findings = new Map<string, NodeFinding>()
+  for (const [i, { groupId, topic, partition, offset }] of positions.entries()) {
+    const lag = lags[i]
+    if (!lag || offset <= lag.highWatermark || findings.has(groupId)) continue
+    const { highWatermark, divergenceOffset } = lag
+    const cause =
+      divergenceOffset === undefined
+        ? 'It would skip the records up to that offset.'
+        : `The log has lost records, and the new ones begin at offset ${divergenceOffset}.`
+    findings.set(groupId, {
+      code: 'offset-beyond-end',
+      message: `Group ${JSON.stringify(groupId)} has committed offset ${offset} in ${topic}/${partition}, which ends at ${highWatermark}`,
+      advice: `${cause} Stop its consumers, and reset it.`,
+      // Without an epoch nobody knows which records the group has seen, and only the beginning skips none.
+      command: `group reset --topic ${topic}/${partition} --to ${divergenceOffset ?? 'beginning'} ${operand(shellQuote(groupId))}`,
+      groups: [groupId],
+      topics: [topic],
+      subject: { group: groupId, partition },
+    })
+  }
+  return [...findings.values()]
+}
+
+export const UNMEASURED_OFFSETS: NodeFinding = {
+  code: 'groups-unchecked',
+  message:
+    'Some committed offsets were not checked, because the leader of their partition did not respond in time',
+  advice: 'Check again when all partitions have a leader, with a longer timeout if the brokers are busy.',
 }

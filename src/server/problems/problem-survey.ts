@@ -18,20 +18,27 @@ import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'
-import { memoryUses } from '../metrics/memory-metrics.ts'
-import type { MetricsSource } from '../metrics/metric-row.ts'
-import { forecastProblems } from './disk-problems.ts'
-import { memoryProblems } from './load-problems.ts'
-import { measureDeadLetters, measureQueueProblems, UNMEASURED_QUEUES } from './measured-problems.ts'
-import { nodeProblems } from './node-problems.ts'
-import { measureOffsetProblems, UNMEASURED_OFFSETS } from './offset-problems.ts'
+import type { MetricsSource } from '../metrics/metric-definition.ts'
+import { memoryUses } from '../metrics/node-metrics.ts'
+import {
+  measureDeadLetters,
+  measureOffsetProblems,
+  measureQueueProblems,
+  UNMEASURED_OFFSETS,
+  UNMEASURED_QUEUES,
+} from './measured-problems.ts'
+import {
+  forecastProblems,
+  memoryProblems,
+  nodeProblems,
+  taskProblems,
+  vitalsProblems,
+} from './node-problems.ts'
 import { reportProblems, withOwnNode } from './problem-report.ts'
-import { taskProblems } from './task-problems.ts'
-import { vitalsProblems } from './vitals-problems.ts'
 
 const CONTROLLER_TIMEOUT_MS = 1_000
 
-export interface ProblemSurveyOptions extends MetricsSource {
+interface ProblemSurveyOptions extends MetricsSource {
   readonly nodeId: NodeId
   readonly directory: Pick<LogDirectory, 'isDiskSpaceLow'>
   readonly tlsProblems: () => readonly NodeFinding[]
@@ -61,7 +68,7 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
         ? []
         : [
             ...(await measure(body.waitMs)),
-            ...own(nodeProblems({ broker: broker! })),
+            ...own(nodeProblems(broker!)),
             ...own(forecastProblems(nodeId, node.diskSampler?.forecast ?? null, visibleNameOf)),
           ]
     const ofTasks = taskProblems(monitor, {

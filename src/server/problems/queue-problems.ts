@@ -28,7 +28,7 @@ const LIMIT_ADVICE: Readonly<Record<SharePauseReason, string>> = {
   'dead-letters': 'Repair its dead-letter topic. It continues once the letters are written.',
 }
 
-export type MeasuredQueue = ShareGroupView<SharePartitionProgress>
+type MeasuredQueue = ShareGroupView<SharePartitionProgress>
 type MeasuredTopic = ShareTopicView<SharePartitionProgress>
 
 export function* queueProblems(queue: MeasuredQueue): Iterable<NodeFinding> {

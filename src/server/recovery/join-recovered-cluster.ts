@@ -1,12 +1,16 @@
 // `vltava cluster recover --join`. A forced recovery restarts a cluster from one node, and the recovered cluster refuses the other old
-// nodes (ADR 68). This command lets such a node, which must be stopped, join it without losing its partition logs.
+// nodes (ADR 68). This command lets such a node, which must be stopped, join it without losing its partition logs. It names the recovery by
+// an id, whose format is here too.
+
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import type { Random } from '../../base/random.ts'
 import { EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
 import type { LocalLog } from '../../core/metadata/recovery/assess-survivor.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import { generationOf } from '../../model/recovery.ts'
-import { enterRecovery, oldMetadataPathOf } from '../enter-recovery.ts'
-import { isRecoveryIdOf } from './recovery-id.ts'
+import { RECOVERY_ID_FORMAT } from '../../model/recovery-id-schema.ts'
+import { enterRecovery, oldMetadataPathOf } from '../later-recovery.ts'
 import {
   describeLogs,
   type OfflineEnvironment,
@@ -85,4 +89,34 @@ async function planJoin(
     oldMetadataPath: wasMember ? null : await oldMetadataPathOf(directory, recoveryId),
     logs: await describeLogs(directory, EMPTY_IMAGE),
   }
+}
+
+const HEX_DIGITS = 8
+
+/**
+ * The id of a forced recovery has three parts: its generation (1 for a cluster's first recovery), a random number, and a checksum. An
+ * operator copies the id into `vltava cluster recover --join`. The checksum also covers the cluster id. So the joining node, which is
+ * stopped and can ask nobody, still notices a typing error or the id of another cluster.
+ */
+export function newRecoveryId(
+  { cpu, random }: { readonly cpu: ChecksumsAndCodecs; readonly random: Random },
+  clusterId: ClusterId,
+  generation: number,
+): string {
+  return withChecksum(cpu, clusterId, `${generation}-${toHex(random.u32())}`)
+}
+
+export function isRecoveryIdOf(cpu: ChecksumsAndCodecs, clusterId: ClusterId, recoveryId: string): boolean {
+  return (
+    RECOVERY_ID_FORMAT.regex.test(recoveryId) &&
+    recoveryId === withChecksum(cpu, clusterId, recoveryId.slice(0, -HEX_DIGITS))
+  )
+}
+
+function withChecksum(cpu: ChecksumsAndCodecs, clusterId: ClusterId, start: string): string {
+  return start + toHex(cpu.crc32c(cpu.encodeUtf8(`${clusterId} ${start}`)))
+}
+
+function toHex(word: number): string {
+  return word.toString(16).padStart(HEX_DIGITS, '0')
 }

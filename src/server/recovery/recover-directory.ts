@@ -30,15 +30,20 @@ import {
 import { recoverImage } from '../../core/metadata/recovery/recovered-image.ts'
 import type { LogRewind, PartitionLoss } from '../../core/metadata/recovery/rewind-plan.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { ClusterId, MetadataOffset, NodeId, TopicName } from '../../model/ids.ts'
-import { type PartitionKey, partitionKey } from '../../model/ids.ts'
+import {
+  type ClusterId,
+  type MetadataOffset,
+  type NodeId,
+  type PartitionKey,
+  partitionKey,
+  type TopicName,
+} from '../../model/ids.ts'
 import { generationOf } from '../../model/recovery.ts'
 import { COPY_EPOCHS_MAX, type LogEnd } from '../../model/standby/copy.ts'
+import { newRecoveryId } from './join-recovered-cluster.ts'
 import { type Objection, objectionError } from './objections.ts'
 import { type FindRunningNodes, type OtherNodes, surveyOtherNodes } from './other-nodes.ts'
-import { newRecoveryId } from './recovery-id.ts'
-import { rewindLogs } from './rewind-logs.ts'
-import { planRecoveryToPoint } from './standby-survivor.ts'
+import { planRecoveryToPoint, rewindLogs } from './rewind-logs.ts'
 import {
   describeLogs,
   type OfflineEnvironment,

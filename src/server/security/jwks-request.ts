@@ -4,10 +4,10 @@ import { decodeText } from '../../base/text-encoding.ts'
 import { httpGet } from '../../io/net/node/http-get.ts'
 import { isUntrustedCertificate } from '../../io/net/node/tls-problems.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'
-import { readBoundedFile } from './bounded-file.ts'
+import { readBoundedFile } from './input-files.ts'
 import { loadCaFile } from './tls-files.ts'
 
-export interface JwksRequest {
+interface JwksRequest {
   readonly url: URL
   readonly caFile: string | null
   readonly headers: Headers

@@ -5,9 +5,8 @@ import type { StaticSettings } from '../../core/metadata/settings/current-settin
 import { VltavaError } from '../../model/errors.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'
 import type { LoginMode } from '../../security/authentication/authenticator.ts'
-import { readBoundedFileSync } from './bounded-file.ts'
+import { cannotBeRead, readBoundedFileSync } from './input-files.ts'
 import type { IdentityProvider } from './jwt-check.ts'
-import { cannotBeRead } from './unreadable-file.ts'
 
 const JWKS_URL_SETTING = 'sasl.oauthbearer.jwks.endpoint.url'
 const ISSUER_SETTING = 'sasl.oauthbearer.expected.issuer'

@@ -1,15 +1,57 @@
-// Hot-reloads a node's TLS files by polling, because file watchers miss the symlink swaps of Kubernetes and certbot.
+// The TLS of a node or the gateway: checks its settings, and keeps its certificate, key and CAs loaded.
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
+import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
 import { type CertificateInfo, certificateInfo, issuerValidities } from '../../io/net/node/tls-credentials.ts'
 import type { ListenerTls, TlsCredentials } from '../../io/net/tls.ts'
 import { withCredentials, withForcedTls } from '../../io/net/tls-transport.ts'
 import type { Transport } from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import { TLS_FILE_SETTINGS, type TlsConfig } from './tls-config.ts'
+import { interBrokerListener } from '../listeners/listener-plan.ts'
+import { TLS_FILE_SETTINGS } from './input-files.ts'
 import { parseTlsFiles, readTlsFiles, type TlsFiles } from './tls-files.ts'
+
+interface TlsConfig extends Pick<ListenerTls, 'clientAuth'> {
+  readonly paths: { readonly cert: string; readonly key: string; readonly ca: string | null }
+  readonly dialsPeersInPlaintext: boolean
+}
+
+/** Returns null for a node without TLS. Throws INVALID_CONFIG for contradictory settings. */
+export function readTlsConfig(config: StaticSettings): TlsConfig | null {
+  const { texts } = config
+  const { [TLS_FILE_SETTINGS.cert]: cert, [TLS_FILE_SETTINGS.key]: key, [TLS_FILE_SETTINGS.ca]: ca } = texts
+  const clientAuth = texts['ssl.client.auth'] as TlsConfig['clientAuth']
+  const interBrokerProtocol = texts['security.inter.broker.protocol']
+  if (cert === null) {
+    // A node without TLS may still need ssl.ca.location for its identity provider.
+    const isCaUnused = ca !== null && !texts['sasl.oauthbearer.jwks.endpoint.url']?.startsWith('https:')
+    if (key === null && !isCaUnused && clientAuth === 'none' && interBrokerProtocol !== 'ssl') return null
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      'ssl.certificate.location: is missing, but other settings ask for TLS; name the certificate of this node.',
+    )
+  }
+  if (key === null)
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      'ssl.key.location: is missing; name the private key of ssl.certificate.location.',
+    )
+  if (clientAuth !== 'none' && ca === null)
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      'ssl.client.auth: needs ssl.ca.location, or every public authority could name your clients.',
+    )
+  const { tls } = interBrokerListener(config)
+  const dialsPeersInPlaintext = interBrokerProtocol === 'plaintext' || tls === 'off'
+  if (dialsPeersInPlaintext && tls === 'required')
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      'security.inter.broker.protocol: PLAINTEXT needs allow.plaintext.listeners=true, or the nodes would refuse each other.',
+    )
+  return { paths: { cert, key, ca }, clientAuth, dialsPeersInPlaintext }
+}
 
 export const RELOAD_INTERVAL_MS = 1_000
 /** Warn during this final fraction of the certificate's lifetime. Renewal tools act in the last third. */
@@ -17,7 +59,7 @@ const EXPIRY_WARNING_FRACTION = 0.1
 /** The warning about a CA starts at most this long before its expiry, since a tenth of a CA's lifetime would be years. */
 const CA_EXPIRY_WARNING_MAX_MS = 30 * 24 * 60 * 60 * 1_000
 
-export interface NodeTlsOptions {
+interface NodeTlsOptions {
   readonly config: TlsConfig
   /** What messages call the files. Default: the settings of a node. */
   readonly names?: TlsFiles['names']
@@ -34,6 +76,7 @@ interface LoadedTls {
   readonly issuers: ReturnType<typeof issuerValidities>
 }
 
+/** Hot-reloads a node's TLS files by polling, because file watchers miss the symlink swaps of Kubernetes and certbot. */
 export class NodeTls {
   readonly listener: Omit<ListenerTls, 'allowsPlain'>
   readonly #options: NodeTlsOptions

@@ -4,8 +4,7 @@ import { type ParseCredentialsOptions, parseCredentials } from '../../io/net/nod
 import type { PemPart, TlsCredentials } from '../../io/net/tls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PEM_FILE_MAX_BYTES } from '../../model/limits.ts'
-import { TLS_FILE_SETTINGS } from './tls-config.ts'
-import { cannotBeRead, DIRECTORY_FOR_FILE } from './unreadable-file.ts'
+import { cannotBeRead, DIRECTORY_FOR_FILE, TLS_FILE_SETTINGS } from './input-files.ts'
 
 export interface TlsFiles extends Omit<ParseCredentialsOptions, 'nowMs'> {
   readonly paths: Readonly<Record<PemPart, string | null>>

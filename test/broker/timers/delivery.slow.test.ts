@@ -2,8 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { compressBatch } from '../../../src/formats/record/batch-compression.ts'
 import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
-import { TIMER_METRICS } from '../../../src/server/metrics/timer-metrics.ts'
+import { TIMER_METRICS } from '../../../src/server/metrics/feature-metrics.ts'
 import { cancel, cpu, type TimerInput, timerBatch } from '../../core/timers/timer-batches.ts'
+import { NO_SCRAPE } from '../../server/metrics/no-scrape.ts'
 import { servicesOf, TimerStage } from './timer-stage.ts'
 
 const ALL = { partition: 0, topic: null, id: null, after: null, limit: 1_000 }
@@ -189,10 +190,7 @@ describe('pending timers', () => {
     await stage.virtual.pass(500)
     const source = { broker: stage.leader.server!.broker, controller: null }
     const samples = await Promise.all(
-      TIMER_METRICS.map(async ({ name, samples }) => [
-        name,
-        [...(await samples(source, expect.unreachable, expect.unreachable))],
-      ]),
+      TIMER_METRICS.map(async ({ name, samples }) => [name, [...(await samples(source, NO_SCRAPE))]]),
     )
     expect(Object.fromEntries(samples)).toEqual({
       vltava_timers_pending: [{ labels: { topic: 'jobs' }, value: 1 }],

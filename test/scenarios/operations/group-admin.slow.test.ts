@@ -7,8 +7,8 @@ import type { ResetGroupOptions } from '../../../src/client/admin/group-reset.ts
 import type { Client } from '../../../src/client/client.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { GROUP_METRICS } from '../../../src/server/metrics/group-metrics.ts'
-import { measureGroupLag } from '../../../src/server/metrics/group-survey.ts'
-import { measureQueues } from '../../../src/server/metrics/queue-survey.ts'
+import { measureGroupLag } from '../../../src/server/metrics/lag-survey.ts'
+import { NO_SCRAPE } from '../../server/metrics/no-scrape.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
 let virtual: VirtualCluster
@@ -157,13 +157,7 @@ describe('Admin.groups', () => {
       const node = { broker: virtual.cluster.node(coordinator).server!.broker, controller: null }
       const row = GROUP_METRICS.find(({ name }) => name === 'vltava_group_falling_behind')!
       const [sample] = await done(
-        Promise.resolve(
-          row.samples(
-            node,
-            () => measureGroupLag(node.broker),
-            () => measureQueues(node.broker),
-          ),
-        ),
+        Promise.resolve(row.samples(node, { ...NO_SCRAPE, groups: () => measureGroupLag(node.broker) })),
       )
       return [verdict, surveyed[0]!.verdict, sample!.value]
     }

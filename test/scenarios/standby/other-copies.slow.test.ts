@@ -3,8 +3,8 @@ import { recoveredText, recoveryPlanText } from '../../../src/cli/cluster/recove
 import { json } from '../../../src/client/browser.ts'
 import type { Transport } from '../../../src/io/net/transport.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import { findRunningNodes } from '../../../src/server/recovery/other-nodes.ts'
 import type { RecoverOptions } from '../../../src/server/recovery/recover-directory.ts'
-import { findRunningNodes } from '../../../src/server/recovery/running-nodes.ts'
 import { Regions } from './regions.ts'
 
 let operatorCount = 0

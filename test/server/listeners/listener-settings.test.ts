@@ -1,8 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { readConfig } from '../../../src/server/config.ts'
 import type { ConfigSource } from '../../../src/server/config-sources.ts'
-import { deriveKafkaHost, resolveAdvertisedUrl } from '../../../src/server/listeners/advertised-url.ts'
-import { interBrokerEndpoint, planListeners } from '../../../src/server/listeners/listener-plan.ts'
+import {
+  deriveKafkaHost,
+  interBrokerEndpoint,
+  planListeners,
+  resolveAdvertisedUrl,
+} from '../../../src/server/listeners/listener-plan.ts'
 import { NetworkExposureCheck } from '../../../src/server/security/exposure.ts'
 
 const read = (flags: ConfigSource) => readConfig({ flags, environment: {}, file: null })

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import type { TopicId } from '../../../src/model/ids.ts'
 import { DiskGrowth } from '../../../src/server/metrics/disk-forecast.ts'
-import { forecastProblems } from '../../../src/server/problems/disk-problems.ts'
+import { forecastProblems } from '../../../src/server/problems/node-problems.ts'
 
 const HOUR_MS = 3_600_000
 const [A, B] = ['a', 'b'] as unknown as [TopicId, TopicId]

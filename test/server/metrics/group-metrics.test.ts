@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { GroupView } from '../../../src/core/groups/group-views.ts'
 import { LAG_METRIC_PARTITIONS_MAX } from '../../../src/model/limits.ts'
-import { selectGroupsToMeasure } from '../../../src/server/metrics/group-survey.ts'
+import { selectGroupsToMeasure } from '../../../src/server/metrics/lag-survey.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 

@@ -4,6 +4,7 @@ import { runCommand } from '../../../src/cli/main.ts'
 import { REMOTE_STORAGE_METRICS } from '../../../src/server/metrics/remote-storage-metrics.ts'
 import { type StartClusterOptions, startCluster } from '../../../src/testing/index.ts'
 import { capture } from '../../cli/capture.ts'
+import { NO_SCRAPE } from './no-scrape.ts'
 
 const WAIT = { timeout: 60_000 }
 const STORE = {
@@ -18,7 +19,7 @@ async function start(settings: NonNullable<StartClusterOptions['settings']>) {
   const source = { broker: cluster.server(1).broker, controller: null }
   const metric = async (name: string) => {
     const { samples } = REMOTE_STORAGE_METRICS.find((each) => each.name === `vltava_${name}`)!
-    return [...(await samples(source, expect.unreachable, expect.unreachable))].map(({ value }) => value)
+    return [...(await samples(source, NO_SCRAPE))].map(({ value }) => value)
   }
   const vltava = async (line: string) =>
     (await capture((terminal) => runCommand([...line.split(' '), '-b', cluster.bootstrap], terminal))).text

@@ -1,16 +1,15 @@
 import { expect, it } from 'vitest'
-import { TRANSACTION_METRICS } from '../../../src/server/metrics/transaction-metrics.ts'
+import { TRANSACTION_METRICS } from '../../../src/server/metrics/feature-metrics.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { WiredTransaction } from '../../broker/transactions/wired-transaction.ts'
 import { withLostMarkers } from '../../client/admin/held-transaction.ts'
-
-const noReport = () => Promise.reject(new Error('needs no report'))
+import { NO_SCRAPE } from './no-scrape.ts'
 
 /** The metrics that are not 0, rounded down, without the common start of their names. */
 async function scrape({ server }: SimulatedNode): Promise<Record<string, number>> {
   const values: Record<string, number> = {}
   for (const { name, samples } of TRANSACTION_METRICS)
-    for (const { value } of await samples(server!, noReport, noReport))
+    for (const { value } of await samples(server!, NO_SCRAPE))
       if (value !== 0)
         values[name.replace(/^(vltava_[a-z]+|kafka_cluster_partition)_/, '')] = Math.floor(value)
   return values

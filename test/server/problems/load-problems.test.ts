@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
-import { memoryProblems, overdueProblems } from '../../../src/server/problems/load-problems.ts'
+import { memoryProblems, overdueProblems } from '../../../src/server/problems/node-problems.ts'
 
 describe('the problems of a busy node', () => {
   it.each([

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { TaskRun } from '../../../src/base/async/task-monitor.ts'
-import { taskProblems } from '../../../src/server/problems/task-problems.ts'
+import { taskProblems } from '../../../src/server/problems/node-problems.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 describe('taskProblems', () => {

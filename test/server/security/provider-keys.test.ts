@@ -10,12 +10,12 @@ import * as jose from 'jose'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { messageWithCauses } from '../../../src/base/error-causes.ts'
 import { readConfig } from '../../../src/server/config.ts'
-import { readLoginConfig } from '../../../src/server/security/login-config.ts'
 import {
   KEYS_MAX_AGE_MS,
   ProviderKeys,
   REFRESH_WAIT_IN_OUTAGE_MS,
-} from '../../../src/server/security/provider-keys.ts'
+} from '../../../src/server/security/jwt-check.ts'
+import { readLoginConfig } from '../../../src/server/security/login-config.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { Nodes } from '../../kafka/nodes.ts'

@@ -54,7 +54,7 @@ export interface TextSetting extends SettingBase {
   readonly type: 'text'
   /** The default value; null if there is none. */
   readonly fallback: string | null
-  /** Selects how src/server/setting-readers.ts normalizes the value. If absent, the string is used as is. */
+  /** Selects how src/server/config.ts normalizes the value. If absent, the string is used as is. */
   readonly form?:
     | 'name'
     | 'names'

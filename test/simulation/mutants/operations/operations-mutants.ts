@@ -7,7 +7,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     name: 'a controller without its vote passes the in-sync probe',
     item: 'ONE-NODE',
     edit: {
-      file: 'src/server/in-sync-latch.ts',
+      file: 'src/server/health.ts',
       text: "if (vote.state === 'pending') return vote.reason",
       replacement: '',
     },

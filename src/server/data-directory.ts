@@ -1,10 +1,11 @@
-// Explains why a data directory cannot be opened. Node's own error names a temporary file, and neither the user nor a remedy.
-
-import { constants, lstatSync, readdirSync } from 'node:fs'
+// Creates a data directory, and explains why one cannot be opened. Node's own error names a temporary file, and neither the user nor a
+// remedy.
+import { constants, lstatSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve, sep } from 'node:path'
 import { shellQuote } from '../base/printable.ts'
 import { corruptMetadataLogMessage } from '../controller/corrupt-metadata-log.ts'
 import { currentRunner, type Runner } from '../io/platform/node/node-process.ts'
+import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../io/storage/directory/git-ignore.ts'
 import { CorruptLogError } from '../io/storage/segment/batch-scan.ts'
 import { VltavaError } from '../model/errors.ts'
 import {
@@ -13,13 +14,21 @@ import {
   describeUser,
   type FoundPath,
   nearestVisible,
-} from './security/file-access.ts'
+} from './security/input-files.ts'
+
+/** Creates a directory that git ignores. One that exists is left alone, because it may hold the user's own files. */
+export function createIgnoredDirectory(path: string): void {
+  // Unresolved, "new/.." would count as created.
+  const directory = resolve(path)
+  if (mkdirSync(directory, { recursive: true }) !== undefined)
+    writeFileSync(join(directory, GIT_IGNORE_NAME), GIT_IGNORE_TEXT)
+}
 
 const { R_OK, W_OK, X_OK, S_IRUSR, S_IWUSR, S_IRWXU } = constants
 const OTHER_DIRECTORY = 'choose another data directory'
 
 /** Has the properties of its cause, such as the code EACCES, because programs that embed a node test for them. */
-export class DataDirectoryError extends Error {
+class DataDirectoryError extends Error {
   constructor(message: string, cause: Error) {
     super(message, { cause })
     Object.assign(this, cause)

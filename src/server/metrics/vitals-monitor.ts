@@ -24,7 +24,7 @@ const PAUSE_MIN_MS = 250
 /** While a peer asks, an fsync completes at least this often. Any longer time since the last one counts against the disk. */
 const SYNC_INTERVAL_MS = 750
 
-export interface VitalsMonitorOptions {
+interface VitalsMonitorOptions {
   readonly nodeId: NodeId
   readonly tasks: TaskScope
   readonly log: Log
