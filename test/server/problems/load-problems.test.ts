@@ -11,7 +11,8 @@ describe('the problems of a busy node', () => {
     const broker = {
       timers: { localCounts: () => [{ topic: 't', nextDueMs: -lateMs, blockedReason }] },
       remote: { tiering: { stats: { overdueMs } } },
-      services: { nodeId: 1, environment: { clock: { wallMs: () => 0 } } },
+      nodeId: 1,
+      environment: { clock: { wallMs: () => 0 } },
     } as unknown as BrokerNode
     expect([...overdueProblems(broker)].map(({ code }) => code)).toEqual(codes)
   })
