@@ -1,7 +1,7 @@
 // The requests of a drain. It has no state of its own: every round plans again from the metadata, so any page or
 // `vltava broker drain` can continue it.
 
-import { followMoves, type MoveRound, movesOff } from '../../src/client/admin/follow-moves.ts'
+import { followMoves, type MoveRound, movesOff } from '../../src/client/admin/reassign-calls.ts'
 import type { Admin, Drained, NodeId } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
 import { replicasLeft } from './drain-review.ts'

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
-import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../../src/client/admin/follow-moves.ts'
+import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../../src/client/admin/reassign-calls.ts'
 import { ThrottleField, typedThrottle } from '../topics/throttle-controls.tsx'
 import { Field, FormDialog } from '../ui/dialog.tsx'
 import { byteSize, count, plural } from '../ui/format.ts'

@@ -1,7 +1,7 @@
 // Cordon, uncordon and drain.
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
-import { movesOff } from '../../src/client/admin/follow-moves.ts'
+import { movesOff } from '../../src/client/admin/reassign-calls.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { usePermissions } from '../app/permissions.ts'

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
-import { jobName } from '../../src/client/admin/queues/job-text.ts'
+import { jobName } from '../../src/client/admin/queues/queue-text.ts'
 import type { DeadLetter, DeadLetterList, ReplayResult } from '../../src/client/browser.ts'
 import {
   describeExpired,

@@ -1,6 +1,6 @@
 // Finds single dead letters, whether or not they are pending: by their position, or by the job that failed.
 import { attemptWithin, startCall } from '../../src/client/admin/admin-call.ts'
-import { jobName, parseJobName } from '../../src/client/admin/queues/job-text.ts'
+import { jobName, parseJobName } from '../../src/client/admin/queues/queue-text.ts'
 import type { DeadLetter, DeadLetterPosition } from '../../src/client/browser.ts'
 import { Client } from '../../src/client/client.ts'
 import { CallAbort } from '../../src/client/common/abort.ts'

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
-import type { BackupDescription } from '../../src/client/admin/object-storage/backup-types.ts'
+import type { BackupDescription } from '../../src/client/admin/object-storage/backup-admin.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { usePermissions } from '../app/permissions.ts'

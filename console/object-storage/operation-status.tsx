@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { printableLine } from '../../src/base/printable.ts'
-import type { BackupDescription } from '../../src/client/admin/object-storage/backup-types.ts'
-import type { RestoreDescription } from '../../src/client/admin/object-storage/restore-types.ts'
+import type { BackupDescription } from '../../src/client/admin/object-storage/backup-admin.ts'
+import type { RestoreDescription } from '../../src/client/admin/object-storage/restore-admin.ts'
 import { count, plural } from '../ui/format.ts'
 import { Badge, type Tone } from '../ui/page.tsx'
 

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
-import type { RestoreDescription } from '../../src/client/admin/object-storage/restore-types.ts'
+import type { RestoreDescription } from '../../src/client/admin/object-storage/restore-admin.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
 import { byteSize } from '../ui/format.ts'

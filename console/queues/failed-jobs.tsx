@@ -1,7 +1,7 @@
 // What a queue's page offers for a job that has failed for good: a link to its dead letter, and a retry, which replays that letter.
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
-import { jobName } from '../../src/client/admin/queues/job-text.ts'
+import { jobName } from '../../src/client/admin/queues/queue-text.ts'
 import type { QueueDescription, QueueTopic } from '../../src/client/browser.ts'
 import { describeReplay } from '../../src/client/dead-letters/replay-result.ts'
 import type { TimedAddress } from '../../src/client/typed/jobs/job-copies.ts'

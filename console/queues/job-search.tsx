@@ -1,8 +1,9 @@
 // Finds one job, shows its outcome and cancels it. The search is in the URL.
+import './queues.css'
 import type { VNode } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import { printable, printableLine } from '../../src/base/printable.ts'
-import { parseJobName } from '../../src/client/admin/queues/job-text.ts'
+import { parseJobName } from '../../src/client/admin/queues/queue-text.ts'
 import {
   describeCancellation,
   type JobReport,
@@ -22,7 +23,6 @@ import { Badge, type Tone } from '../ui/page.tsx'
 import { Loaded } from '../ui/states.tsx'
 import type { FailedJobActions } from './failed-jobs.tsx'
 import { type JobsProps, JobTable } from './job-table.tsx'
-import './queues.css'
 
 /** The status of a job that may have failed can take a search through replays and dead letters. */
 const FAILED_POLL_MS = 60_000

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { jobName } from '../../src/client/admin/queues/job-text.ts'
+import { jobName } from '../../src/client/admin/queues/queue-text.ts'
 import type { JobAddress, JobList, QueueJob } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
 import { href } from '../app/route.ts'

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
-import { jobName, parseJobName } from '../../src/client/admin/queues/job-text.ts'
+import { jobName, parseJobName } from '../../src/client/admin/queues/queue-text.ts'
 import type { JobAddress, JobList, ListedJobState, QueueDescription } from '../../src/client/browser.ts'
 import { jobTopics } from '../../src/client/job-lookup.ts'
 import { LISTED_JOB_STATES } from '../../src/model/queues/job-states.ts'

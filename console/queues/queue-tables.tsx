@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { printableLine } from '../../src/base/printable.ts'
-import { describeHold, hasJobControls, jobControlTexts } from '../../src/client/admin/queues/policy-text.ts'
 import { describePauseReason } from '../../src/client/admin/queues/queue-description.ts'
+import { describeHold, hasJobControls, jobControlTexts } from '../../src/client/admin/queues/queue-text.ts'
 import { partitionName } from '../../src/client/admin/reassign-calls.ts'
 import type { QueueDescription, QueueMember, QueuePartition, QueueTopic } from '../../src/client/browser.ts'
 import { useIsAllowed } from '../app/permissions.ts'

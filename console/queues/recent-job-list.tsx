@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
-import { jobName } from '../../src/client/admin/queues/job-text.ts'
+import { jobName } from '../../src/client/admin/queues/queue-text.ts'
 import type { JobAddress } from '../../src/client/browser.ts'
 import { Client } from '../../src/client/client.ts'
 import { useClient } from '../app/client.ts'

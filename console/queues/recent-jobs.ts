@@ -1,8 +1,7 @@
 // Finds the jobs that a queue has ended or failed last. Every outcome is the one that the leader of its partition reports.
 import { attemptWithin, startCall } from '../../src/client/admin/admin-call.ts'
-import { fetchQueue } from '../../src/client/admin/queues/fetch-queue.ts'
 import { fetchJob } from '../../src/client/admin/queues/job-calls.ts'
-import { retrySources } from '../../src/client/admin/queues/queue-description.ts'
+import { fetchQueue, retrySources } from '../../src/client/admin/queues/queue-description.ts'
 import type { JobAddress, JobPreview, JobStatus } from '../../src/client/browser.ts'
 import type { Call } from '../../src/client/cluster/call.ts'
 import type { ClientContext } from '../../src/client/cluster/client-context.ts'

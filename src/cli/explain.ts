@@ -2,7 +2,7 @@
 // controllers' metadata log.
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
-import type { TopicListing } from '../client/admin/admin.ts'
+import type { TopicListing } from '../client/admin/describe-topic.ts'
 import type { Client } from '../client/client.ts'
 import type { PartitionView } from '../client/cluster/cluster-view.ts'
 import type { MetadataRecord } from '../core/metadata/metadata-records.ts'

@@ -2,7 +2,7 @@
 // observer, which is never in the ISR and so delays no write; `promote` does the reverse. The messages call a synchronous replica a
 // "voter", which has nothing to do with the controllers' votes.
 import type { Command } from 'commander'
-import type { LeaderElection } from '../client/admin/admin.ts'
+import type { LeaderElection } from '../client/admin/elections.ts'
 import { addReassignCommand } from './reassign.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'

@@ -1,7 +1,7 @@
 // `vltava timer list | cancel`. A timer is either a delayed record, which is published once, or a schedule, which repeats.
 import type { Command } from 'commander'
 import { duration } from '../base/number-text.ts'
-import type { PendingTimer, TimerCount } from '../client/admin/timers/timer-types.ts'
+import type { PendingTimer, TimerCount } from '../client/admin/timer-admin.ts'
 import {
   type CancellationOutcome,
   cancelTimerWithOutcome,

@@ -2,7 +2,7 @@
 // kcat, rpk and kafka-topics.
 import type { Command, OptionValues } from 'commander'
 import type { Admin } from '../client/admin/admin.ts'
-import { DIFFERENCE_EVENTS } from '../client/admin/topic-differences.ts'
+import { DIFFERENCE_EVENTS } from '../client/admin/create-topic.ts'
 import type { Client } from '../client/client.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { PERMISSION_QUERY_RESOURCES_MAX } from '../model/limits.ts'

@@ -4,8 +4,11 @@ import { type Command, Option } from 'commander'
 import { duration } from '../base/number-text.ts'
 import { printableLine } from '../base/printable.ts'
 import { utcText } from '../base/utc-text.ts'
-import type { TransactionAdmin } from '../client/admin/transaction-admin.ts'
-import type { TransactionDescription, TransactionListing } from '../client/admin/transaction-types.ts'
+import type {
+  TransactionAdmin,
+  TransactionDescription,
+  TransactionListing,
+} from '../client/admin/transaction-admin.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../model/limits.ts'
 import {
   type CommonOptions,

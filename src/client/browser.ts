@@ -38,35 +38,16 @@ export type { AclAdmin, AclFilter, NewAcl } from './admin/acl-admin.ts'
 export type {
   Admin,
   ClusterDescription,
-  MetadataLogPart,
-  PartitionDescription,
-  PartitionOffsets,
-  PartitionTiers,
-  ReplicaState,
-  TopicDescription,
-  TopicListing,
-} from './admin/admin.ts'
-export type {
   CreatePartitionsOptions,
-  CreateTopicOptions,
-  DeleteRecordsOptions,
-  ListOffsetsOptions,
   ListTopicsOptions,
-  OffsetAt,
-  PlanUncleanElectionsOptions,
+  MetadataLogPart,
   ReadMetadataLogOptions,
   ReplicaRoleOptions,
-  TimeoutOptions,
-} from './admin/admin-options.ts'
-export type { BalanceOptions } from './admin/balance/balance-cluster.ts'
-export type {
-  BalanceMove,
-  BalancePlan,
-  BalanceProgress,
-  BalanceResult,
-  BrokerBalance,
-  BrokerLoad,
-} from './admin/balance/balance-types.ts'
+} from './admin/admin.ts'
+export type { TimeoutOptions } from './admin/admin-call.ts'
+export type { BalanceOptions, BalanceProgress, BalanceResult } from './admin/balance/balance-cluster.ts'
+export type { BalanceMove, BalancePlan } from './admin/balance/balance-plan.ts'
+export type { BrokerBalance, BrokerLoad } from './admin/balance/layout.ts'
 export type {
   BrokerAdmin,
   BrokerListing,
@@ -81,8 +62,21 @@ export type {
   AlterGroupConfigsOptions,
   ConfigDescription,
 } from './admin/config-calls.ts'
-export type { CreatedTopic } from './admin/create-topic.ts'
+export type { CreatedTopic, CreateTopicOptions } from './admin/create-topic.ts'
+export type {
+  PartitionDescription,
+  PartitionTiers,
+  ReplicaState,
+  TopicDescription,
+  TopicListing,
+} from './admin/describe-topic.ts'
 export type { DrainPlan, StuckPartition } from './admin/drain-plan.ts'
+export type {
+  PlanUncleanElectionsOptions,
+  ReplicaInElection,
+  UncleanElectionPlan,
+  UncleanLeaderElected,
+} from './admin/elections.ts'
 export type { GroupAdmin, GroupListing } from './admin/group-admin.ts'
 export type {
   GroupDescription,
@@ -107,9 +101,10 @@ export type {
   PartitionCounts,
   QuorumHealth,
 } from './admin/health/health-report.ts'
+export type { DeleteRecordsOptions, ListOffsetsOptions, OffsetAt, RecordLossPlan } from './admin/log-calls.ts'
 export type { MoveToOptions } from './admin/move-cluster.ts'
-export type { BackupAdmin } from './admin/object-storage/backup-admin.ts'
 export type {
+  BackupAdmin,
   BackupDescription,
   BackupProblem,
   BackupVerification,
@@ -120,15 +115,15 @@ export type {
   StoreCheck,
   VerifyBackupOptions,
   WaitForBackupOptions,
-} from './admin/object-storage/backup-types.ts'
-export type { RestoreAdmin } from './admin/object-storage/restore-admin.ts'
+} from './admin/object-storage/backup-admin.ts'
 export type {
   InPlaceHistory,
+  RestoreAdmin,
   RestoreDescription,
   StartRestoreOptions,
   WaitForDownloadOptions,
   WaitForRestoreOptions,
-} from './admin/object-storage/restore-types.ts'
+} from './admin/object-storage/restore-admin.ts'
 export type {
   MissingHistory,
   StoreAdmin,
@@ -147,8 +142,7 @@ export type {
   QueueJob,
   RetriedJobs,
   RetryJobsOptions,
-} from './admin/queues/job-types.ts'
-export type { PinQueueOptions } from './admin/queues/pin-options.ts'
+} from './admin/queues/job-calls.ts'
 export type {
   DeleteQueueOptions,
   DescribeQueueOptions,
@@ -164,6 +158,7 @@ export type {
   QueueTotals,
 } from './admin/queues/queue-description.ts'
 export type { QueuePartitionReset, QueueResetTarget, ResetQueueOptions } from './admin/queues/queue-reset.ts'
+export type { PinQueueOptions } from './admin/queues/queue-switches.ts'
 export type {
   NonVoter,
   QuorumAdmin,
@@ -179,7 +174,6 @@ export type {
   ReassignOptions,
   WantedReplicas,
 } from './admin/reassign-calls.ts'
-export type { RecordLossPlan } from './admin/record-loss.ts'
 export type {
   AlterReplicationFactorOptions,
   ReplicationFactorAltered,
@@ -191,34 +185,29 @@ export type {
   StandbyDescription,
   StandbyOptions,
 } from './admin/standby-admin.ts'
-export type { TimerAdmin } from './admin/timers/timer-admin.ts'
 export type {
   CountTimersOptions,
   ListTimersOptions,
   PendingTimer,
   StreamTimersOptions,
+  TimerAdmin,
   TimerCount,
   TimerList,
-} from './admin/timers/timer-types.ts'
-export type { DeletedUser } from './admin/timers/user-schedules.ts'
+} from './admin/timer-admin.ts'
 export type { CreatedToken, CreateTokenOptions, TokenAdmin, TokenScope } from './admin/token-admin.ts'
-export type { TransactionAdmin } from './admin/transaction-admin.ts'
 export type {
   AbortTransactionOptions,
   HangingTransaction,
   ListTransactionsOptions,
+  TransactionAdmin,
   TransactionDescription,
   TransactionList,
   TransactionListing,
-} from './admin/transaction-types.ts'
-export type {
-  ReplicaInElection,
-  UncleanElectionPlan,
-  UncleanLeaderElected,
-} from './admin/unclean-elections.ts'
-export type { UserAdmin, UserOptions } from './admin/user-admin.ts'
+} from './admin/transaction-admin.ts'
+export type { DeletedUser, UserAdmin, UserOptions } from './admin/user-admin.ts'
 export type { Client } from './client.ts'
 export type { BrokerView, PartitionView } from './cluster/cluster-view.ts'
+export type { PartitionOffsets } from './cluster/partition-offsets.ts'
 export type { StartPosition, StartPositions } from './cluster/start-position.ts'
 export type { AbortOptions } from './common/abort.ts'
 export type { Auth, PasswordAuth, TokenAuth } from './common/auth.ts'

@@ -2,9 +2,9 @@
 // its last error. `admin.queues.status()` knows its worker and its record.
 import type { JobState } from '../model/queues/job-states.ts'
 import { unlessCallEnded } from './admin/admin-call.ts'
-import { JOB_STATE_TEXTS, jobName } from './admin/queues/job-text.ts'
-import type { JobAddress, QueueJob } from './admin/queues/job-types.ts'
+import type { JobAddress, QueueJob } from './admin/queues/job-calls.ts'
 import type { QueueDescription } from './admin/queues/queue-description.ts'
+import { JOB_STATE_TEXTS, jobName } from './admin/queues/queue-text.ts'
 import type { Client } from './client.ts'
 import { bytes } from './typed/codecs/codec.ts'
 import type { Job } from './typed/jobs/job.ts'

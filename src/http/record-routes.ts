@@ -3,6 +3,8 @@
 //
 // A write uses one of two client calls. An append is atomic, and can have guards: an id that makes a retry harmless, and a condition on the
 // key's version. A send is an ordinary produce, which a POST uses if it is delayed, or if it has no guards and the topic has no key index.
+
+import { fromByteString } from '../base/byte-string.ts'
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
 import type { TopicView } from '../client/cluster/cluster-view.ts'
 import { showValue } from '../client/common/options.ts'
@@ -32,11 +34,9 @@ import {
   trimJson,
 } from './common/request.ts'
 import { readBody } from './common/request-body.ts'
-import type { ReadServices } from './reads/partition-cursor.ts'
 import type { ReadModes } from './reads/read-modes.ts'
 import { openRecords } from './reads/record-source.ts'
 import { bodyOf } from './reads/response-body.ts'
-import { type HeaderOptions, idOf, storedHeadersOf, toHeaderBytes } from './record-headers.ts'
 
 const JSON_LINES_PATTERN = /^application\/(?:x-ndjson|ndjson|jsonl)$/
 
@@ -59,9 +59,11 @@ const TIMER_HEADERS = {
 
 type AnyCall = Call<string | null>
 
+type TextHeaders = Readonly<Record<string, string>>
+
 interface Write {
   readonly values: readonly (Uint8Array | null)[]
-  readonly headers: Readonly<Record<string, string>>
+  readonly headers: TextHeaders
 }
 
 /**
@@ -72,13 +74,24 @@ interface Guards {
   readonly version: string | null | undefined
 }
 
-export function recordMethods(
-  reads: ReadModes,
-  services: ReadServices,
-  options: HeaderOptions,
-): Methods<string | null> {
+/** The request headers that are stored with a record, such as a webhook's event type, signature and id. */
+export interface HeaderOptions {
+  /** Request headers that a write to `/records` or `/keys` stores with its record, under their names in lower case. Default: none. */
+  readonly storedHeaders?: readonly string[] | undefined
+  /** A request header that counts as `Idempotency-Key` on `/records` and `/keys`, such as `'X-GitHub-Delivery'`. Default: none. */
+  readonly idHeader?: string | undefined
+}
+
+/** The headers that must not be stored. Every reader of the topic would see the credentials, and Vltava sets the others itself. */
+export const UNSTORABLE_HEADERS = 'Authorization, Proxy-Authorization, Cookie, Content-Type and vltava-*'
+
+export const isStorableHeader = (name: unknown): boolean =>
+  typeof name === 'string' &&
+  /^(?!(?:(?:proxy-)?authorization|cookie|content-type)$|vltava-)[a-z\d][\w.-]*$/i.test(name)
+
+export function recordMethods(reads: ReadModes, options: HeaderOptions): Methods<string | null> {
   return new Map<string, (call: AnyCall) => Promise<Reply>>([
-    ['GET', (call) => reads.serve(call, (offset) => openRecords(services, call, offset))],
+    ['GET', (call) => reads.serve(call, (offset) => openRecords(reads.context, call, offset))],
     ['POST', (call) => postRecords(call, options)],
   ])
 }
@@ -265,7 +278,7 @@ function delayOf(url: URL): number | undefined {
   throw badRequest(`The delay must be ${DURATION_FORMS}, and at most 366 days; got ${showValue(text)}.`)
 }
 
-function singleValue(request: Request, body: Uint8Array, stored: Write['headers']): Write {
+function singleValue(request: Request, body: Uint8Array, stored: TextHeaders): Write {
   const type = contentTypeOf(request)
   const mediaType = mediaTypeOf(type ?? '')
   const value = mediaType === JSON_TYPE && body[0] === 0xef ? trimJson(body) : body
@@ -277,7 +290,7 @@ function singleValue(request: Request, body: Uint8Array, stored: Write['headers'
   }
 }
 
-function splitLines({ memory }: AnyCall, body: Uint8Array, headers: Write['headers']): Write {
+function splitLines({ memory }: AnyCall, body: Uint8Array, headers: TextHeaders): Write {
   const values: Uint8Array[] = []
   const headerBytes = Object.entries(headers).flat().join('').length
   const linesMax = Math.min(LINES_MAX, Math.floor(LINE_HEADERS_MAX_BYTES / headerBytes))
@@ -310,4 +323,24 @@ function receiptsOf(receipt: AppendReceipt): object[] {
     offset: firstOffset + i,
     duplicate,
   }))
+}
+
+function idOf({ headers }: Request, { idHeader = 'Idempotency-Key' }: HeaderOptions): string | undefined {
+  const standard = headers.get('idempotency-key')
+  const id = headers.get(idHeader) ?? standard ?? undefined
+  if (id !== (standard ?? id)) throw badRequest(`${idHeader} and Idempotency-Key differ. Give only one id.`)
+  const name = standard === null ? idHeader : 'Idempotency-Key'
+  if (id === '') throw badRequest(`${name} is empty. Give it a value, or leave it out.`)
+  return id
+}
+
+function storedHeadersOf({ headers }: Request, { storedHeaders = [] }: HeaderOptions): TextHeaders {
+  const present = storedHeaders.filter((name) => headers.has(name))
+  return Object.fromEntries(present.map((name) => [name.toLowerCase(), headers.get(name)!]))
+}
+
+/** Restores the bytes that were sent. `Headers` has one character for each, except in runtimes that decode UTF-8. */
+function toHeaderBytes(headers: TextHeaders): Record<string, string | Uint8Array> {
+  const restore = (text: string) => (/^[ -~]*$|[\u0100-\uffff]/.test(text) ? text : fromByteString(text))
+  return Object.fromEntries(Object.entries(headers).map(([name, text]) => [name, restore(text)]))
 }

@@ -24,15 +24,19 @@ import {
   requireAllowedOrigin,
 } from './common/origins.ts'
 import { failureReply, HttpError, hasCode, type Reply, toLoggedFailure } from './common/reply.ts'
-import { badRequest, decodeComponent, type Methods, parameter } from './common/request.ts'
+import {
+  badRequest,
+  decodeComponent,
+  type Methods,
+  parameter,
+  requireMatch,
+  requireSupportedInputs,
+} from './common/request.ts'
 import { tooLargeMessage } from './common/request-body.ts'
 import { contextOf, ServedTopic, TopicViews } from './common/served-topic.ts'
-import { requireMatch, requireSupportedInputs } from './common/unsupported-inputs.ts'
-import { FeedBuffer } from './reads/feed.ts'
-import { Feeds } from './reads/partition-feeds.ts'
+import { FeedBuffer, Feeds } from './reads/feeds.ts'
 import { ReadModes } from './reads/read-modes.ts'
-import type { HeaderOptions } from './record-headers.ts'
-import { keyMethods, recordMethods } from './record-routes.ts'
+import { type HeaderOptions, keyMethods, recordMethods } from './record-routes.ts'
 import { StreamExpiry } from './streams/stream-expiry.ts'
 import { streamMethods } from './streams/stream-routes.ts'
 import { type HeadCache, StreamStore } from './streams/stream-store.ts'
@@ -54,7 +58,7 @@ export interface AccessRequest {
 }
 
 /** What all routers of a process share. */
-export interface SharedState {
+interface SharedState {
   readonly budgets: Budgets
   /** Limits the memory of all *feeds*: caches of the latest records of a key or partition, from which live reads are served. */
   readonly feedBuffer: FeedBuffer
@@ -105,16 +109,22 @@ export class Router {
     this.#views = new TopicViews(client)
     this.#feeds = new Feeds(shared.feedBuffer)
     this.#log = options.log ?? new RateLimitedLog(environment)
-    this.#reads = new ReadModes({ environment, longPollMs, log: this.#log })
-    const services = { budgets, feeds: this.#feeds, readsInFlight: new Map() }
-    this.#recordMethods = recordMethods(this.#reads, services, options)
+    this.#reads = new ReadModes({
+      environment,
+      longPollMs,
+      budgets,
+      log: this.#log,
+      feeds: this.#feeds,
+      readsInFlight: new Map(),
+    })
+    this.#recordMethods = recordMethods(this.#reads, options)
     this.#keyMethods = keyMethods(options)
     for (const [name, format] of topics === 'all' ? [] : topics)
       this.#topics.set(name, new ServedTopic(client, this.#views, name, format))
     for (const name of streams) {
       const ownersStore = owner === undefined ? undefined : owner.#streams.get(name)!.store
       const store = new StreamStore(new ServedTopic(client, this.#views, name), shared.heads, ownersStore)
-      this.#streams.set(name, { store, methods: streamMethods(store, this.#reads, services) })
+      this.#streams.set(name, { store, methods: streamMethods(store, this.#reads) })
     }
   }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { watchBody } from '../../src/http/common/adapted-body.ts'
+import { watchBody } from '../../src/http/common/request-body.ts'
 
 const CHUNKED = { 'transfer-encoding': 'chunked' }
 const TYPED = { ...CHUNKED, 'content-type': 'text/plain' }

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Budget } from '../../src/http/common/budgets.ts'
-import { LivePlaces } from '../../src/http/common/live-places.ts'
+import { Budget, LivePlaces } from '../../src/http/common/budgets.ts'
 
 const NO_TIMERS = { setTimer: () => ({ cancel: () => {} }) } as never
 

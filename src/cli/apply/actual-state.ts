@@ -4,7 +4,7 @@
 import type { Admin } from '../../client/admin/admin.ts'
 import type { Permissions } from '../../client/admin/permissions.ts'
 import type { OngoingReassignment } from '../../client/admin/reassign-calls.ts'
-import { describedDefaults, oldDefaultRetention } from '../../client/admin/retention/configs-after.ts'
+import { describedDefaults, oldDefaultRetention } from '../../client/admin/retention/config-changes.ts'
 import { type MetadataResponse, overridesOf, type PartitionView } from '../../client/cluster/cluster-view.ts'
 import { type TopicSettingName, toConfigMap } from '../../core/metadata/settings/topic-configs.ts'
 import { defaultNamesOf } from '../../core/metadata/settings/topic-defaults.ts'

@@ -5,8 +5,7 @@
 //
 // To prune is to delete what the file does not list, which happens only on request. Otherwise the plan lists it as an extra.
 import { operand } from '../../base/printable.ts'
-import { recordLossWarnings } from '../../client/admin/retention/config-losses.ts'
-import { withOldDefault } from '../../client/admin/retention/configs-after.ts'
+import { recordLossWarnings, withOldDefault } from '../../client/admin/retention/config-changes.ts'
 import {
   builtInReplicationFactor,
   configResolver,

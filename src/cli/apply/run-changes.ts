@@ -2,8 +2,7 @@
 // with another run.
 import { unreachable } from '../../base/assert.ts'
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import type { Admin } from '../../client/admin/admin.ts'
-import type { CreatePartitionsOptions } from '../../client/admin/admin-options.ts'
+import type { Admin, CreatePartitionsOptions } from '../../client/admin/admin.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { KAFKA_ACLS_AT_ONCE_MAX } from '../../model/limits.ts'
 import { configText } from './apply-file.ts'

@@ -2,7 +2,7 @@
 // replicas must be equal byte for byte, and no node may have logged an error.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { TopicDescription } from '../../client/admin/admin.ts'
+import type { TopicDescription } from '../../client/admin/describe-topic.ts'
 import type { Client } from '../../client/client.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'

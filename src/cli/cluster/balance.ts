@@ -1,7 +1,7 @@
 // vltava cluster balance: spreads replicas and preferred leaders evenly over the brokers.
 import type { Command } from 'commander'
-import { copiedReplicas } from '../../client/admin/balance/balance-plan.ts'
-import type { BalancePlan, BalanceProgress, BalanceResult } from '../../client/admin/balance/balance-types.ts'
+import type { BalanceProgress, BalanceResult } from '../../client/admin/balance/balance-cluster.ts'
+import { type BalancePlan, copiedReplicas } from '../../client/admin/balance/balance-plan.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
 import type { Client } from '../../client/client.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'

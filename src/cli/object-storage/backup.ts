@@ -1,7 +1,7 @@
 // `vltava backup create | list | verify | check-store | delete`. The brokers do the work in the object store; these commands start it and
 // print its progress.
 import type { Command } from 'commander'
-import type { BackupDescription } from '../../client/admin/object-storage/backup-types.ts'
+import type { BackupDescription } from '../../client/admin/object-storage/backup-admin.ts'
 import {
   type CommonOptions,
   requireYes,

@@ -6,8 +6,11 @@
 // as `complete` or `incomplete`.
 import { type Command, Option } from 'commander'
 import { printableLine } from '../../base/printable.ts'
-import { incompleteRestoreError, type RestoreAdmin } from '../../client/admin/object-storage/restore-admin.ts'
-import type { RestoreDescription } from '../../client/admin/object-storage/restore-types.ts'
+import {
+  incompleteRestoreError,
+  type RestoreAdmin,
+  type RestoreDescription,
+} from '../../client/admin/object-storage/restore-admin.ts'
 import {
   type CommonOptions,
   requireYes,

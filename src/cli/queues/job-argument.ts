@@ -1,7 +1,7 @@
 // The `<job>` argument of `vltava queue status`, `cancel` and `result`. It names one job of a queue, either by the id with which the job
 // was sent, or by its record, as topic/partition@offset.
 import type { Command } from 'commander'
-import { parseJobName } from '../../client/admin/queues/job-text.ts'
+import { parseJobName } from '../../client/admin/queues/queue-text.ts'
 import type { Client } from '../../client/client.ts'
 import { type JobTarget, jobTopics } from '../../client/job-lookup.ts'
 import type { CommonOptions } from '../terminal/client-options.ts'

@@ -3,13 +3,13 @@
 import type { Command } from 'commander'
 import { duration } from '../../base/number-text.ts'
 import { printableLine } from '../../base/printable.ts'
-import { jobName, parseJobName } from '../../client/admin/queues/job-text.ts'
 import {
   JOB_LIST_MAX,
   type JobAddress,
   type ListJobsOptions,
   type QueueJob,
-} from '../../client/admin/queues/job-types.ts'
+} from '../../client/admin/queues/job-calls.ts'
+import { jobName, parseJobName } from '../../client/admin/queues/queue-text.ts'
 import { likelyMsgpack } from '../../client/common/msgpack-text.ts'
 import {
   describeCancellation,

@@ -1,7 +1,7 @@
 // `vltava queue pause | resume | pin | unpin`. A queue's policy is its set of delivery rules, such as attempts, backoff and rate limit.
 // Workers normally set the policy with their options when they join. Pinning it keeps them from changing it.
 import type { Command } from 'commander'
-import type { PinQueueOptions } from '../../client/admin/queues/pin-options.ts'
+import type { PinQueueOptions } from '../../client/admin/queues/queue-switches.ts'
 import {
   SHARE_BACKOFF_MAX_MS,
   SHARE_DELIVERY_COUNT_MAX,

@@ -3,18 +3,18 @@
 import { duration } from '../../base/number-text.ts'
 import { printableLine } from '../../base/printable.ts'
 import {
-  describeConflict,
-  describeHold,
-  hasJobControls,
-  jobControlTexts,
-} from '../../client/admin/queues/policy-text.ts'
-import {
   describePauseReason,
   type QueueDescription,
   type QueueTopic,
   type QueueTotals,
 } from '../../client/admin/queues/queue-description.ts'
 import type { QueuePartitionReset } from '../../client/admin/queues/queue-reset.ts'
+import {
+  describeConflict,
+  describeHold,
+  hasJobControls,
+  jobControlTexts,
+} from '../../client/admin/queues/queue-text.ts'
 import { formatCount, plural, table } from '../terminal/output.ts'
 
 const TOTALS = ['waiting', 'active', 'backoff', 'delayed', 'dead'] as const

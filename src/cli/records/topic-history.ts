@@ -1,7 +1,7 @@
 // The records that `vltava produce` has stored are gone if their topic is deleted and created again, and may be gone after a forced recovery
 // of the cluster. A topic's "history" is a short text that changes with either.
 import { crc32 } from 'node:zlib'
-import type { TopicDescription } from '../../client/admin/admin.ts'
+import type { TopicDescription } from '../../client/admin/describe-topic.ts'
 import { Client } from '../../client/client.ts'
 import { knownRecoveryCount } from '../../client/groups/worker-startup.ts'
 import { toVltavaError } from '../../model/errors.ts'

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { groupBy } from '../../base/group-by.ts'
-import type { TopicDescription } from '../../client/admin/admin.ts'
+import type { TopicDescription } from '../../client/admin/describe-topic.ts'
 import type { Client } from '../../client/client.ts'
 import type { ProducerRecord, Receipt } from '../../client/common/records.ts'
 import { DEPENDS_ON_HEADER } from '../../client/common/token.ts'

@@ -2,7 +2,7 @@
 // claims, which are checked and printed at the end.
 
 import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
-import type { LeaderElected } from '../../client/admin/admin.ts'
+import type { LeaderElected } from '../../client/admin/elections.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { formatCount, formatSeconds } from '../terminal/output.ts'
 import {

@@ -4,8 +4,12 @@ import { operand } from '../../base/printable.ts'
 import { plainRate } from '../../base/units.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
-import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../../client/admin/follow-moves.ts'
-import { type OngoingReassignment, partitionName } from '../../client/admin/reassign-calls.ts'
+import {
+  CONCURRENT_MOVES_DEFAULT,
+  CONCURRENT_MOVES_MAX,
+  type OngoingReassignment,
+  partitionName,
+} from '../../client/admin/reassign-calls.ts'
 import { isNoLimit } from '../../client/common/config-text.ts'
 import { THROTTLE_RANGE, THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
 import { formatByteSize } from './output.ts'

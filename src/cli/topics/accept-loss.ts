@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { plural } from '../../base/number-text.ts'
 import type { Admin } from '../../client/admin/admin.ts'
-import type { RecordLossPlan } from '../../client/admin/record-loss.ts'
+import type { RecordLossPlan } from '../../client/admin/log-calls.ts'
 import type { TopicPartition } from '../../client/common/records.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'

@@ -3,7 +3,7 @@
 
 import { printableLine } from '../../base/printable.ts'
 import type { Admin } from '../../client/admin/admin.ts'
-import type { ConfigChange } from '../../client/admin/retention/configs-after.ts'
+import type { ConfigChange } from '../../client/admin/retention/config-changes.ts'
 import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { askForYes } from '../terminal/confirm.ts'

@@ -1,6 +1,6 @@
 // `vltava topic list | describe` show the topics with their sizes, and one topic with its partitions.
 import type { Command } from 'commander'
-import type { TopicDescription, TopicListing } from '../../client/admin/admin.ts'
+import type { TopicDescription, TopicListing } from '../../client/admin/describe-topic.ts'
 import { replicationFactorOf } from '../../client/cluster/cluster-view.ts'
 import { describeDamagedTier } from '../../model/object-storage/offset-ranges.ts'
 import { isAliveAmong, offlineReason } from '../../model/offline-cause.ts'

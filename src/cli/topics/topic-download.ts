@@ -2,7 +2,7 @@
 // download those records to all replicas.
 import type { Command } from 'commander'
 import { operand } from '../../base/printable.ts'
-import type { InPlaceHistory } from '../../client/admin/object-storage/restore-types.ts'
+import type { InPlaceHistory } from '../../client/admin/object-storage/restore-admin.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'

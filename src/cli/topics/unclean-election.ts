@@ -9,7 +9,7 @@ import type {
   ReplicaInElection,
   UncleanElectionPlan,
   UncleanLeaderElected,
-} from '../../client/admin/unclean-elections.ts'
+} from '../../client/admin/elections.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { promotionAdvice } from '../../model/offline-cause.ts'

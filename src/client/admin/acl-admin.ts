@@ -23,10 +23,10 @@ import {
   fetchAllPages,
   optionalTextOption,
   REQUIRED_TEXT_OPTION,
+  startCall,
+  type TimeoutOptions,
   throwIfInvalidArgument,
-} from './access-calls.ts'
-import { startCall } from './admin-call.ts'
-import type { TimeoutOptions } from './admin-options.ts'
+} from './admin-call.ts'
 
 const withoutDefault = <T>({ allowed, check }: Option<T>): Option<T> => ({ allowed, check })
 

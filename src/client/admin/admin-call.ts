@@ -1,6 +1,6 @@
-// Building blocks of the admin methods. Each method starts a `Call`, which owns its deadline, its abort signal and its retries. The other
-// functions cover what a plain request with retries cannot: a broker that may be frozen, a question to all group coordinators, and a step
-// whose failure must not fail the method.
+// Building blocks of the admin methods. Each method checks its options and starts a `Call`, which owns its deadline, its abort signal and
+// its retries. The other functions cover what a plain request with retries cannot: a broker that may be frozen, a question to all group
+// coordinators, a result that comes in pages, and a step whose failure must not fail the method.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Api } from '../../formats/protocol/api.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -10,16 +10,72 @@ import { type Attempt, Call, type RequestBody, toBroker, toLeader } from '../clu
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
-import { CallAbort } from '../common/abort.ts'
-import { resolveTimeoutOptions, type TimeoutOptions } from './admin-options.ts'
+import { CallAbort, SIGNAL_OPTION } from '../common/abort.ts'
+import {
+  customOption,
+  integerOption,
+  isNonNegativeInteger,
+  type Option,
+  type OptionsInput,
+  resolveOptions,
+} from '../common/options.ts'
 import { freshestMetadata, type MaybeStale, staleFlag } from './metadata-freshness.ts'
+
+export const TIMEOUT_MIN_MS = 100
+
+export const TIMEOUT_OPTIONS = {
+  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
+  timeoutMs: integerOption({ min: TIMEOUT_MIN_MS, max: 300_000, fallback: 30_000 }),
+  /** Aborts the call and stops its retries. It rejects with ABORTED, which is `definite` unless a change was already sent. */
+  signal: SIGNAL_OPTION,
+} as const
+
+/** The options that every admin call takes. */
+export type TimeoutOptions = OptionsInput<typeof TIMEOUT_OPTIONS>
+
+export const PARTITIONS_OPTION = customOption<readonly PartitionIndex[] | null>({
+  fallback: null,
+  allowed: 'a list of partition numbers from 0, or null for all',
+  check: (value) => value === null || (Array.isArray(value) && value.every(isNonNegativeInteger)),
+})
+
+export const REQUIRED_TEXT_OPTION: Option<string> = {
+  allowed: 'text',
+  check: (value) => typeof value === 'string',
+}
+
+export function optionalTextOption(charactersMax: number): Option<string | null> {
+  return customOption<string | null>({
+    fallback: null,
+    allowed: `text of at most ${charactersMax} characters`,
+    check: (value) => value === null || (typeof value === 'string' && value.length <= charactersMax),
+  })
+}
+
+export const FILTER_OPTION = customOption<string | null>({
+  fallback: null,
+  allowed: 'text or null',
+  check: (value) => value === null || typeof value === 'string',
+})
+
+export function listenerOption<T>(): Option<((progress: T) => void) | null> {
+  return customOption<((progress: T) => void) | null>({
+    fallback: null,
+    allowed: 'a function or null',
+    check: (value) => value === null || typeof value === 'function',
+  })
+}
+
+export function throwIfInvalidArgument(problem: string | null, call: string): void {
+  if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}`)
+}
 
 /**
  * Starts the timeout of a call and ties its requests to its signal. A method that changes something continues with `run`.
  * @throws VltavaError INVALID_ARGUMENT, ABORTED
  */
 export function startCall(context: ClientContext, options: TimeoutOptions, method: string): Call {
-  const { timeoutMs, signal } = resolveTimeoutOptions(options, method)
+  const { timeoutMs, signal } = resolveOptions(TIMEOUT_OPTIONS, options, method)
   const abort = new CallAbort(context.abortListeners, signal, method)
   abort.throwIfAborted()
   return new Call(context, timeoutMs, abort)
@@ -73,6 +129,20 @@ export async function queryGroupCoordinators<Response>(
   )
   // Also check the client's latest metadata: a controller may have been elected while this call waited for a coordinator.
   return { ...staleFlag({ controllerId: metadata.controllerId ?? call.view.controllerId }), responses }
+}
+
+export async function fetchAllPages<Entry>(
+  fetchPage: (
+    after: string | null,
+  ) => Promise<{ readonly entries: readonly Entry[]; readonly next: string | null }>,
+): Promise<readonly Entry[]> {
+  let page = await fetchPage(null)
+  const all = [...page.entries]
+  while (page.next !== null) {
+    page = await fetchPage(page.next)
+    all.push(...page.entries)
+  }
+  return all
 }
 
 /**

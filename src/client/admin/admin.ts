@@ -1,79 +1,69 @@
-import { electLeaders } from '../../formats/protocol/elect-leaders.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { readMetadataLog } from '../../formats/protocol/metadata-log.ts'
 import { changeReplicaRole } from '../../formats/protocol/replica-role.ts'
 import { createPartitions, deleteTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type {
-  ClusterId,
-  LeaderEpoch,
-  MetadataOffset,
-  NodeId,
-  Offset,
-  PartitionIndex,
-  TopicId,
-} from '../../model/ids.ts'
-import { describeKeyCheck } from '../../model/key-check.ts'
+import type { ClusterId, MetadataOffset, NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import { type Call, CONTROLLER, fetchTopic, type TopicSnapshot } from '../cluster/call.ts'
+import { CONTROLLER } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
+import type { BrokerView } from '../cluster/cluster-view.ts'
+import type { PartitionOffsets } from '../cluster/partition-offsets.ts'
 import {
-  fetchOffsets,
-  type OffsetResults,
-  type PartitionOffsets,
-  queryOffsets,
-} from '../cluster/partition-offsets.ts'
-import { retryAction } from '../cluster/retry.ts'
-import { requirePartitionExists } from '../cluster/start-position.ts'
-import { requireTopicName, resolveOptions, showValue } from '../common/options.ts'
+  booleanOption,
+  integerOption,
+  type OptionsInput,
+  requireNonNegativeInteger,
+  requireObject,
+  requireTopicName,
+  resolveOptions,
+  showValue,
+} from '../common/options.ts'
 import type { TopicPartition } from '../common/records.ts'
 import { AclAdmin } from './acl-admin.ts'
-import { startCall } from './admin-call.ts'
-import {
-  CREATE_PARTITIONS_OPTIONS,
-  type CreatePartitionsOptions,
-  type CreateTopicOptions,
-  type DeleteRecordsOptions,
-  type ElectLeadersOptions,
-  type ListOffsetsOptions,
-  type ListTopicsOptions,
-  offsetSpecAt,
-  type PlanUncleanElectionsOptions,
-  type ReadMetadataLogOptions,
-  type ReplicaRoleOptions,
-  resolveCreateTopic,
-  resolveDeleteRecords,
-  resolveElectLeaders,
-  resolveListOffsets,
-  resolveListTopics,
-  resolvePlanUncleanElections,
-  resolveReadMetadataLog,
-  resolveReplicaRole,
-  type TimeoutOptions,
-} from './admin-options.ts'
+import { startCall, TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-call.ts'
 import { BrokerAdmin } from './broker-admin.ts'
 import { ClusterAdmin } from './cluster-admin.ts'
 import { ClusterSummaryAdmin } from './cluster-summary-admin.ts'
 import {
   type AlterConfigsOptions,
+  alterConfigsOf,
   type ConfigDescription,
-  changeConfigs,
   fetchConfigs,
-  resolveAlterConfigs,
 } from './config-calls.ts'
-import { type CreatedTopic, requestTopicCreation } from './create-topic.ts'
-import { deletePartitionRecords } from './delete-records.ts'
+import { type CreatedTopic, type CreateTopicOptions, createOrCheckTopic } from './create-topic.ts'
+import type { TopicDescription, TopicListing } from './describe-topic.ts'
+import { describeTopic } from './describe-topic.ts'
+import {
+  carryOutElectionPlans,
+  checkElectionPlans,
+  type ElectLeadersOptions,
+  fetchElectionPlans,
+  type LeaderElected,
+  type PlanUncleanElectionsOptions,
+  requestElections,
+  type UncleanElectionPlan,
+  type UncleanLeaderElected,
+} from './elections.ts'
 import { GroupAdmin } from './group-admin.ts'
-import { freshestMetadata, type MaybeStale, readWithFreshMetadata, staleFlag } from './metadata-freshness.ts'
+import {
+  acceptLossPlan,
+  checkLossPlan,
+  checkPartition,
+  type DeleteRecordsOptions,
+  deletePartitionRecords,
+  fetchLossPlan,
+  type ListOffsetsOptions,
+  listTopicOffsets,
+  type RecordLossPlan,
+} from './log-calls.ts'
+import { awaitPropagation, freshestMetadata, type MaybeStale, staleFlag } from './metadata-freshness.ts'
 import { BackupAdmin } from './object-storage/backup-admin.ts'
 import { RestoreAdmin } from './object-storage/restore-admin.ts'
 import { StoreAdmin } from './object-storage/store-admin.ts'
 import { fetchPermissions, type Permissions, type PermissionsOptions } from './permissions.ts'
-import { awaitPropagation } from './propagation.ts'
 import { requireOrderedQueuesDrained } from './queues/order-check.ts'
-import type { CountPendingLetters } from './queues/outside-counts.ts'
 import { QueueAdmin } from './queues/queue-admin.ts'
+import type { CountPendingLetters } from './queues/queue-description.ts'
 import { QuorumAdmin } from './quorum-admin.ts'
 import { QuotaAdmin } from './quota-admin.ts'
 import {
@@ -87,30 +77,14 @@ import {
   type WantedReplicas,
 } from './reassign-calls.ts'
 import {
-  acceptLossPlan,
-  checkLossPlan,
-  checkPartition,
-  fetchLossPlan,
-  type RecordLossPlan,
-} from './record-loss.ts'
-import { fetchReplicaStates, type PartitionTiers, type ReplicaState } from './replica-calls.ts'
-import {
   type AlterReplicationFactorOptions,
   changeReplicationFactor,
   type ReplicationFactorAltered,
 } from './replication-factor.ts'
 import { StandbyAdmin } from './standby-admin.ts'
-import { TimerAdmin } from './timers/timer-admin.ts'
+import { TimerAdmin } from './timer-admin.ts'
 import { TokenAdmin } from './token-admin.ts'
-import { checkExistingTopic } from './topic-differences.ts'
 import { TransactionAdmin } from './transaction-admin.ts'
-import {
-  carryOutElectionPlans,
-  checkElectionPlans,
-  fetchElectionPlans,
-  type UncleanElectionPlan,
-  type UncleanLeaderElected,
-} from './unclean-elections.ts'
 import { UserAdmin } from './user-admin.ts'
 
 const METADATA_LOG_PAGE_BYTES = 1024 * 1024
@@ -130,46 +104,6 @@ export interface ClusterDescription extends MaybeStale {
   readonly reachableBrokers?: readonly NodeId[]
 }
 
-/** A topic, as `admin.listTopics` returns it. */
-export interface TopicListing extends MaybeStale {
-  /** The name of the topic. */
-  readonly name: string
-  /** The id of the topic. A topic that is deleted and created again gets a new one. */
-  readonly id: TopicId
-  /** The leader and the replicas of each partition. */
-  readonly partitions: readonly PartitionView[]
-}
-
-/** A partition with its offsets and its replicas' progress. */
-export interface PartitionDescription extends PartitionView {
-  /** The first offset in the log. All offsets are null if the partition has no leader, or its leader did not respond. */
-  readonly logStartOffset: Offset | null
-  /** Where `read_committed` consumers stop: the start of the oldest open transaction, or else the high watermark. */
-  readonly lastStableOffset: Offset | null
-  /** The offset after the last record that all in-sync replicas have. */
-  readonly highWatermark: Offset | null
-  /** The log end offset of the leader. */
-  readonly logEndOffset: Offset | null
-  /** The progress of each replica, the leader first. Empty if there is no leader, or it did not respond. */
-  readonly replicaStates: readonly ReplicaState[]
-  /** The sizes on disk and in the object store. Absent unless the partition is tiered and its leader responded. */
-  readonly tiers?: PartitionTiers
-}
-
-/** The result of `admin.describeTopic`. */
-export interface TopicDescription extends TopicListing {
-  /** The topic's config overrides, without defaults. */
-  readonly configs: Readonly<Record<string, string>>
-  /** The replication factor that the topic's owner asked for. Absent if the topic took the default, or if that is unknown. */
-  readonly requestedReplicationFactor?: number
-  /** The replication factor to which the controller is changing the partitions. Absent if no change is in progress. */
-  readonly targetReplicationFactor?: number
-  /** Present while the topic waits for the key index, or after that was refused. */
-  readonly keyCheck?: { readonly isRefused: boolean; readonly detail: string }
-  /** The leader, the replicas and the offsets of each partition. */
-  readonly partitions: readonly PartitionDescription[]
-}
-
 /** A part of the committed metadata log. */
 export interface MetadataLogPart {
   /** The first metadata offset that can be read. */
@@ -182,23 +116,38 @@ export interface MetadataLogPart {
   readonly entries: readonly (Uint8Array | null)[]
 }
 
-/** The result of an election for one partition. */
-export interface LeaderElected {
-  /** The index of the partition. */
-  readonly partition: PartitionIndex
-  /** The leader after the call; null when there is none. */
-  readonly leader: NodeId | null
-  /** The leader epoch after the call. */
-  readonly leaderEpoch: LeaderEpoch
-  /** Whether the election was unclean, so that acknowledged records may be lost. */
-  readonly unclean: boolean
-  /** Why the election failed; null if the requested replica is the leader. */
-  readonly error: VltavaError | null
+const CREATE_PARTITIONS_OPTIONS = {
+  /** Adds the partitions even if a queue with `orderByKey` has unfinished keyed jobs, which later jobs can then overtake. Default false. */
+  allowReordering: booleanOption(false),
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `admin.createPartitions`. */
+export type CreatePartitionsOptions = OptionsInput<typeof CREATE_PARTITIONS_OPTIONS>
+
+const LIST_TOPICS_OPTIONS = {
+  /** Whether to list the internal topics `__consumer_offsets` and `__transaction_state` too. Default false. */
+  internal: booleanOption(false),
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `admin.listTopics`. */
+export type ListTopicsOptions = OptionsInput<typeof LIST_TOPICS_OPTIONS>
+
+const READ_METADATA_LOG_OPTIONS = {
+  /** The first metadata offset to read. Default 0: the start of the log. */
+  fromOffset: integerOption({ min: 0, max: Number.MAX_SAFE_INTEGER, fallback: 0 }),
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `admin.readMetadataLog`. */
+export type ReadMetadataLogOptions = OptionsInput<typeof READ_METADATA_LOG_OPTIONS>
+
+/** The options of `admin.promoteReplica` and `admin.demoteReplica`. */
+export interface ReplicaRoleOptions extends TimeoutOptions, TopicPartition {
+  /** The broker that hosts the replica. */
+  readonly broker: NodeId
 }
-
-export type { LeaderElection } from './admin-options.ts'
-
-export type { PartitionOffsets, PartitionTiers, ReplicaState }
 
 /**
  * Manages topics, offsets and the cluster: `client.admin`. Each call is retried until it gets a response or times out, and throws
@@ -278,13 +227,8 @@ export class Admin {
    * @throws VltavaError TOPIC_ALREADY_EXISTS (not `definite` if an earlier attempt of this call may have created it),
    * INVALID_TOPIC, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_CONFIG, INVALID_ARGUMENT
    */
-  async createTopic(options: CreateTopicOptions): Promise<CreatedTopic> {
-    const { timeoutMs, signal, ...topic } = resolveCreateTopic(options)
-    const call = startCall(this.#context, { timeoutMs, signal }, 'createTopic')
-    return await call.run(
-      () => requestTopicCreation(call, topic, (existing) => checkExistingTopic(call, options, existing)),
-      'TOPIC_ALREADY_EXISTS',
-    )
+  createTopic(options: CreateTopicOptions): Promise<CreatedTopic> {
+    return createOrCheckTopic(this.#context, options)
   }
 
   /**
@@ -346,17 +290,8 @@ export class Admin {
    * An unclean election refuses a named replica that has less than another live one; `planUncleanElections` allows it.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
-  async electLeaders(options: ElectLeadersOptions): Promise<readonly LeaderElected[]> {
-    const { topic, partitions, election, ...rest } = resolveElectLeaders(options)
-    return await startCall(this.#context, rest, 'electLeaders').run(async (call) => {
-      const replica = election.kind === 'preferred' ? null : election.replica
-      const request = { topic, partitions, election: election.kind, replica }
-      const { partitions: results } = await call.send(electLeaders, request, CONTROLLER)
-      return results.map(({ error, ...result }) => ({
-        ...result,
-        error: error === null ? null : call.withUnknownOutcome(fromWireError(error)),
-      }))
-    })
+  electLeaders(options: ElectLeadersOptions): Promise<readonly LeaderElected[]> {
+    return requestElections(this.#context, options)
   }
 
   /**
@@ -364,12 +299,8 @@ export class Admin {
    * others would lose. Changes nothing. The timeout applies to each 1,000 partitions.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
-  async planUncleanElections(
-    options: PlanUncleanElectionsOptions = {},
-  ): Promise<readonly UncleanElectionPlan[]> {
-    const { timeoutMs, signal, ...selection } = resolvePlanUncleanElections(options)
-    const call = startCall(this.#context, { timeoutMs, signal }, 'planUncleanElections')
-    return await fetchElectionPlans(call, selection)
+  planUncleanElections(options: PlanUncleanElectionsOptions = {}): Promise<readonly UncleanElectionPlan[]> {
+    return fetchElectionPlans(this.#context, options)
   }
 
   /**
@@ -395,9 +326,13 @@ export class Admin {
    * check continues after the timeout
    */
   async alterConfigs(options: AlterConfigsOptions): Promise<void> {
-    const { timeoutMs, signal, ...request } = resolveAlterConfigs(options)
-    await startCall(this.#context, { timeoutMs, signal }, 'alterConfigs').run((call) =>
-      changeConfigs(call, request),
+    const { topic, ...change } = requireObject(options, 'alterConfigs')
+    await alterConfigsOf(
+      this.#context,
+      'alterConfigs',
+      'topic',
+      requireTopicName(topic, 'alterConfigs'),
+      change,
     )
   }
 
@@ -416,7 +351,7 @@ export class Admin {
    * @throws VltavaError INVALID_ARGUMENT
    */
   async readMetadataLog(options: ReadMetadataLogOptions = {}): Promise<MetadataLogPart> {
-    const { fromOffset, ...rest } = resolveReadMetadataLog(options)
+    const { fromOffset, ...rest } = resolveOptions(READ_METADATA_LOG_OPTIONS, options, 'readMetadataLog')
     const request = { fromOffset, maxBytes: METADATA_LOG_PAGE_BYTES }
     const call = startCall(this.#context, rest, 'readMetadataLog')
     const part = await call.send(readMetadataLog, request, CONTROLLER)
@@ -472,7 +407,7 @@ export class Admin {
 
   /** Lists the topics, sorted by name. `__consumer_offsets` and `__transaction_state` are included only with `internal: true`. */
   async listTopics(options: ListTopicsOptions = {}): Promise<readonly TopicListing[]> {
-    const { internal, ...rest } = resolveListTopics(options)
+    const { internal, ...rest } = resolveOptions(LIST_TOPICS_OPTIONS, options, 'listTopics')
     const call = startCall(this.#context, rest, 'listTopics')
     const metadata = await freshestMetadata(call, null)
     const listings = metadata.topics.flatMap(({ error, name, topicId, partitions }) =>
@@ -484,59 +419,8 @@ export class Admin {
   }
 
   /** Describes a topic with the offsets and replicas of its partitions. Throws UNKNOWN_TOPIC_OR_PARTITION. */
-  async describeTopic(name: string, options: TimeoutOptions = {}): Promise<TopicDescription> {
-    const call = startCall(this.#context, options, 'describeTopic')
-    requireTopicName(name, 'describeTopic')
-    const read = async (): Promise<TopicSnapshot & { readonly controllerId: NodeId | null }> => {
-      const found = await fetchTopic(call, name, { allowsStale: true })
-      return { ...found, controllerId: found.view.controllerId }
-    }
-    let snapshot = await readWithFreshMetadata(call, read)
-    let offsets = await endOffsets(call, snapshot)
-    if ([...offsets.values()].some(needsMetadataRefresh)) {
-      snapshot = await readWithFreshMetadata(call, read)
-      offsets = await endOffsets(call, snapshot)
-    }
-    const { topic } = snapshot
-    const offsetsFor = (partition: PartitionIndex): PartitionOffsets | null => {
-      const response = offsets.get(partition)
-      return response === undefined || response instanceof VltavaError ? null : response
-    }
-    const states = await call.abort.step(() =>
-      fetchReplicaStates(call, snapshot, (partition) => offsetsFor(partition) !== null),
-    )
-    const partitions = topic.partitions.map((view): PartitionDescription => {
-      const response = offsetsFor(view.partition)
-      return {
-        ...view,
-        ...(states.get(view.partition) ?? { replicaStates: [] }),
-        logStartOffset: response?.logStartOffset ?? null,
-        lastStableOffset: response?.lastStableOffset ?? null,
-        highWatermark: response?.highWatermark ?? null,
-        logEndOffset: response?.logEndOffset ?? null,
-      }
-    })
-    const configs = Object.fromEntries(topic.configs)
-    const { requested = null, target = null } = topic.replication ?? {}
-    const factors = {
-      ...(requested !== null && { requestedReplicationFactor: requested }),
-      ...(target !== null && { targetReplicationFactor: target }),
-    }
-    const keyCheck = topic.keyCheck && {
-      keyCheck: {
-        isRefused: topic.keyCheck.phase === 'refused',
-        detail: describeKeyCheck(topic.name, topic.keyCheck),
-      },
-    }
-    return {
-      ...staleFlag(snapshot),
-      name: topic.name,
-      id: topic.topicId,
-      configs,
-      ...factors,
-      ...keyCheck,
-      partitions,
-    }
+  describeTopic(name: string, options: TimeoutOptions = {}): Promise<TopicDescription> {
+    return describeTopic(this.#context, name, options)
   }
 
   /** Describes several topics, in the order of the names. */
@@ -579,17 +463,8 @@ export class Admin {
    * Looks up offsets of a topic, by partition.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; LEADER_NOT_AVAILABLE and other retriable errors after `timeoutMs`
    */
-  async listOffsets(options: ListOffsetsOptions): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
-    const { topic: name, at, partitions, isolation, ...rest } = resolveListOffsets(options)
-    const call = startCall(this.#context, rest, 'listOffsets')
-    return fetchOffsets(call, name, {
-      isolation,
-      queriesFor: (topic) => {
-        const wanted = partitions ?? topic.partitions.map(({ partition }) => partition)
-        for (const partition of wanted) requirePartitionExists(name, partition, topic.partitions.length)
-        return new Map(wanted.map((partition) => [partition, offsetSpecAt(at)]))
-      },
-    })
+  listOffsets(options: ListOffsetsOptions): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
+    return listTopicOffsets(this.#context, options)
   }
 
   /**
@@ -600,11 +475,8 @@ export class Admin {
    * OFFSET_NOT_AVAILABLE if a transaction before the offset stays open,
    * REQUEST_TIMED_OUT if a replica has not deleted them yet (it will), UNKNOWN_TOPIC_OR_PARTITION
    */
-  async deleteRecords(options: DeleteRecordsOptions): Promise<{ readonly logStartOffset: Offset }> {
-    const { timeoutMs, signal, ...deletion } = resolveDeleteRecords(options)
-    return await startCall(this.#context, { timeoutMs, signal }, 'deleteRecords').run(async (call) => ({
-      logStartOffset: await deletePartitionRecords(call, deletion),
-    }))
+  deleteRecords(options: DeleteRecordsOptions): Promise<{ readonly logStartOffset: Offset }> {
+    return deletePartitionRecords(this.#context, options)
   }
 
   /** Lists the corrupt records that a partition's leader knows of. It changes nothing. */
@@ -625,25 +497,14 @@ export class Admin {
   }
 
   async #changeRole(options: ReplicaRoleOptions, role: 'voter' | 'observer', method: string): Promise<void> {
-    const { timeoutMs, signal, ...request } = resolveReplicaRole(options, role, method)
-    await startCall(this.#context, { timeoutMs, signal }, method).run(async (call) => {
+    const { topic, partition, broker: brokerId, ...rest } = requireObject(options, method)
+    requireTopicName(topic, method)
+    requireNonNegativeInteger(partition, `${method}: the partition`)
+    requireNonNegativeInteger(brokerId, `${method}: the broker`)
+    await startCall(this.#context, rest, method).run(async (call) => {
+      const request = { topic, partition, brokerId, role }
       const { metadataOffset } = await call.send(changeReplicaRole, request, CONTROLLER)
       await awaitPropagation(call, metadataOffset)
     })
   }
-}
-
-async function endOffsets(call: Call, snapshot: TopicSnapshot): Promise<OffsetResults> {
-  const queries = snapshot.topic.partitions.map(({ partition }) => [partition, offsetSpecAt('end')] as const)
-  return queryOffsets(call, snapshot, new Map(queries), 'read_uncommitted')
-}
-
-/** Whether an immediate metadata refresh may help, as when the broker is no longer the leader. */
-function needsMetadataRefresh(result: PartitionOffsets | VltavaError): boolean {
-  return (
-    result instanceof VltavaError &&
-    retryAction(result) === 'refresh' &&
-    result.code !== 'LEADER_NOT_AVAILABLE' &&
-    result.code !== 'CONNECTION_FAILED'
-  )
 }

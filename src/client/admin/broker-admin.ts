@@ -5,15 +5,13 @@ import { type Call, CONTROLLER, fetchMetadata, type RetryPolicy, toBroker } from
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 import { requireNonNegativeInteger, requireObject, resolveOptions, showValue } from '../common/options.ts'
-import { startCall } from './admin-call.ts'
-import type { TimeoutOptions } from './admin-options.ts'
+import { startCall, type TimeoutOptions } from './admin-call.ts'
 import {
   type AlterBrokerConfigsOptions,
+  alterConfigsOf,
   brokerResourceName,
   type ConfigDescription,
-  changeConfigs,
   fetchConfigs,
-  resolveAlterBrokerConfigs,
 } from './config-calls.ts'
 import {
   type DrainInput,
@@ -22,11 +20,17 @@ import {
   type StuckPartition,
   waitingMoves,
 } from './drain-plan.ts'
-import { CONCURRENT_MOVES_MAX, movesOff } from './follow-moves.ts'
 import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
-import { THROTTLE_OPTION } from './move-throttle.ts'
 import { readCapacity } from './read-capacity.ts'
-import { listMoves, partitionName, type ReassignmentStarted, startMoves } from './reassign-calls.ts'
+import {
+  CONCURRENT_MOVES_MAX,
+  listMoves,
+  movesOff,
+  partitionName,
+  type ReassignmentStarted,
+  startMoves,
+  THROTTLE_OPTION,
+} from './reassign-calls.ts'
 
 const DRAIN_REASSIGNMENTS_DEFAULT = 100
 /** A frozen broker must not hold up a drain. The plan does without its limits, and the controller checks every move anyway. */
@@ -243,10 +247,9 @@ export class BrokerAdmin {
    * INVALID_ARGUMENT
    */
   async alterConfigs(options: AlterBrokerConfigsOptions): Promise<void> {
-    const { timeoutMs, signal, ...request } = resolveAlterBrokerConfigs(options)
-    await startCall(this.#context, { timeoutMs, signal }, 'brokers.alterConfigs').run((call) =>
-      changeConfigs(call, request),
-    )
+    const method = 'brokers.alterConfigs'
+    const { broker, ...change } = requireObject(options, method)
+    await alterConfigsOf(this.#context, method, 'broker', brokerResourceName(method, broker), change)
   }
 
   /**

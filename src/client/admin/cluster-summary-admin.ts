@@ -18,8 +18,7 @@ import {
   requireTopicName,
   resolveOptions,
 } from '../common/options.ts'
-import { startCall } from './admin-call.ts'
-import type { TimeoutOptions } from './admin-options.ts'
+import { startCall, type TimeoutOptions } from './admin-call.ts'
 import { requireGroupId } from './config-calls.ts'
 import type { GroupVerdict } from './group-description.ts'
 import { freshestMetadata } from './metadata-freshness.ts'
@@ -76,7 +75,7 @@ export class ClusterSummaryAdmin {
 
   /** Asks every broker for its current statistics. A broker that fails has an `error` instead of an `answer`. */
   brokers(options: AbortOptions = {}): Promise<readonly BrokerResult<BrokerStats>[]> {
-    return this.#queryBrokers(surveyBroker, {}, { options, method: 'surveys.brokers' })
+    return this.#queryBrokers('surveys.brokers', options, surveyBroker, {})
   }
 
   /**
@@ -112,14 +111,11 @@ export class ClusterSummaryAdmin {
     topic: string | null,
     options: AbortOptions = {},
   ): Promise<readonly BrokerResult<ResponseOf<typeof surveyLogs>>[]> {
-    return await this.#queryBrokers(
-      surveyLogs,
-      {
-        topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
-        everyReplica: false,
-      },
-      { options, method: 'surveys.logs', isAsked: mayLead },
-    )
+    const request = {
+      topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
+      everyReplica: false,
+    }
+    return await this.#queryBrokers('surveys.logs', options, surveyLogs, request, mayLead)
   }
 
   /** Asks one broker for the size of every replica that it hosts. The list is empty if the broker is not registered. */
@@ -129,11 +125,8 @@ export class ClusterSummaryAdmin {
   ): Promise<readonly BrokerResult<ResponseOf<typeof surveyLogs>>[]> {
     const method = 'surveys.replicas'
     const only = requireNonNegativeInteger(broker, `${method}: the broker`)
-    return await this.#queryBrokers(
-      surveyLogs,
-      { topic: null, everyReplica: true },
-      { options, method, isAsked: ({ brokerId }) => brokerId === only },
-    )
+    const request = { topic: null, everyReplica: true }
+    return await this.#queryBrokers(method, options, surveyLogs, request, ({ brokerId }) => brokerId === only)
   }
 
   /** Asks every broker for the lag of the consumer groups that it coordinates, and with `withQueues` of its queues. */
@@ -141,11 +134,8 @@ export class ClusterSummaryAdmin {
     options: AbortOptions & { readonly withQueues?: boolean } = {},
   ): Promise<readonly BrokerResult<GroupLagSummary>[]> {
     const { withQueues, ...rest } = resolveOptions(LAGS_OPTIONS, options, 'surveys.lags')
-    const brokers = await this.#queryBrokers(surveyLags, withQueues ? { withQueues } : {}, {
-      options: rest,
-      method: 'surveys.lags',
-      isAsked: mayLead,
-    })
+    const request = withQueues ? { withQueues } : {}
+    const brokers = await this.#queryBrokers('surveys.lags', rest, surveyLags, request, mayLead)
     return brokers.map((broker) => ({ ...broker, answer: broker.answer && toGroupLagSummary(broker.answer) }))
   }
 
@@ -182,17 +172,11 @@ export class ClusterSummaryAdmin {
   }
 
   async #queryBrokers<Request, Response>(
+    method: string,
+    options: AbortOptions,
     api: Api<Request, Response>,
     request: Request,
-    {
-      options,
-      method,
-      isAsked,
-    }: {
-      readonly options: AbortOptions
-      readonly method: string
-      readonly isAsked?: (broker: BrokerView) => boolean
-    },
+    isAsked?: (broker: BrokerView) => boolean,
   ): Promise<readonly BrokerResult<Response>[]> {
     const call = this.#startCall(options, method)
     return await askBrokers(call, ({ send }) => send(api, request), isAsked)

@@ -6,16 +6,24 @@ import {
   GROUP_CONFIGS_PAGE_MAX,
   listGroupConfigs,
 } from '../../formats/protocol/configs.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { KEY_INDEX } from '../../model/keys.ts'
-import { ANY_BROKER, type Call, CONTROLLER, type RequestBody, type Route } from '../cluster/call.ts'
+import { describeKeyCheck } from '../../model/key-check.ts'
+import { hasKeyIndex, KEY_INDEX } from '../../model/keys.ts'
+import {
+  ANY_BROKER,
+  type Call,
+  CONTROLLER,
+  fetchTopic,
+  type RequestBody,
+  type Route,
+} from '../cluster/call.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
 import { withPlainNumbers } from '../common/config-text.ts'
-import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
-import { resolveTimeoutOptions, type TimeoutOptions } from './admin-options.ts'
-import { awaitKeyCheck } from './key-check-wait.ts'
-import { awaitPropagation } from './propagation.ts'
+import { isNonNegativeInteger, showValue } from '../common/options.ts'
+import { startCall, type TimeoutOptions } from './admin-call.ts'
+import { awaitPropagation } from './metadata-freshness.ts'
 
 /** The options of `admin.alterConfigs`. */
 export interface AlterConfigsOptions extends TimeoutOptions {
@@ -66,29 +74,6 @@ export interface ConfigDescription {
   readonly hasEffect?: boolean
 }
 
-type AlterConfigsRequest = Omit<RequestOf<typeof alterConfigs>, 'timeoutMs'> & TimeoutOptions
-
-export function resolveAlterConfigs(input: AlterConfigsOptions): AlterConfigsRequest {
-  const { topic, ...change } = requireObject(input, 'alterConfigs')
-  return {
-    resource: 'topic',
-    name: requireTopicName(topic, 'alterConfigs'),
-    ...resolveConfigChanges('alterConfigs', change),
-  }
-}
-
-export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): AlterConfigsRequest {
-  const { broker, ...change } = requireObject(input, 'brokers.alterConfigs')
-  const name = brokerResourceName('brokers.alterConfigs', broker)
-  return { resource: 'broker', name, ...resolveConfigChanges('brokers.alterConfigs', change) }
-}
-
-export function resolveAlterGroupConfigs(input: AlterGroupConfigsOptions): AlterConfigsRequest {
-  const { group, ...change } = requireObject(input, 'groups.alterConfigs')
-  const name = requireGroupId(group, 'groups.alterConfigs')
-  return { resource: 'group', name, ...resolveConfigChanges('groups.alterConfigs', change) }
-}
-
 export function requireGroupId(group: string, call: string): string {
   if (typeof group === 'string') return checkGroupId(group)
   throw new VltavaError('INVALID_ARGUMENT', `${call}: the group must be text, got ${showValue(group)}.`)
@@ -104,24 +89,69 @@ export function brokerResourceName(call: string, broker: NodeId | null): string 
   )
 }
 
-function resolveConfigChanges(
-  call: string,
+/** The `alterConfigs` method of topics, brokers and groups. It throws invalid options synchronously. */
+export function alterConfigsOf(
+  context: ClientContext,
+  method: string,
+  resource: 'topic' | 'broker' | 'group',
+  name: string,
   input: Omit<AlterConfigsOptions, 'topic'>,
-): Omit<AlterConfigsRequest, 'resource' | 'name'> {
+): Promise<void> {
   const { set = {}, delete: deleted = [], validateOnly = false, ...rest } = input
   const isText = (value: unknown): boolean => typeof value === 'string'
   const invalid = (problem: string, value: unknown): VltavaError =>
-    new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}, got ${showValue(value)}.`)
+    new VltavaError('INVALID_ARGUMENT', `${method}: ${problem}, got ${showValue(value)}.`)
   if (typeof set !== 'object' || set === null || !Object.values(set).every(isText))
     throw invalid('set must be an object of text values', set)
   if (!Array.isArray(deleted) || !deleted.every(isText))
     throw invalid('delete must be a list of names', deleted)
   if (typeof validateOnly !== 'boolean') throw invalid('validateOnly must be true or false', validateOnly)
   const changes = [
-    ...Object.entries(withPlainNumbers(set)).map(([name, value]) => ({ name, value })),
-    ...deleted.map((name) => ({ name, value: null })),
+    ...Object.entries(withPlainNumbers(set)).map(([config, value]) => ({ name: config, value })),
+    ...deleted.map((config) => ({ name: config, value: null })),
   ]
-  return { changes, validateOnly, ...resolveTimeoutOptions(rest, call) }
+  return startCall(context, rest, method).run((call) =>
+    changeConfigs(call, { resource, name, changes, validateOnly }),
+  )
+}
+
+/**
+ * Commits the change, and waits until the brokers know it. With `key.index=true`, it also waits for their check of the topic's existing
+ * keys.
+ */
+export async function changeConfigs(
+  call: Call,
+  request: RequestBody<RequestOf<typeof alterConfigs>>,
+): Promise<void> {
+  const { metadataOffset } = await call.send(alterConfigs, request, CONTROLLER)
+  if (request.validateOnly) return
+  await awaitPropagation(call, metadataOffset, {
+    changedBroker: request.resource === 'broker' ? request.name : undefined,
+  })
+  if (request.changes.some(({ name, value }) => name === KEY_INDEX && value?.trim().toLowerCase() === 'true'))
+    await awaitKeyCheck(call, request.name)
+}
+
+/**
+ * When `key.index=true` is set on an existing topic, the brokers first check the topic's keys, and may refuse the index. This polls the
+ * topic's metadata until the topic has its index. It resolves at once if the caller may not describe the topic.
+ * @throws VltavaError INVALID_CONFIG if the index was refused or cancelled; KEY_INDEX_LOADING at the deadline
+ */
+function awaitKeyCheck(call: Call, name: string): Promise<void> {
+  return call.retry<void>(async () => {
+    const found = await fetchTopic(call, name).catch(toVltavaError)
+    if (found instanceof VltavaError) return found.code === 'TOPIC_AUTHORIZATION_FAILED' ? undefined : found
+    const { configs, keyCheck, metadataOffset } = found.topic
+    if (hasKeyIndex(configs)) return await awaitPropagation(call, metadataOffset)
+    if (keyCheck === undefined)
+      throw new VltavaError('INVALID_CONFIG', `Another request has cancelled the key index of topic ${name}.`)
+    const state = describeKeyCheck(name, keyCheck)
+    if (keyCheck.phase === 'refused') throw new VltavaError('INVALID_CONFIG', state)
+    return new VltavaError(
+      'KEY_INDEX_LOADING',
+      `${state} The check continues, and "vltava topic describe" shows its outcome.`,
+    )
+  })
 }
 
 export function fetchConfigs(
@@ -152,21 +182,4 @@ export async function fetchGroupConfigs(
     after = groups[GROUP_CONFIGS_PAGE_MAX - 1]?.groupId
   }
   return all
-}
-
-/**
- * Commits the change, and waits until the brokers know it. With `key.index=true`, it also waits for their check of the topic's existing
- * keys.
- */
-export async function changeConfigs(
-  call: Call,
-  request: RequestBody<RequestOf<typeof alterConfigs>>,
-): Promise<void> {
-  const { metadataOffset } = await call.send(alterConfigs, request, CONTROLLER)
-  if (request.validateOnly) return
-  await awaitPropagation(call, metadataOffset, {
-    changedBroker: request.resource === 'broker' ? request.name : undefined,
-  })
-  if (request.changes.some(({ name, value }) => name === KEY_INDEX && value?.trim().toLowerCase() === 'true'))
-    await awaitKeyCheck(call, request.name)
 }

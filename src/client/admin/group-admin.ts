@@ -9,17 +9,16 @@ import { PARTITIONS_PER_REQUEST_MAX, TOPICS_PER_REQUEST_MAX } from '../../model/
 import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
+import { requireObject } from '../common/options.ts'
 import { findTransactionalIds } from '../reads/transactional-ids.ts'
-import { queryGroupCoordinators, startCall } from './admin-call.ts'
-import type { TimeoutOptions } from './admin-options.ts'
+import { queryGroupCoordinators, startCall, type TimeoutOptions } from './admin-call.ts'
 import {
   type AlterGroupConfigsOptions,
+  alterConfigsOf,
   type ConfigDescription,
-  changeConfigs,
   fetchConfigs,
   fetchGroupConfigs,
   requireGroupId,
-  resolveAlterGroupConfigs,
 } from './config-calls.ts'
 import {
   buildGroupDescription,
@@ -175,10 +174,9 @@ export class GroupAdmin {
    * @throws VltavaError INVALID_CONFIG, INVALID_GROUP_ID, INVALID_ARGUMENT; POLICY_VIOLATION if too many groups have configs
    */
   async alterConfigs(options: AlterGroupConfigsOptions): Promise<void> {
-    const { timeoutMs, signal, ...request } = resolveAlterGroupConfigs(options)
-    await startCall(this.#context, { timeoutMs, signal }, 'groups.alterConfigs').run((call) =>
-      changeConfigs(call, request),
-    )
+    const method = 'groups.alterConfigs'
+    const { group, ...change } = requireObject(options, method)
+    await alterConfigsOf(this.#context, method, 'group', requireGroupId(group, method), change)
   }
 }
 

@@ -26,8 +26,8 @@ import {
   showValue,
 } from '../common/options.ts'
 import type { TopicPartition } from '../common/records.ts'
-import { attemptWithin } from './admin-call.ts'
-import { type OffsetAt, TIMEOUT_OPTIONS } from './admin-options.ts'
+import { attemptWithin, TIMEOUT_OPTIONS } from './admin-call.ts'
+import type { OffsetAt } from './log-calls.ts'
 
 /**
  * Where to reset a group's offsets to. An absolute offset must lie within each log. `by` counts records from the committed offset, and stops

@@ -11,9 +11,8 @@ import { VOTERS_MAX } from '../../model/limits.ts'
 import type { MoveProgress } from '../../model/standby/move-progress.ts'
 import { type Call, CONTROLLER, type Route } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { customOption, requireObject, resolveOptions } from '../common/options.ts'
-import { startCall } from './admin-call.ts'
-import { TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
+import { requireObject, resolveOptions } from '../common/options.ts'
+import { listenerOption, startCall, TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-call.ts'
 import { requireNodeIds } from './standby-admin.ts'
 
 const METHOD = 'cluster.moveTo'
@@ -55,11 +54,7 @@ export interface MoveToOptions extends TimeoutOptions {
 
 const MOVE_OPTIONS = {
   ...TIMEOUT_OPTIONS,
-  onProgress: customOption<((progress: MoveProgress) => void) | null>({
-    fallback: null,
-    allowed: 'a function or null',
-    check: (value) => value === null || typeof value === 'function',
-  }),
+  onProgress: listenerOption<MoveProgress>(),
 } as const
 
 export async function moveTo(context: ClientContext, options: MoveToOptions): Promise<MoveProgress> {

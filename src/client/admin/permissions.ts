@@ -9,8 +9,7 @@ import { checkTransactionalId } from '../../model/transactions/transaction.ts'
 import { ANY_BROKER, type Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { requireObject, showValue } from '../common/options.ts'
-import { startCall } from './admin-call.ts'
-import type { TimeoutOptions } from './admin-options.ts'
+import { startCall, type TimeoutOptions } from './admin-call.ts'
 
 /** The options of `admin.permissions`. */
 export interface PermissionsOptions extends TimeoutOptions {

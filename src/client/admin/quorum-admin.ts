@@ -5,14 +5,14 @@ import {
   removeVoter,
   transferController,
 } from '../../formats/protocol/quorum-admin.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { NonVoterState } from '../../model/non-voter-states.ts'
 import { CONTROLLER } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
-import { startCall } from './admin-call.ts'
-import type { TimeoutOptions } from './admin-options.ts'
+import { startCall, type TimeoutOptions } from './admin-call.ts'
 
 /** A controller: a voter or a learner of the quorum. */
 export interface QuorumMember {
@@ -111,10 +111,7 @@ export class QuorumAdmin {
    * it does not catch up in time, INVALID_REQUEST, INVALID_ARGUMENT
    */
   async addVoter(options: VoterOptions): Promise<readonly NodeId[]> {
-    return await this.#changeVoters(
-      { api: addVoter, method: 'quorum.addVoter', alreadyDoneError: 'DUPLICATE_VOTER' },
-      options,
-    )
+    return await this.#changeVoters('quorum.addVoter', options, addVoter, 'DUPLICATE_VOTER')
   }
 
   /**
@@ -125,10 +122,7 @@ export class QuorumAdmin {
    * if too few other voters are reachable, INVALID_REQUEST for the last voter, INVALID_ARGUMENT
    */
   async removeVoter(options: VoterOptions): Promise<readonly NodeId[]> {
-    return await this.#changeVoters(
-      { api: removeVoter, method: 'quorum.removeVoter', alreadyDoneError: 'VOTER_NOT_FOUND' },
-      options,
-    )
+    return await this.#changeVoters('quorum.removeVoter', options, removeVoter, 'VOTER_NOT_FOUND')
   }
 
   /**
@@ -151,14 +145,11 @@ export class QuorumAdmin {
   }
 
   async #changeVoters(
-    change: {
-      readonly api: typeof addVoter
-      readonly method: string
-      readonly alreadyDoneError: 'DUPLICATE_VOTER' | 'VOTER_NOT_FOUND'
-    },
+    method: string,
     options: VoterOptions,
+    api: typeof addVoter,
+    alreadyDoneError: ErrorName,
   ): Promise<readonly NodeId[]> {
-    const { api, method, alreadyDoneError } = change
     const { nodeId, directoryId = null, ...rest } = requireObject(options, method)
     requireNonNegativeInteger(nodeId, `${method}: the node`)
     checkDirectoryId(directoryId, method)

@@ -10,9 +10,13 @@ import {
 import { CONTROLLER } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
-import { fetchAllPages, optionalTextOption, throwIfInvalidArgument } from './access-calls.ts'
-import { startCall } from './admin-call.ts'
-import type { TimeoutOptions } from './admin-options.ts'
+import {
+  fetchAllPages,
+  optionalTextOption,
+  startCall,
+  type TimeoutOptions,
+  throwIfInvalidArgument,
+} from './admin-call.ts'
 
 const ENTITY_FIELDS = {
   /** The user name, without `User:`. */

@@ -12,7 +12,7 @@ import { type OngoingReassignment, partitionName } from './reassign-calls.ts'
 
 type LogRow = ResponseOf<typeof surveyLogs>['logs'][number]
 
-export interface Capacity {
+interface Capacity {
   readonly stats: ReadonlyMap<NodeId, BrokerStats>
   /** The brokers that are not fenced, and did not respond. */
   readonly failures: ReadonlyMap<NodeId, VltavaError>

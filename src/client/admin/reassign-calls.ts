@@ -1,12 +1,21 @@
+// Starts, lists and follows *moves*, the reassignments of single partitions. `admin.reassignPartitions`, drains, balances and changes of
+// the replication factor are built on them.
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../formats/protocol/reassign.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { THROTTLE_RANGE } from '../../model/reassignment-throttle.ts'
 import { type Call, CONTROLLER } from '../cluster/call.ts'
-import { isNonNegativeInteger, type OptionsInput } from '../common/options.ts'
+import { customOption, integerOption, isNonNegativeInteger, type OptionsInput } from '../common/options.ts'
 import type { TopicPartition } from '../common/records.ts'
-import { TIMEOUT_OPTIONS } from './admin-options.ts'
-import { checkedThrottle, THROTTLE_OPTION } from './move-throttle.ts'
+import { TIMEOUT_OPTIONS } from './admin-call.ts'
+
+/** The option with which a call limits the copying of the reassignments that it starts (ADR 21). */
+export const THROTTLE_OPTION = customOption<number | null>({
+  fallback: null,
+  allowed: `an integer from ${THROTTLE_RANGE.min}, or null`,
+  check: (value) => value === null || integerOption({ ...THROTTLE_RANGE, fallback: 0 }).check(value),
+})
 
 /** The new replicas of one partition, for `admin.reassignPartitions`. */
 export interface WantedReplicas extends TopicPartition {
@@ -72,6 +81,20 @@ export async function startMoves(
   })
 }
 
+/** Returns the throttle as a request carries it. Refuses it if the cluster would copy at full speed instead. */
+export async function checkedThrottle(
+  call: Call,
+  bytesPerSecond: number | null,
+): Promise<number | undefined> {
+  if (bytesPerSecond === null) return undefined
+  if ((await call.send(listPartitionReassignments, {}, CONTROLLER)).throttlesMoves) return bytesPerSecond
+  throw new VltavaError(
+    'UNSUPPORTED_VERSION',
+    'A throttle for single moves needs nodes of release 0.7.0. Finish the upgrade, or leave the throttle out and set ' +
+      'leader.replication.throttled.rate and follower.replication.throttled.rate for all brokers.',
+  )
+}
+
 export function checkReassignments(partitions: readonly WantedReplicas[]): void {
   const invalid = (problem: string): VltavaError =>
     new VltavaError('INVALID_ARGUMENT', `reassignPartitions: ${problem}.`)
@@ -88,4 +111,40 @@ export function checkReassignments(partitions: readonly WantedReplicas[]): void 
     )
   )
     throw invalid('the replicas must be a list of broker ids, or null to cancel')
+}
+
+/** Each move copies a whole partition over the network. */
+export const CONCURRENT_MOVES_DEFAULT = 10
+/** The most reassignments that fit into one request. */
+export const CONCURRENT_MOVES_MAX = 10_000
+
+const PAUSE_MIN_MS = 20
+const PAUSE_MAX_MS = 500
+
+/** The `outcome` that ends the loop, or how many moves are `left`. */
+export type MoveRound<Outcome> = { readonly outcome: Outcome } | { readonly left: number }
+
+/**
+ * The loop that drains a broker or balances the cluster. It repeats a *round*, which checks the running moves and starts further ones,
+ * until that has an outcome. The pauses are short while moves end, as thousands of small partitions would otherwise spend most of their
+ * time waiting for the next round.
+ */
+export async function followMoves<Outcome>(
+  round: () => Promise<MoveRound<Outcome>>,
+  pause: (ms: number) => Promise<void>,
+): Promise<Outcome> {
+  let pauseMs = PAUSE_MIN_MS
+  let left = Number.POSITIVE_INFINITY
+  for (;;) {
+    const result = await round()
+    if ('outcome' in result) return result.outcome
+    pauseMs = result.left < left ? PAUSE_MIN_MS : Math.min(2 * pauseMs, PAUSE_MAX_MS)
+    left = result.left
+    await pause(pauseMs)
+  }
+}
+
+/** Whether a drain of the broker waits for this move. */
+export function movesOff(broker: NodeId, { original, target }: OngoingReassignment): boolean {
+  return original.includes(broker) && !target.includes(broker)
 }

@@ -11,18 +11,15 @@ import { type Call, CONTROLLER } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import {
   booleanOption,
-  customOption,
   type OptionsInput,
   requireObject,
   requireTopicName,
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import { startCall } from './admin-call.ts'
-import { TIMEOUT_OPTIONS } from './admin-options.ts'
-import { followMoves } from './follow-moves.ts'
-import { checkedThrottle, THROTTLE_OPTION } from './move-throttle.ts'
-import { awaitPropagation } from './propagation.ts'
+import { listenerOption, startCall, TIMEOUT_OPTIONS } from './admin-call.ts'
+import { awaitPropagation } from './metadata-freshness.ts'
+import { checkedThrottle, followMoves, THROTTLE_OPTION } from './reassign-calls.ts'
 
 /** The pause between polls is at least 1 ms for this many partitions, because each poll makes the controller read all of them. */
 const PARTITIONS_PER_PAUSE_MS = 20
@@ -43,15 +40,11 @@ export interface ReplicationFactorAltered {
   readonly replicationFactor: number
 }
 
-export const ALTER_REPLICATION_FACTOR_OPTIONS = {
+const ALTER_REPLICATION_FACTOR_OPTIONS = {
   /** Resolve only once every partition has the new factor. Default false. */
   wait: booleanOption(false),
   /** With `wait`, called about twice a second or more often. */
-  onProgress: customOption<((progress: ReplicationFactorProgress) => void) | null>({
-    fallback: null,
-    allowed: 'a function or null',
-    check: (value) => value === null || typeof value === 'function',
-  }),
+  onProgress: listenerOption<ReplicationFactorProgress>(),
   /** The most bytes per second that each broker sends and receives for this change; at least 1,024. It ends with the change. Default: none. */
   throttleBytesPerSecond: THROTTLE_OPTION,
   /** Check the change without making it. Default false. */

@@ -7,8 +7,7 @@ import { STANDBYS_MAX } from '../../model/limits.ts'
 import { type Call, CONTROLLER, toBroker } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
-import { attemptWithin, startCall } from './admin-call.ts'
-import type { TimeoutOptions } from './admin-options.ts'
+import { attemptWithin, startCall, type TimeoutOptions } from './admin-call.ts'
 import { staleFlag } from './metadata-freshness.ts'
 
 /**

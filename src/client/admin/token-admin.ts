@@ -4,9 +4,13 @@ import { type Scope, scopesValidationError } from '../../model/login.ts'
 import { ANY_BROKER } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { booleanOption, integerOption, type Option, resolveOptions } from '../common/options.ts'
-import { REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
-import { startCall } from './admin-call.ts'
-import { TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
+import {
+  REQUIRED_TEXT_OPTION,
+  startCall,
+  TIMEOUT_OPTIONS,
+  type TimeoutOptions,
+  throwIfInvalidArgument,
+} from './admin-call.ts'
 
 /** A topic, some of its keys, or a group that a token may read or write. */
 export interface TokenScope extends Omit<Scope, 'isPrefix'> {
@@ -34,13 +38,10 @@ export interface CreatedToken {
 
 const CALL_NAME = 'admin.tokens.create'
 
-const requiredOption = <T>(allowed: string, check: (value: unknown) => boolean): Option<T> => ({
-  allowed,
-  check,
-})
-
 const TOKEN_OPTIONS = {
-  scopes: requiredOption<readonly TokenScope[]>('a list of { resource, name, access }', Array.isArray),
+  scopes: { allowed: 'a list of { resource, name, access }', check: Array.isArray } as Option<
+    readonly TokenScope[]
+  >,
   lifetimeMs: integerOption({ min: 1_000, max: TOKEN_LIFETIME_MAX_MS, fallback: 900_000 }),
   ...TIMEOUT_OPTIONS,
 } as const
@@ -48,16 +49,16 @@ const TOKEN_OPTIONS = {
 const KEY_OPTION: Option<string | undefined> = { ...REQUIRED_TEXT_OPTION, fallback: { value: undefined } }
 
 const SCOPE_FIELDS = {
-  resource: requiredOption<Scope['resource']>(
-    '"topic" or "group", or "topic-key" for some keys of a topic',
-    (value) => value === 'topic' || value === 'group' || value === 'topic-key',
-  ),
+  resource: {
+    allowed: '"topic" or "group", or "topic-key" for some keys of a topic',
+    check: (value) => value === 'topic' || value === 'group' || value === 'topic-key',
+  } as Option<Scope['resource']>,
   name: REQUIRED_TEXT_OPTION,
   isPrefix: booleanOption(false),
-  access: requiredOption<Scope['access']>(
-    '"read" or "write"',
-    (value) => value === 'read' || value === 'write',
-  ),
+  access: {
+    allowed: '"read" or "write"',
+    check: (value) => value === 'read' || value === 'write',
+  } as Option<Scope['access']>,
   key: KEY_OPTION,
   keyPrefix: KEY_OPTION,
 } as const

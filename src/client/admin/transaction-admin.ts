@@ -8,32 +8,124 @@ import {
   listTransactions,
 } from '../../formats/protocol/transactions/transaction-admin.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { NodeId } from '../../model/ids.ts'
-import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
+import type { NodeId, Offset } from '../../model/ids.ts'
+import { TRANSACTIONAL_ID_MAX_CHARACTERS, TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import { transactionalIdValidationError } from '../../model/transactions/transaction.ts'
+import {
+  type TransactionState,
+  transactionalIdValidationError,
+} from '../../model/transactions/transaction.ts'
 import { type Attempt, type Call, fetchMetadata, toLeader } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
 import {
+  booleanOption,
+  customOption,
+  integerOption,
+  isNonNegativeInteger,
+  type OptionsInput,
   requireNonNegativeInteger,
   requireObject,
   requireTopicName,
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import { queryBroker, startCall } from './admin-call.ts'
-import type { TimeoutOptions } from './admin-options.ts'
-import {
-  ABORT_TRANSACTION_OPTIONS,
-  type AbortTransactionOptions,
-  type HangingTransaction,
-  LIST_TRANSACTIONS_OPTIONS,
-  type ListTransactionsOptions,
-  type TransactionDescription,
-  type TransactionList,
-  type TransactionListing,
-} from './transaction-types.ts'
+import type { TopicPartition } from '../common/records.ts'
+import { queryBroker, startCall, TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-call.ts'
+
+const idTextOption = customOption<string>({
+  fallback: '',
+  allowed: `text of at most ${TRANSACTIONAL_ID_MAX_CHARACTERS} characters`,
+  check: (value) => typeof value === 'string' && value.length <= TRANSACTIONAL_ID_MAX_CHARACTERS,
+})
+
+const LIST_TRANSACTIONS_OPTIONS = {
+  /** Lists every transactional id, sorted by id. Default false: only the open transactions, oldest first. */
+  all: booleanOption(false),
+  /** Lists only the ids that begin with this text. Default: any. */
+  prefix: idTextOption,
+  /** Lists only the ids that sort after this one. With `all`, pass the last id of a page to get the next. Default: any. */
+  after: idTextOption,
+  /** Maximum number of results. 1 to 1,000, default 1,000. */
+  limit: integerOption({
+    min: 1,
+    max: TRANSACTIONS_PER_RESPONSE_MAX,
+    fallback: TRANSACTIONS_PER_RESPONSE_MAX,
+  }),
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `transactions.list`. */
+export type ListTransactionsOptions = OptionsInput<typeof LIST_TRANSACTIONS_OPTIONS>
+
+const ABORT_TRANSACTION_OPTIONS = {
+  /** A result of `list` or `describe`. If that transaction has ended, nothing is aborted. Default: whichever transaction is open. */
+  only: customOption<TransactionListing | null>({
+    fallback: null,
+    allowed: 'a transaction from transactions.list or transactions.describe, or null',
+    check: (value) => {
+      if (value === null) return true
+      const { producerId, producerEpoch, startedAtMs = 0 } = value as TransactionListing
+      return [producerId, producerEpoch, startedAtMs].every(isNonNegativeInteger)
+    },
+  }),
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `transactions.abort`. */
+export type AbortTransactionOptions = OptionsInput<typeof ABORT_TRANSACTION_OPTIONS>
+
+/** A transactional id and the state of its latest transaction. */
+export interface TransactionListing {
+  /** The id that the application chose, or that its client generated. */
+  readonly transactionalId: string
+  /** The producer id in the batches of this transactional id. */
+  readonly producerId: number
+  /** The current epoch of the producer. */
+  readonly producerEpoch: number
+  /** `ongoing`: undecided. `prepare-commit` and `prepare-abort`: decided, but a partition lacks its marker. Otherwise not open. */
+  readonly state: TransactionState
+  /** The age at which the coordinator aborts a transaction of this id. */
+  readonly transactionTimeoutMs: number
+  /** How long the transaction has been open; null if none is. */
+  readonly ageMs: number | null
+  /** When the open transaction began, in milliseconds since 1970. Absent if none is open. */
+  readonly startedAtMs?: number | undefined
+  /** When the state last changed, in milliseconds since 1970. */
+  readonly updatedAtMs: number
+  /** The broker that coordinates the id. */
+  readonly coordinator: NodeId
+}
+
+/** The result of `transactions.describe`. */
+export interface TransactionDescription extends TransactionListing {
+  /** The partitions of the open transaction, sorted. Topics that ACLs hide are left out. */
+  readonly partitions: readonly TopicPartition[]
+  /** Whether ACLs allow this client to abort the transactions of this id. */
+  readonly mayAbort: boolean
+  /** Present if ACLs hide some of the partitions. */
+  readonly hidesTopics?: true
+}
+
+/** A transaction that is open in a partition, but that no coordinator will end. */
+export interface HangingTransaction extends TopicPartition {
+  /** The producer id in its batches. */
+  readonly producerId: number
+  /** The epoch of that producer. */
+  readonly producerEpoch: number
+  /** The offset of its first record, where `read_committed` consumers stop. */
+  readonly firstOffset: Offset
+  /** How long it has been open. */
+  readonly ageMs: number
+}
+
+/** The result of `transactions.list` and `transactions.listHanging`. */
+export interface TransactionList<Entry = TransactionListing> {
+  /** At most 1,000. */
+  readonly transactions: readonly Entry[]
+  /** Whether the limit left some out. */
+  readonly hasMore: boolean
+}
 
 /**
  * Inspects and aborts transactions: `client.admin.transactions`.
@@ -63,17 +155,11 @@ export class TransactionAdmin {
       options,
       'transactions.list',
     )
-    const responses = await askAllBrokers(
-      startCall(this.#context, { timeoutMs, signal }, 'transactions.list'),
-      {
-        api: listTransactions,
-        request,
-        isComplete: (all) => {
-          const covered = new Set(all.flatMap(({ statePartitions }) => statePartitions))
-          return all.every(({ statePartitionCount }) => covered.size >= statePartitionCount)
-        },
-      },
-    )
+    const call = startCall(this.#context, { timeoutMs, signal }, 'transactions.list')
+    const responses = await askAllBrokers(call, listTransactions, request, (all) => {
+      const covered = new Set(all.flatMap(({ statePartitions }) => statePartitions))
+      return all.every(({ statePartitionCount }) => covered.size >= statePartitionCount)
+    })
     // Two brokers may report an id while its coordinator changes. The later state wins.
     const latest = new Map<string, TransactionListing>(
       responses
@@ -147,11 +233,7 @@ export class TransactionAdmin {
    */
   async listHanging(options: TimeoutOptions = {}): Promise<TransactionList<HangingTransaction>> {
     const call = startCall(this.#context, options, 'transactions.listHanging')
-    const responses = await askAllBrokers(call, {
-      api: listHangingTransactions,
-      request: {},
-      isComplete: () => true,
-    })
+    const responses = await askAllBrokers(call, listHangingTransactions, {}, () => true)
     const sorted = responses.flatMap(({ transactions }) => transactions).sort((a, b) => b.ageMs - a.ageMs)
     return firstPage(sorted, TRANSACTIONS_PER_RESPONSE_MAX, responses)
   }
@@ -214,27 +296,23 @@ async function sendAbort(
 /** Repeats the request at all brokers that may lead until each has responded. */
 function askAllBrokers<Request, Response>(
   call: Call,
-  query: {
-    readonly api: Api<Request, Response>
-    readonly request: NoInfer<Request>
-    readonly isComplete: (responses: readonly Response[]) => boolean
-  },
+  api: Api<Request, Response>,
+  request: NoInfer<Request>,
+  isComplete: (responses: readonly Response[]) => boolean,
 ): Promise<readonly (Response & { readonly brokerId: NodeId })[]> {
   return call.retry(async () => {
     const brokers = (await fetchMetadata(call, [])).brokers.filter(
       ({ fenced, isStandby }) => !fenced && !isStandby,
     )
     const attempt = call.within(COORDINATOR_TIMEOUT_MS)
-    const results = await Promise.all(
-      brokers.map((broker) => queryBroker(attempt, broker, query.api, query.request)),
-    )
+    const results = await Promise.all(brokers.map((broker) => queryBroker(attempt, broker, api, request)))
     const responses: (Response & { readonly brokerId: NodeId })[] = []
     let error: VltavaError | null = null
     for (const [i, result] of results.entries()) {
       if (!(result instanceof VltavaError)) responses.push({ ...result, brokerId: brokers[i]!.brokerId })
       else error = result
     }
-    if (error === null && brokers.length > 0 && query.isComplete(responses)) return responses
+    if (error === null && brokers.length > 0 && isComplete(responses)) return responses
     const detail = `A partition of ${TRANSACTIONS_TOPIC} has no leader, or is still loading. "vltava cluster health" shows what is missing.`
     return error ?? new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
   })

@@ -54,7 +54,7 @@ export const TRANSACTIONAL_ID_PREFIX_DEFAULT = 'vltava-'
 /** The settings that `vltava/client/reader` does not have. */
 export const WRITER_OPTIONS = {
   /** Begins the transactional ids that the client generates, so that one prefixed ACL can cover them. Default `vltava-`. */
-  transactionalIdPrefix: /* @__PURE__ */ customOption<string>({
+  transactionalIdPrefix: customOption<string>({
     fallback: TRANSACTIONAL_ID_PREFIX_DEFAULT,
     allowed: '1 to 200 printable ASCII characters',
     check: (value) => typeof value === 'string' && /^[ -~]{1,200}$/.test(value),

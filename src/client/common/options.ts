@@ -1,5 +1,5 @@
 // Argument validation for the public API. An option table defines the type, default and allowed values of each option of a call.
-// Option names are Kafka's in camelCase, with the unit last.
+// Option names are Kafka's in camelCase, with the unit last. The annotations let bundlers drop the options that nothing uses.
 
 import { isDate, isRegExp, isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -25,6 +25,7 @@ export type OptionsInput<T extends OptionTable> = { readonly [K in keyof T]?: Op
 export type ResolvedOptions<T extends OptionTable> = { readonly [K in keyof T]: OptionValue<T[K]> }
 
 /** @param range min and max are inclusive */
+/* @__NO_SIDE_EFFECTS__ */
 export function integerOption(range: {
   readonly min: number
   readonly max: number
@@ -57,6 +58,7 @@ export function booleanOption(fallback: boolean): Option<boolean> {
   }
 }
 
+/* @__NO_SIDE_EFFECTS__ */
 export function customOption<T>(
   option: Pick<Option<T>, 'allowed' | 'check'> & { readonly fallback: T },
 ): Option<T> {

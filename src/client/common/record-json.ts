@@ -83,12 +83,12 @@ export interface RecordFromJson {
 /** All fields that `consume --json` prints. `offset` is accepted but ignored on input. */
 const FIELD_NAMES_TEXT =
   'topic, partition, offset, timestamp, key, value, headers, keyEncoding and valueEncoding'
-const KNOWN_FIELDS: ReadonlySet<string> = new Set(FIELD_NAMES_TEXT.split(/, | and /))
+const KNOWN_FIELDS = /* @__PURE__ */ FIELD_NAMES_TEXT.split(/, | and /)
 
 /** Parses a line as `consume --json` prints it. Only `value` is required. */
 export function recordFromJson(line: Uint8Array, codecs: JsonCodecs): RecordFromJson {
   const fields = parseObject(line)
-  const unknown = Object.keys(fields).find((name) => !KNOWN_FIELDS.has(name))
+  const unknown = Object.keys(fields).find((name) => !KNOWN_FIELDS.includes(name))
   if (unknown !== undefined)
     throw invalidRecordJsonError(
       `there is no field ${JSON.stringify(unknown)}; there are ${FIELD_NAMES_TEXT}`,

@@ -25,13 +25,19 @@ import {
   showValue,
 } from '../common/options.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
-import { hasDelayOptions, ONE_OPTIONS_OBJECT, resolveWriteSignal } from '../common/write-options.ts'
+import {
+  DELAY_NAMES,
+  hasDelayOptions,
+  ONE_OPTIONS_OBJECT,
+  resolveWriteSignal,
+  writeNames,
+} from '../common/write-options.ts'
 import { Accumulator, type KeyAddress } from './accumulator.ts'
 import { invokeCallback } from './producer-batch.ts'
 import type { ProducerContext } from './producer-context.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { type OnAwaitingMetadata, RecordAppender } from './record-appender.ts'
-import { copyRecord, PRODUCER_CANCEL_NAMES, PRODUCER_SEND_NAMES } from './record-input.ts'
+import { copyRecord, IN_RECORD } from './record-input.ts'
 import { Sender } from './sender.ts'
 import {
   type Delayed,
@@ -46,6 +52,12 @@ import {
 export const CLOSE_OPTIONS = {
   timeoutMs: integerOption({ min: 0, max: 86_400_000, fallback: 30_000 }),
 } as const
+
+const TIMEOUT = [['timeout', 'timeoutMs'], 'Pass { signal: AbortSignal.timeout(ms) } instead.'] as const
+
+const PRODUCER_SEND_NAMES = writeNames(['signal', ...DELAY_NAMES], [IN_RECORD, TIMEOUT])
+
+const PRODUCER_CANCEL_NAMES = writeNames(['signal'], [TIMEOUT])
 
 /** The state of a producer, for health checks and for diagnosing why records are not acknowledged. */
 export interface ProducerHealth {

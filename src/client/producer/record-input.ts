@@ -1,49 +1,34 @@
-// Checks the records that an application sends, and converts them into the bytes that a batch stores. A producer, a session and a
-// transaction share it, as well as the names of the options that their sends take.
+// Checks the records that an application sends, and converts them into the bytes that a batch stores. Producers, transactions and appends
+// share it.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { isUint8Array } from '../../base/type-checks.ts'
 import { isWellFormed, LONE_SURROGATE } from '../../base/unicode.ts'
 import type { RecordHeader, RecordInput } from '../../formats/record/batch-builder.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { RECORD_HEADERS_MAX } from '../../model/limits.ts'
-import {
-  checkOptionName,
-  isNonNegativeInteger,
-  type OptionNames,
-  requireObject,
-  showValue,
-} from '../common/options.ts'
+import { checkOptionName, isNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import { checkHeadersCount, type ProducerHeader, type ProducerRecord } from '../common/records.ts'
 import { DEPENDS_ON_HEADER, formatToken, type TokenPosition } from '../common/token.ts'
 import { DELAY_NAMES, writeNames } from '../common/write-options.ts'
 
 const RECORD_FIELDS = ['topic', 'key', 'value', 'headers', 'partition', 'timestampMs', 'dependsOn'] as const
 
-const IN_RECORD = [RECORD_FIELDS, 'Put it into the record.'] as const
-const TIMEOUT = [['timeout', 'timeoutMs'], 'Pass { signal: AbortSignal.timeout(ms) } instead.'] as const
+/** The remedy for a record field among the options of a send. */
+export const IN_RECORD = [RECORD_FIELDS, 'Put it into the record.'] as const
+
+const IN_OPTIONS = 'It is an option, so pass it in the second argument of send.'
 
 const RECORD_NAMES = /* @__PURE__ */ writeNames(
   RECORD_FIELDS,
   [
-    [[...DELAY_NAMES, 'signal'], 'It is an option, so pass it in the second argument of send.'],
+    [DELAY_NAMES, IN_OPTIONS],
+    [['signal'], IN_OPTIONS],
     [['tx'], 'Call tx.send(record) instead.'],
     [['retry'], 'Call send(value, { retry }) of a typed topic.'],
     [['acks', 'compression'], 'It is an option of client.producer().'],
   ],
   'record field',
 )
-
-export const PRODUCER_SEND_NAMES: OptionNames = /* @__PURE__ */ writeNames(
-  ['signal', ...DELAY_NAMES],
-  [IN_RECORD, TIMEOUT],
-)
-
-export const PRODUCER_CANCEL_NAMES: OptionNames = /* @__PURE__ */ writeNames(['signal'], [TIMEOUT])
-
-export const TRANSACTION_SEND_NAMES: OptionNames = /* @__PURE__ */ writeNames(DELAY_NAMES, [
-  IN_RECORD,
-  [['signal', 'timeoutMs'], 'It is an option of client.transaction().'],
-])
 
 /**
  * Throws INVALID_ARGUMENT for a field that a record does not have. This runs for every record, so it compares the usual names in place.

@@ -5,8 +5,8 @@ import type { AbortOptions } from '../common/abort.ts'
 import type { ClientEnvironment } from '../common/environment.ts'
 import { showValue } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
-import { hasDelayOptions, resolveWriteSignal } from '../common/write-options.ts'
-import { TRANSACTION_SEND_NAMES } from '../producer/record-input.ts'
+import { DELAY_NAMES, hasDelayOptions, resolveWriteSignal, writeNames } from '../common/write-options.ts'
+import { IN_RECORD } from '../producer/record-input.ts'
 import { type Delayed, resolveSchedule, sendDelayed } from '../producer/timer-record.ts'
 
 export class PendingWrites {
@@ -109,6 +109,11 @@ export function trackIn<T>(
   const detail = `${call}: option "tx" must come from client.transaction() or an exactlyOnce handler, got ${showValue(tx)}.`
   return Promise.reject(new VltavaError('INVALID_ARGUMENT', detail))
 }
+
+const TRANSACTION_SEND_NAMES = writeNames(DELAY_NAMES, [
+  IN_RECORD,
+  [['signal', 'timeoutMs'], 'It is an option of client.transaction().'],
+])
 
 /** The method `send` of a `tx`. If the options delay the record, it writes a timer instead, and resolves to the timer's id. */
 export function sendIn(

@@ -1,6 +1,6 @@
 // The options of `topic.create()`, and their translation into topic configs.
 import { VltavaError } from '../../model/errors.ts'
-import { CREATE_TOPIC_OPTIONS, type CreateTopicOptions } from '../admin/admin-options.ts'
+import { CREATE_TOPIC_OPTIONS, type CreateTopicOptions } from '../admin/create-topic.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import { booleanOption, type Option, type OptionsInput, resolveOptions } from '../common/options.ts'
 import { durationOption, sizeOption, toBytes, toMs } from '../common/unit-options.ts'

@@ -3,8 +3,8 @@
 // the part of it that one request holds. Request bodies and pages (the data of a read's response) have separate budgets, so that readers
 // and writers cannot starve each other.
 import type { Clock } from '../../base/clock.ts'
+import { FairSet } from '../../base/fair-set.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { LivePlaces } from './live-places.ts'
 import { HttpError } from './reply.ts'
 
 const MIB = 1024 * 1024
@@ -34,7 +34,7 @@ const READS_PER_LEADER = { fresh: { max: 60, callerMax: 12 }, backlog: { max: 20
 
 const WAIT_MAX_MS = REQUEST_TIMEOUT_MS / 2
 
-export interface BudgetLimits {
+interface BudgetLimits {
   readonly max: number
   /** What a caller gets while it is alone. It must be less than `max`. */
   readonly callerMax: number
@@ -209,5 +209,49 @@ export class Budgets {
     const reads = this.#readsByLeader.get(name) ?? new Budget(READS_PER_LEADER[kind], 'reads in progress')
     this.#readsByLeader.set(name, reads)
     return reads
+  }
+}
+
+interface LiveReader {
+  /** Ends the response in an orderly way, so that its reader loses nothing. */
+  end(): void
+}
+
+/**
+ * Limits the number of live readers, which are long polls and event streams. Each takes one place. A caller may take all places while
+ * nobody else needs one. At the limit, a new reader ends a reader of the caller that has the most, so that no caller can lock the others
+ * out.
+ */
+export class LivePlaces {
+  readonly readers = new FairSet<LiveReader>()
+  readonly #max: number
+
+  constructor(max: number) {
+    this.#max = max
+  }
+
+  /**
+   * Returns null if a place is free. Otherwise returns the reader that must give way, which is the oldest of the caller that has the most.
+   * @throws HttpError BUSY if no caller has more readers than this caller would have with the new one
+   */
+  requirePlace(caller: string): LiveReader | null {
+    if (this.readers.size < this.#max) return null
+    const newcomer = { end: (): void => {} }
+    this.readers.add(newcomer, [caller])
+    const largest = this.readers.largestShare([caller])
+    const isOwn = largest.has(newcomer)
+    this.readers.delete(newcomer)
+    if (!isOwn) return largest.values().next().value!
+    throw new HttpError(
+      'BUSY',
+      `The server has too many live readers (the limit is ${this.#max}). Try again.`,
+    )
+  }
+
+  /** @throws HttpError BUSY */
+  add(caller: string, reader: LiveReader): void {
+    const displaced = this.requirePlace(caller)
+    if (displaced !== null && this.readers.delete(displaced)) displaced.end()
+    this.readers.add(reader, [caller])
   }
 }

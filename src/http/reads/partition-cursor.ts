@@ -1,7 +1,9 @@
 // One HTTP reader's position in one partition. The cursor reads the log from the brokers until it reaches the end. A live reader then
-// follows a feed, the cache of the latest records that all readers of the key or partition share (feed.ts). Whenever the feed lacks the
+// follows a feed, the cache of the latest records that all readers of the key or partition share (feeds.ts). Whenever the feed lacks the
 // records at the cursor's position, the cursor reads the log again.
 
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { ClientEnvironment } from '../../client/common/environment.ts'
 import { parseToken } from '../../client/common/token.ts'
 import { waitForPartition } from '../../client/reads/partition-wait.ts'
 import { reportingHeldBack } from '../../client/reads/stable-page.ts'
@@ -9,8 +11,7 @@ import type { ReadOptions } from '../../client/session/read-options.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import { type Budgets, type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
 import { HttpError } from '../common/reply.ts'
-import { type Feed, type RecordPage, recordSizeBytes } from './feed.ts'
-import type { Feeds, PartitionAddress } from './partition-feeds.ts'
+import { type Feed, type Feeds, type PartitionAddress, type RecordPage, recordSizeBytes } from './feeds.ts'
 
 /** How often a live reader reads the log while its feed cannot serve its position. */
 const POLL_INTERVAL_MS = 250
@@ -21,14 +22,19 @@ const READ_RECORDS_MAX = 2_000
 /** What a record takes in a response, besides its key, value and headers. */
 const RECORD_TEXT_BYTES = 100
 
-export interface ReadServices {
+/** What the reads of one router share. */
+export interface ReadContext {
+  readonly environment: ClientEnvironment
+  readonly longPollMs: number
+  /** For an error after a response has begun. */
+  readonly log: RateLimitedLog
   readonly budgets: Budgets
   readonly feeds: Feeds
   /** The reads that other readers may share. Each client has its own map, so a reader shares only reads made with its permissions. */
   readonly readsInFlight: Map<unknown, Promise<RecordPage>>
 }
 
-export interface CursorAddress extends PartitionAddress {
+interface CursorAddress extends PartitionAddress {
   /** null for all records. */
   readonly key: Uint8Array | null
   /** A consistency token that each read of the log must include. */
@@ -45,7 +51,7 @@ export class PartitionCursor {
   /** Its leader epoch makes a replica wait until it has the position, or report that the log has lost it (HTTP-04, HTTP-06). */
   position: EpochPosition | 'beginning' | 'end'
   readonly address: CursorAddress
-  readonly #services: ReadServices
+  readonly #context: ReadContext
   #feed: Feed | null = null
   #listener: () => void = () => {}
   #isAtEnd = false
@@ -55,11 +61,11 @@ export class PartitionCursor {
   /** Whether the feed lacked the cursor's position at the last `follow`. The first miss reads the log at once, and later ones poll. */
   #wasUncovered = false
 
-  constructor(services: ReadServices, address: CursorAddress, position: PartitionCursor['position']) {
+  constructor(context: ReadContext, address: CursorAddress, position: PartitionCursor['position']) {
     this.position = position
     // Node encodes a short text into a shared pool, all of which a waiting reader would keep in memory.
     this.address = { ...address, key: address.key && new Uint8Array(address.key) }
-    this.#services = services
+    this.#context = context
   }
 
   /**
@@ -94,7 +100,7 @@ export class PartitionCursor {
     if (!this.#isAtEnd) return 0
     if (this.#feed === null || this.#feed.isClosed) {
       this.close()
-      this.#feed = this.#services.feeds.open(this.address, this.address.key, this.position as EpochPosition)
+      this.#feed = this.#context.feeds.open(this.address, this.address.key, this.position as EpochPosition)
       this.#feed.listeners.add(listener)
       this.#listener = listener
     }
@@ -129,7 +135,7 @@ export class PartitionCursor {
     // whole timeout, so this small read does it without counting toward the limit on reads in flight.
     if (typeof from !== 'string' && known !== undefined && from.leaderEpoch > known.leaderEpoch)
       await topic.client.read({ ...range, limit: 1 })
-    const { budgets, readsInFlight } = this.#services
+    const { budgets, readsInFlight } = this.#context
     const turns = budgets.readsAt(known?.leader ?? null, this.#hasBacklog ? 'backlog' : 'fresh')
     await turns.take(1, caller, environment.clock)
     // Readers of one stream that come back together share a read. `after` names the stream and the last record that they need.

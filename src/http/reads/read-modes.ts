@@ -4,21 +4,21 @@
 // - A long poll (`live=long-poll`) waits until there is data, or its time is up.
 // - An event stream (`live=sse`) keeps sending pages as server-sent events.
 //
-// The last two are live reads. Their number is limited, so each needs a place (common/live-places.ts).
+// The last two are live reads. Their number is limited, so each needs a place (`LivePlaces`).
 import { showValue } from '../../client/common/options.ts'
 import { PAGE_BYTES, Reservation } from '../common/budgets.ts'
 import { HttpError, type Reply, type ReplyHeaders } from '../common/reply.ts'
 import { badRequest, type Call, isNotModified, parameter } from '../common/request.ts'
-import { EventStream, type EventStreamServices } from './event-stream.ts'
-import { LiveRead, LiveReads } from './live-read.ts'
-import { bodyOf } from './response-body.ts'
 import {
   END_ID_SUFFIX,
   EVENT_STREAM_TYPE,
+  EventStream,
   eventEncodingOf,
   incompleteCharacter,
-} from './server-sent-events.ts'
-import { joinData, NOW, type Page, type Source, START } from './source.ts'
+} from './event-stream.ts'
+import type { ReadContext } from './partition-cursor.ts'
+import { bodyOf } from './response-body.ts'
+import { joinData, LiveRead, LiveReads, NOW, type Page, type Source, START } from './source.ts'
 
 /**
  * How long an event stream lasts. Its reader then reconnects, and so is authorized again. The random part spreads the reconnects of readers
@@ -40,27 +40,21 @@ const FILL_MAX_MS = 10_000
 /** The protocol's cursor counts intervals of 20 seconds since 9 October 2024. */
 const CURSOR = { epochMs: 1_728_432_000_000, intervalMs: 20_000, jitterMax: 180 } as const
 
-export interface ReadModesOptions extends EventStreamServices {
-  readonly longPollMs: number
-}
-
-type OpenSource = (offset: string) => Promise<Source>
-
 export class ReadModes {
-  readonly #options: ReadModesOptions
+  readonly context: ReadContext
   readonly #liveReads: LiveReads
   #isClosed = false
 
-  constructor(options: ReadModesOptions) {
-    this.#options = options
-    this.#liveReads = new LiveReads(options.environment.clock)
+  constructor(context: ReadContext) {
+    this.context = context
+    this.#liveReads = new LiveReads(context.environment.clock)
   }
 
   get liveReaderCount(): number {
     return this.#liveReads.open.size
   }
 
-  async serve(call: Call<string | null>, open: OpenSource): Promise<Reply> {
+  async serve(call: Call<string | null>, open: (offset: string) => Promise<Source>): Promise<Reply> {
     const mode = parameter(call.url, 'live')
     if (mode !== null && mode !== 'sse' && mode !== 'long-poll')
       throw badRequest(`The parameter "live" must be sse or long-poll, got ${showValue(mode)}.`)
@@ -108,7 +102,7 @@ export class ReadModes {
    * @param memory the request's share of the memory budget for pages. Its `readBytes` is the size of the source's next read.
    */
   async #fillPage(request: Request, source: Source, memory: Reservation): Promise<Page> {
-    const { clock } = this.#options.environment
+    const { clock } = this.context.environment
     const endMs = clock.monotonicMs() + FILL_MAX_MS
     const encoding = eventEncodingOf(source.contentType)
     const parts: Uint8Array[] = []
@@ -164,7 +158,7 @@ export class ReadModes {
   }
 
   async #sendEvents(live: LiveRead, cursor: string): Promise<Reply> {
-    const events = new EventStream(this.#options, live, cursor)
+    const events = new EventStream(this.context, live, cursor)
     await events.open()
     const headers = {
       'content-type': EVENT_STREAM_TYPE,
@@ -183,7 +177,7 @@ export class ReadModes {
     memory: Reservation,
     mode: string,
   ): LiveRead {
-    const { environment, longPollMs } = this.#options
+    const { environment, longPollMs } = this.context
     const { liveReaders } = budgets
     const { minMs, maxMs } = SSE_DURATION
     const durationMs = mode === 'sse' ? minMs + environment.random.below(maxMs - minMs) : longPollMs
@@ -210,7 +204,7 @@ export class ReadModes {
       memory.resize(0)
       return { status: 304, headers, body: null }
     }
-    const { environment } = this.#options
+    const { environment } = this.context
     const bytes = page.data ?? environment.cpu.encodeUtf8(eventEncodingOf(contentType) === 'json' ? '[]' : '')
     headers['content-type'] = contentType
     headers['content-length'] = String(bytes.length)
@@ -222,7 +216,7 @@ export class ReadModes {
    * can answer the next request with this response.
    */
   #nextCursor(given: string | null): string {
-    const { clock, random } = this.#options.environment
+    const { clock, random } = this.context.environment
     const interval = Math.max(0, Math.floor((clock.wallMs() - CURSOR.epochMs) / CURSOR.intervalMs))
     const previous = given !== null && /^\d{1,15}$/.test(given) ? Number(given) : -1
     return String(previous < interval ? interval : previous + 1 + random.below(CURSOR.jitterMax))

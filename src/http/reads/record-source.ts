@@ -12,8 +12,8 @@ import type { PartitionIndex } from '../../model/ids.ts'
 import type { Reservation } from '../common/budgets.ts'
 import { HttpError, hasCode } from '../common/reply.ts'
 import { badRequest, type Call, JSON_TYPE, parameter, parseInteger } from '../common/request.ts'
-import { recordSizeBytes } from './feed.ts'
-import { offsetGone, PartitionCursor, type ReadServices } from './partition-cursor.ts'
+import { recordSizeBytes } from './feeds.ts'
+import { offsetGone, PartitionCursor, type ReadContext } from './partition-cursor.ts'
 import { invalidOffset, NOW, type Page, padOffset, type Source, START } from './source.ts'
 
 /** The most partitions of one request. Each costs a read of the log, and a dozen characters of the offset. */
@@ -29,7 +29,7 @@ type Positions = ReadonlyMap<PartitionIndex, EpochPosition>
 
 /** Checks the request's key, partition and offset against the topic, and returns a source with one cursor for each partition to read. */
 export async function openRecords(
-  services: ReadServices,
+  context: ReadContext,
   { topic, key: keyText, url }: Call<string | null>,
   offset: string,
 ): Promise<Source> {
@@ -67,7 +67,7 @@ export async function openRecords(
   const cursors = partitions.map((partition) => {
     const position = offset === NOW ? 'end' : (given?.positions.get(partition) ?? 'beginning')
     return new PartitionCursor(
-      services,
+      context,
       { topic, topicId: view.topicId, partition, key, mustReachEnd },
       position,
     )

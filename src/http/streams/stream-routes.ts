@@ -1,28 +1,57 @@
-// The HTTP methods of `/streams/{path}`. They implement Durable Streams, a protocol for append-only streams that readers can resume,
-// without its forks and subscriptions. A stream is stored as the records of one key, its path. The head of a stream is its latest record.
+// The HTTP methods of `/streams/{path}`, and the parsing of their requests. They implement Durable Streams, a protocol for append-only
+// streams that readers can resume, without its forks and subscriptions. stream-state.ts explains how a stream is stored, and decides what a
+// write does to it.
 //
-// In that protocol, a producer is `[id, epoch, sequence]`, by which a repeated append is recognized. The tail is the position after the
-// stream's last data. `store.write` passes the current head to a function, which returns the next record, an error, or `done` if nothing
-// has to be written.
+// Two kinds of optional headers guard a write. Producer-Id, Producer-Epoch and Producer-Seq make a retry harmless, as for Kafka's
+// idempotent producers. Stream-Seq is a text that must ascend from write to write.
+import { concatBytes } from '../../base/bytes.ts'
+import { calendarTimeMs } from '../../base/calendar-time.ts'
 import { randomId } from '../../base/random.ts'
 import { utcText } from '../../base/utc-text.ts'
+import { showValue } from '../../client/common/options.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { HTTP_ERRORS, HttpError, type Reply } from '../common/reply.ts'
-import { badRequest, type Call, type Methods } from '../common/request.ts'
+import {
+  BINARY_TYPE,
+  badRequest,
+  type Call,
+  contentTypeOf,
+  JSON_TYPE,
+  type Methods,
+  mediaTypeOf,
+  parseInteger,
+  parseJson,
+  trimJson,
+} from '../common/request.ts'
 import { readBody } from '../common/request-body.ts'
-import type { ReadServices } from '../reads/partition-cursor.ts'
 import type { ReadModes } from '../reads/read-modes.ts'
-import { type CreateRequest, decideAppend, decideCreate, tailHeaders } from './stream-decisions.ts'
-import { parseAppend, parseCreate, requireSupportedHeaders } from './stream-requests.ts'
 import { openStream } from './stream-source.ts'
+import {
+  type AppendRequest,
+  type CreateRequest,
+  decideAppend,
+  decideCreate,
+  type Expiry,
+  type ProducerState,
+  tailHeaders,
+} from './stream-state.ts'
 import type { StreamStore } from './stream-store.ts'
 
 /** 12 characters. */
 const STREAM_ID_BYTES = 9
 
-export function streamMethods(store: StreamStore, reads: ReadModes, services: ReadServices): Methods {
+/** The limit for a Producer-Id and a Stream-Seq, because every later record of the stream repeats them. */
+const TEXT_MAX_BYTES = 128
+
+/** 100 years. It keeps the arithmetic on times exact. */
+const TTL_MAX_SECONDS = 100 * 365 * 86_400
+
+const RFC_3339_PATTERN =
+  /^(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):((?:[0-5]\d|60)(?:\.\d+)?)([Zz]|[+-]\d\d:\d\d)$/
+
+export function streamMethods(store: StreamStore, reads: ReadModes): Methods {
   return new Map<string, (call: Call) => Promise<Reply>>([
-    ['GET', (call) => reads.serve(call, (offset) => openStream(services, store, call.key, offset))],
+    ['GET', (call) => reads.serve(call, (offset) => openStream(reads.context, store, call.key, offset))],
     ['HEAD', (call) => describe(store, call)],
     ['PUT', (call) => create(store, call)],
     ['POST', (call) => append(store, call)],
@@ -104,4 +133,94 @@ async function requireRetention(store: StreamStore, { ttl, expiresAt }: CreateRe
     throw badRequest(
       `Topic "${topic.name}" keeps records for ${retentionMs / 1000} seconds, so the stream would lose data before it expires. Choose an earlier expiry.`,
     )
+}
+
+/** Refuses the headers that a write to a stream does not obey, because ignoring one would not do what the sender expects. */
+function requireSupportedHeaders({ headers, method }: Request): void {
+  if (
+    ['stream-forked-from', 'stream-fork-offset', 'stream-fork-sub-offset'].some((name) => headers.has(name))
+  )
+    throw new HttpError('NOT_IMPLEMENTED', 'This server has Durable Streams without forks.')
+  if (headers.has('idempotency-key') || headers.has('if-match'))
+    throw badRequest(
+      'A stream takes neither Idempotency-Key nor If-Match. Use Producer-Id, Producer-Epoch and Producer-Seq.',
+    )
+  if (headers.has('if-none-match') && (method !== 'PUT' || headers.get('if-none-match') !== '*'))
+    throw badRequest('The only If-None-Match that a write to a stream takes is *, on a PUT.')
+}
+
+export function parseCreate(request: Request, body: Uint8Array, id: string): CreateRequest {
+  const type = contentTypeOf(request) ?? BINARY_TYPE
+  return { id, type, ...parseExpiry(request), data: dataOf(body, type), closes: closes(request) }
+}
+
+function parseExpiry({ headers }: Request): Expiry {
+  const ttlText = headers.get('stream-ttl')
+  const expiresAtText = headers.get('stream-expires-at')
+  if (ttlText !== null && expiresAtText !== null)
+    throw badRequest('Give Stream-TTL or Stream-Expires-At, not both.')
+  const ttl = ttlText === null ? undefined : parseInteger(ttlText, 'Stream-TTL')
+  if (ttl !== undefined && ttl > TTL_MAX_SECONDS)
+    throw badRequest(`Stream-TTL is in seconds, and at most ${TTL_MAX_SECONDS}; got ${ttl}.`)
+  return { ttl, expiresAt: expiresAtText === null ? undefined : parseTimeMs(expiresAtText) }
+}
+
+function parseAppend(request: Request, body: Uint8Array): AppendRequest {
+  const rest = {
+    ...parseExpiry(request),
+    closes: closes(request),
+    seq: shortText(request, 'Stream-Seq'),
+    producer: producerOf(request),
+  }
+  if (body.length === 0) {
+    if (rest.closes) return { body: null, ...rest }
+    throw badRequest('The body is empty. To close the stream, send Stream-Closed: true.')
+  }
+  const type = contentTypeOf(request)
+  if (type === null) throw badRequest('Content-Type is missing. It must be that of the stream.')
+  const data = dataOf(body, type)
+  if (data === null) throw badRequest('The body is an empty array, which would append nothing.')
+  return { body: { data, type }, ...rest }
+}
+
+/** JSON is stored as the text of an array, so that a read can join records by cutting their brackets. */
+function dataOf(body: Uint8Array, type: string): Uint8Array | null {
+  if (body.length === 0) return null
+  if (mediaTypeOf(type) !== JSON_TYPE) return body
+  const text = trimJson(body)
+  const value = parseJson(text, 'The body')
+  if (Array.isArray(value)) return value.length === 0 ? null : text
+  return concatBytes([Uint8Array.of(0x5b), text, Uint8Array.of(0x5d)])
+}
+
+/** Whether the request closes the stream. The protocol demands that any value but `true` counts as no header. */
+function closes({ headers }: Request): boolean {
+  return headers.get('stream-closed')?.toLowerCase() === 'true'
+}
+
+function shortText({ headers }: Request, name: string): string | null {
+  const text = headers.get(name)
+  if (text === null || (text !== '' && text.length <= TEXT_MAX_BYTES)) return text
+  throw badRequest(`${name} must have 1 to ${TEXT_MAX_BYTES} bytes, and has ${text.length}.`)
+}
+
+function producerOf(request: Request): ProducerState | null {
+  const id = shortText(request, 'Producer-Id')
+  const epoch = request.headers.get('producer-epoch')
+  const sequence = request.headers.get('producer-seq')
+  if (id === null && epoch === null && sequence === null) return null
+  if (id === null || epoch === null || sequence === null)
+    throw badRequest('Give Producer-Id, Producer-Epoch and Producer-Seq together, or none of them.')
+  return [id, parseInteger(epoch, 'Producer-Epoch'), parseInteger(sequence, 'Producer-Seq')]
+}
+
+function parseTimeMs(text: string): number {
+  const parts = RFC_3339_PATTERN.exec(text) ?? []
+  // The seconds are added afterwards, because RFC 3339 allows a leap second.
+  const minuteMs = calendarTimeMs(parts.slice(1, 6).map(Number), parts[7])
+  if (minuteMs === null || Number(parts[1]) < 1970)
+    throw badRequest(
+      `Stream-Expires-At must be a time with a zone, such as 2030-01-31T12:00:00Z; got ${showValue(text)}.`,
+    )
+  return Math.max(0, minuteMs + Math.round(Number(parts[6]) * 1000))
 }

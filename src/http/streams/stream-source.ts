@@ -8,9 +8,9 @@ import type { ConsumerRecord } from '../../client/common/records.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { Reservation } from '../common/budgets.ts'
 import { HttpError, hasCode } from '../common/reply.ts'
-import type { RecordPage } from '../reads/feed.ts'
-import { offsetGone, PartitionCursor, type ReadServices } from '../reads/partition-cursor.ts'
-import { eventEncodingOf } from '../reads/server-sent-events.ts'
+import { eventEncodingOf } from '../reads/event-stream.ts'
+import type { RecordPage } from '../reads/feeds.ts'
+import { offsetGone, PartitionCursor, type ReadContext } from '../reads/partition-cursor.ts'
 import { invalidOffset, joinData, NOW, type Page, type Source, START } from '../reads/source.ts'
 import {
   formatOffset,
@@ -31,7 +31,7 @@ const OPEN_BRACKET = 0x5b
 const CLOSE_BRACKET = 0x5d
 
 export async function openStream(
-  services: ReadServices,
+  context: ReadContext,
   store: StreamStore,
   path: string,
   offset: string,
@@ -52,7 +52,7 @@ export async function openStream(
   const key = cpu.encodeUtf8(path)
   const start = offset === NOW || (offset === START && tail.count === 0) ? tail : (given ?? null)
   const cursor = new PartitionCursor(
-    services,
+    context,
     { topic, topicId, key, partition: partitionForKey(key, partitions.length), after: head.version },
     start === null ? 'beginning' : { offset: start.offset, leaderEpoch: start.leaderEpoch },
   )

@@ -12,13 +12,14 @@ import type { Topic } from '../../client/typed/topic.ts'
 import { REQUEST_TIMEOUT_MS } from '../common/budgets.ts'
 import { HttpError, hasCode, isConflict } from '../common/reply.ts'
 import type { ServedTopic } from '../common/served-topic.ts'
-import { eventEncodingOf, incompleteCharacter } from '../reads/server-sent-events.ts'
-import type { Decision, NewRecord } from './stream-decisions.ts'
+import { eventEncodingOf, incompleteCharacter } from '../reads/event-stream.ts'
 import {
+  type Decision,
   expiryMsOf,
   formatState,
   hasEnded,
   type LoadedHead,
+  type NewRecord,
   needsRenewal,
   notAStream,
   parseState,
@@ -44,7 +45,7 @@ const EXPIRY_GET_TIMEOUT_MS = 3_000
 /** The latest record of the streams that were written last, by topic and path. It saves a write its get. */
 export type HeadCache = Map<string, { readonly head: StreamHead; readonly storeId: symbol }>
 
-export interface WriteResult {
+interface WriteResult {
   readonly head: StreamHead
   readonly hasAppended: boolean
 }

@@ -24,7 +24,7 @@ import {
   toLoggedFailure,
 } from '../../http/common/reply.ts'
 import { badRequest } from '../../http/common/request.ts'
-import { withEventSourceRetry } from '../../http/reads/server-sent-events.ts'
+import { withEventSourceRetry } from '../../http/reads/event-stream.ts'
 import { createSharedState, Router, type RouterOptions } from '../../http/router.ts'
 import { type HostPort, isLoopbackHost, withoutBrackets } from '../../io/net/server-address.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'

@@ -1,5 +1,5 @@
 // The options of `simulate()` and `simulateMany()`, and their validation.
-import type { CreateTopicOptions } from '../../client/admin/admin-options.ts'
+import type { CreateTopicOptions } from '../../client/admin/create-topic.ts'
 import {
   customOption,
   integerOption,

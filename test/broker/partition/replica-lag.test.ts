@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { PartitionDescription } from '../../../src/client/admin/admin.ts'
+import type { PartitionDescription } from '../../../src/client/admin/describe-topic.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
 

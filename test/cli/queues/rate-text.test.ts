@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { rateLimitText } from '../../../src/client/admin/queues/policy-text.ts'
+import { rateLimitText } from '../../../src/client/admin/queues/queue-text.ts'
 import { parseRate } from '../../../src/model/queues/rate-limit.ts'
 
 it('a printed rate limit -> is read as the same', () => {

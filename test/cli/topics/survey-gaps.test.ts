@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { groupLagTable } from '../../../src/cli/group.ts'
 import { surveyWithGaps } from '../../../src/cli/terminal/incomplete-lists.ts'
 import { topicTable } from '../../../src/cli/topics/topic-describe.ts'
-import type { TopicListing } from '../../../src/client/admin/admin.ts'
 import type { BrokerResult, GroupLagSummary } from '../../../src/client/admin/cluster-summary-admin.ts'
+import type { TopicListing } from '../../../src/client/admin/describe-topic.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 
 const terminal = { interrupted: new AbortController().signal }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { voteProblems } from '../../../src/client/admin/health/assess-votes.ts'
+import { voteProblems } from '../../../src/client/admin/health/assess-quorum.ts'
 import type { NonVoterState } from '../../../src/model/non-voter-states.ts'
 import { severityOf } from '../../../src/model/problems.ts'
 

@@ -1,13 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
-import { balancePlan, copiedReplicas } from '../../../src/client/admin/balance/balance-plan.ts'
-import type { BalancePlan } from '../../../src/client/admin/balance/balance-types.ts'
+import { toBalanceBroker } from '../../../src/client/admin/balance/balance-cluster.ts'
+import {
+  type BalancePlan,
+  balancePlan,
+  copiedReplicas,
+} from '../../../src/client/admin/balance/balance-plan.ts'
 import type {
   BalanceBroker,
   BalanceInput,
   BalancePartition,
 } from '../../../src/client/admin/balance/layout.ts'
-import { toBalanceBroker } from '../../../src/client/admin/balance/read-balance-input.ts'
 import { sizeLookup } from '../../../src/client/admin/read-capacity.ts'
 
 const GIB = 1024 ** 3

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { unfinishedUpgradeRemedy } from '../../../src/client/admin/finalize-upgrade.ts'
+import { unfinishedUpgradeRemedy } from '../../../src/client/admin/cluster-admin.ts'
 
 it.each([
   ['no broker is upgraded', ['0.9.0', '0.9.0'], 1, null],

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { unwantedDeletions } from '../../../src/client/admin/unwanted-deletions.ts'
+import { unwantedDeletions } from '../../../src/client/admin/create-topic.ts'
 
 const parse = (text: string): Record<string, string> =>
   Object.fromEntries(text.split(' ').flatMap((pair) => (pair === '' ? [] : [pair.split('=')])))

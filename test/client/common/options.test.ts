@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { resolveCreateTopic, resolveListOffsets } from '../../../src/client/admin/admin-options.ts'
+import { resolveCreateTopic } from '../../../src/client/admin/create-topic.ts'
+import { resolveListOffsets } from '../../../src/client/admin/log-calls.ts'
 import { createClient as createBrowserClient } from '../../../src/client/browser.ts'
 import { CLIENT_SOFTWARE } from '../../../src/client/cluster/bootstrap.ts'
 import { resolveCreateClientOptions } from '../../../src/client/common/client-options.ts'

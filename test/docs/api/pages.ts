@@ -112,7 +112,7 @@ export const PAGES: readonly Page[] = [
     title: 'Consumer',
     purpose: 'Read one topic without a group, from a position that you choose.',
     intro: `[\`client.consumer({ topic })\`](client.md#clientconsumer) creates a standalone consumer, and takes [these options](#consumeroptions). It is part of ${guide('the low-level API', 'low-level-api')}.`,
-    sources: /^src\/client\/(?:consumer\/|cluster\/start-position|common\/topic-partition)/,
+    sources: /^src\/client\/(?:consumer\/|cluster\/start-position)/,
     main: ['Consumer', 'ConsumerOptions'],
   },
   {
@@ -161,7 +161,7 @@ export const PAGES: readonly Page[] = [
     title: 'Admin for timers',
     purpose: 'List and count delayed records.',
     intro: `\`client.admin.timers\` does from code what \`vltava timer list\` does from a shell. For a walkthrough, see ${guide('Delayed delivery', 'delayed-delivery')}.`,
-    sources: /^src\/(?:client\/admin|model)\/timers\//,
+    sources: /^src\/(?:client\/admin\/timer-|model\/timers\/)/,
     main: ['TimerAdmin'],
   },
   {
@@ -268,7 +268,10 @@ const PAGE_BY_NAME: Readonly<Record<string, string>> = {
   ConsumerRecord: 'consumer.md',
   BlockedPartition: 'consumer.md',
   BlockingTransaction: 'consumer.md',
+  DelayOptions: 'producer.md',
+  DeletedUser: 'admin-timers.md',
   IsolationLevel: 'consumer.md',
+  TopicPartition: 'consumer.md',
   TransactionState: 'admin-transactions.md',
   WorkerTransaction: 'worker.md',
 }

@@ -99,7 +99,7 @@ const ADMIN: Readonly<Record<string, Claim>> = {
   'quorum-admin': prints(like(/^node 1 is the active controller in term \d+$/)),
   'quota-admin': prints(like(/producer_byte_rate: 10485760/)),
   'standby-admin': prints('4 not-started no known point'),
-  'timers/timer-admin': given('emails', [], async ({ run, client }) => {
+  'timer-admin': given('emails', [], async ({ run, client }) => {
     const at = new Date(Date.now() + 3_600_000)
     await client.topic('emails', { value: text() }).send('a', { at, timerId: 'welcome' })
     expect((await run()).lines).toEqual([`welcome ${at.toISOString()}`])

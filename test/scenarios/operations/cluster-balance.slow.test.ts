@@ -1,7 +1,6 @@
 // `admin.cluster.balance` on whole nodes: broker 4 has just joined three that hold all replicas.
 import { beforeEach, describe, expect, it } from 'vitest'
-import type { BalanceOptions } from '../../../src/client/admin/balance/balance-cluster.ts'
-import type { BalanceResult } from '../../../src/client/admin/balance/balance-types.ts'
+import type { BalanceOptions, BalanceResult } from '../../../src/client/admin/balance/balance-cluster.ts'
 import type { Admin, Client } from '../../../src/client/node.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 

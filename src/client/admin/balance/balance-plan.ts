@@ -7,12 +7,14 @@
 import { evenOut, type Shares, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { topologyOf } from '../../../model/replica-spread.ts'
+import type { TopicPartition } from '../../common/records.ts'
 import type { StuckPartition } from '../drain-plan.ts'
 import { partitionName } from '../reassign-calls.ts'
-import type { BalanceMove, BalancePlan, BrokerLoad } from './balance-types.ts'
 import {
   type BalanceInput,
   type BalancePartition,
+  type BrokerBalance,
+  type BrokerLoad,
   type BrokerState,
   mayGiveUp,
   originalSynchronous,
@@ -20,6 +22,28 @@ import {
   partitionWeigher,
 } from './layout.ts'
 import { crowdedForLackOfSpace, spreadReplicas } from './spread-replicas.ts'
+
+/** A planned change of one partition. */
+export interface BalanceMove extends TopicPartition {
+  /** The current replicas, the preferred leader first. */
+  readonly from: readonly NodeId[]
+  /** The new replicas. If only their order differs, just the preferred leader changes. */
+  readonly replicas: readonly NodeId[]
+  /** The bytes to copy. */
+  readonly bytes: number
+}
+
+/** The result of `cluster.planBalance`. */
+export interface BalancePlan {
+  /** All brokers, sorted by id. */
+  readonly brokers: readonly BrokerBalance[]
+  /** The changes, in the order in which they start; empty if the cluster is balanced. */
+  readonly moves: readonly BalanceMove[]
+  /** The number of reassignments that are in progress already. The plan does not change those partitions. */
+  readonly underWay: number
+  /** The partitions that the plan leaves alone, because they lack a leader or an in-sync replica, or a better spread lacks disk space. */
+  readonly skipped: readonly StuckPartition[]
+}
 
 type Brokers = ReadonlyMap<NodeId, BrokerState>
 

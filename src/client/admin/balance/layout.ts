@@ -1,20 +1,47 @@
 // The input of the balance planner, and the working copy of it (`Layout`) in which the planner moves replicas. The planner measures sizes
 // as weights: a partition of the mean size weighs 1.
-
 import type { Shares } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { Topology } from '../../../model/replica-spread.ts'
 import type { PartitionView } from '../../cluster/cluster-view.ts'
 import type { OngoingReassignment } from '../reassign-calls.ts'
-import type { BrokerBalance } from './balance-types.ts'
 
 /** The smallest size that weighs 1. In a nearly empty cluster, a few records would otherwise matter more than the replica counts. */
 const UNIT_BYTES_MIN = 64 * 1024
+
 /**
  * A partition below this weight weighs 0, and only adds to its brokers' replica counts. Otherwise a broker with one huge partition would
  * trade thousands of small partitions for even smaller ones.
  */
 const WEIGHT_MIN = 0.1
+
+/** What a broker hosts. */
+export interface BrokerLoad {
+  /** The number of replicas, including observers. */
+  readonly replicas: number
+  /** The size of those replicas in bytes, each taken to be as large as the largest replica of its partition. */
+  readonly bytes: number
+  /** The number of partitions whose preferred leader it is. */
+  readonly leaders: number
+}
+
+/** A broker before and after a balance. */
+export interface BrokerBalance {
+  /** The node id of the broker. */
+  readonly id: NodeId
+  /** The broker's `broker.rack`; null if it has none. */
+  readonly rack: string | null
+  /** The broker's `broker.host`; absent if it is unknown. */
+  readonly host?: string | undefined
+  /** Why it gets no replicas; null if it may. Replicas move off a `full` broker, but stay on the others. */
+  readonly restriction: 'fenced' | 'cordoned' | 'sidelined' | 'full' | null
+  /** Present if it has far less free disk space than the others. It then gains replicas only where that spreads a partition better. */
+  readonly isShortOfSpace?: true | undefined
+  /** Its load once the reassignments in progress have ended. */
+  readonly before: BrokerLoad
+  /** Its load after the planned moves. */
+  readonly after: BrokerLoad
+}
 
 export interface BalanceBroker extends Pick<BrokerBalance, 'id' | 'rack' | 'host' | 'restriction'> {
   /** Also true for a fenced broker, whose `restriction` does not show it. */

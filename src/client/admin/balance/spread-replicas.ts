@@ -1,5 +1,5 @@
 // Spreads replicas by local search. A step is taken if it spreads its partition better over racks and hosts, or as well and evens out the
-// brokers (move-gain.ts). The search ends where no step is left, which depends on the layout alone: planning again finds nothing.
+// brokers (`moveGain`). The search ends where no step is left, which depends on the layout alone: planning again finds nothing.
 //
 // A step takes synchronous replicas of a partition to other brokers, or swaps them with those of a smaller partition of its topic. It
 // changes only the `Layout`, the model from which `admin` plans a balance. Where it can, it keeps the partition within a lane (ADR 119).
@@ -7,6 +7,7 @@
 import { groupBy } from '../../../base/group-by.ts'
 import { buildRing, lanesOf } from '../../../model/broker-ring.ts'
 import { DiskRoom } from '../../../model/disk-space.ts'
+import type { Tally } from '../../../model/even-shares.ts'
 import {
   bestSpreadGain,
   crowding,
@@ -16,7 +17,15 @@ import {
 } from '../../../model/replica-spread.ts'
 import type { StuckPartition } from '../drain-plan.ts'
 import { type BrokerState, type Layout, mayGiveUp, meanOf, type PartitionState } from './layout.ts'
-import { type Gain, isSwapWorthwhile, type Loads, moveGain, type Rule, type Transfer } from './move-gain.ts'
+
+interface Rule {
+  /** The least gain of a move toward the third goal. Evening out two empty replicas gains 1. */
+  readonly gainMin: number
+  /** The part of a broker's mean size by which two brokers may differ. */
+  readonly sizeTolerance: number
+  /** In what a move must bring both of its brokers closer to the mean. No later move has to make up for such a move. */
+  readonly directIn: 'all' | 'topic' | 'nothing'
+}
 
 /** Stricter than the rules that end the search, so that logs which grew a little since the last balance cause no moves. */
 const WORTH_STARTING: Rule = { gainMin: 0.5, sizeTolerance: 0.05, directIn: 'nothing' }
@@ -28,6 +37,27 @@ const SEARCH_RULES: readonly Rule[] = [
 ]
 
 type Lane = readonly BrokerState[]
+
+interface Loads {
+  readonly replicas: Tally
+  readonly meanWeight: number
+  readonly meanReplicas: number
+  readonly meanInTopic: (topic: string) => number
+}
+
+interface Transfer {
+  readonly from: BrokerState
+  readonly to: BrokerState
+}
+
+interface Gain {
+  /** Toward the second goal. */
+  readonly inTopic: number
+  /** Toward the third goal, less the cost of the copying. */
+  readonly inTotal: number
+  /** Whether the rule allows the move for its gain alone. */
+  readonly evensOut: boolean
+}
 
 interface Search extends Loads {
   readonly targets: readonly BrokerState[]
@@ -286,6 +316,72 @@ function applyMove({ replicas }: Search, { partition, from, to }: Move): void {
     broker.weight += sign * partition.weight
     broker.spareBytes -= sign * bytes
   }
+}
+
+/** A move must narrow the gap between two brokers by this part of its size, or it is not worth copying. */
+const COPY_COST = 0.1
+/** Even shares of a topic may load a broker up to this multiple of the mean weight, plus one mean partition. */
+const OVERLOAD_FACTOR = 1.25
+
+/**
+ * Judges whether moving a replica evens out the brokers. These goals count, each only where the ones before it are indifferent:
+ * 1. No broker has far more bytes than the mean.
+ * 2. The brokers have even shares of the replica's topic: the sum of the squared counts is low.
+ * 3. The sum over the brokers of  replicas² + weight²  is low. So large partitions even out the bytes, and empty ones the counts.
+ *
+ * Every move that a rule allows comes closer to them, so a search ends. A weight is a size in mean partitions.
+ */
+function moveGain(loads: Loads, { topic, weight }: PartitionState, rule: Rule, transfer: Transfer): Gain {
+  const { replicas, meanWeight, meanReplicas } = loads
+  const { from, to } = transfer
+  // Each of the two brokers adds its own part to the gain, which is half the decrease of the sum. `halfStep` is the excess that a broker
+  // needs for its part to be positive, or the deficit for a broker that receives the replica.
+  const excess = (broker: BrokerState): number =>
+    weight * (broker.weight - meanWeight) + broker.replicas - meanReplicas
+  const halfStep = (weight * weight + 1) / 2
+  const sourceGain = excess(from) - halfStep
+  const targetGain = -excess(to) - halfStep
+  const inTotal = sourceGain + targetGain - weight * (COPY_COST * weight + rule.sizeTolerance * meanWeight)
+  const fromCount = replicas.inTopic(topic, from.id)
+  const toCount = replicas.inTopic(topic, to.id)
+  const inTopic = fromCount - toCount - 1
+  const relief = overloadRelief(loads, weight, transfer)
+  const isOverloaded = from.weight > overloadLimit(loads) + rule.sizeTolerance * meanWeight
+  const isBetter =
+    (relief > COPY_COST * weight && isOverloaded) ||
+    (relief >= 0 && (inTopic > 0 || (inTopic === 0 && inTotal > rule.gainMin)))
+  const isDirect = (): boolean =>
+    fromCount > loads.meanInTopic(topic) &&
+    toCount < loads.meanInTopic(topic) &&
+    (rule.directIn === 'topic' ? inTopic > 0 : sourceGain > 0 && targetGain > 0)
+  return {
+    inTopic,
+    inTotal,
+    evensOut: isBetter && !to.isShortOfSpace && (rule.directIn === 'nothing' || isDirect()),
+  }
+}
+
+/** Whether it evens out the bytes if a partition moves this way, and a smaller one of its topic the other way. No count changes. */
+function isSwapWorthwhile(
+  { meanWeight }: Loads,
+  { larger, smaller }: Readonly<Record<'larger' | 'smaller', PartitionState>>,
+  rule: Rule,
+  { from, to }: Transfer,
+): boolean {
+  const weight = larger.weight - smaller.weight
+  const cost = COPY_COST * (larger.weight + smaller.weight) + rule.sizeTolerance * meanWeight
+  const gain = weight * (from.weight - to.weight - weight - cost)
+  return weight > 0 && gain > rule.gainMin && !to.isShortOfSpace && !from.isShortOfSpace
+}
+
+function overloadLimit({ meanWeight }: Loads): number {
+  return OVERLOAD_FACTOR * meanWeight + 1
+}
+
+/** By how much a move lowers the weight that the brokers have beyond the limit. */
+function overloadRelief(loads: Loads, weight: number, { from, to }: Transfer): number {
+  const beyondLimit = (load: number): number => Math.min(weight, Math.max(0, load - overloadLimit(loads)))
+  return beyondLimit(from.weight) - beyondLimit(to.weight + weight)
 }
 
 /**

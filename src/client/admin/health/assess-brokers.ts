@@ -1,13 +1,20 @@
-// Turns what a health check has observed into findings about single brokers: their state, disks and versions. It does no I/O. A broker's
-// `contact` is the result of asking it directly: it is `silent`, `starting` or `serving`. Where a broker gave no stats or problems, a
-// string says why, such as `denied` by ACLs. The same goes for the quorum.
-
+// Turns what a health check has observed into findings about single brokers and standbys: their state, disks, versions and own reports; no
+// I/O. A broker's `contact` is the result of asking it directly: it is `silent`, `starting` or `serving`. Where a broker gave no stats or
+// problems, a string says why, such as `denied` by ACLs. The same goes for the quorum.
 import { plural } from '../../../base/number-text.ts'
 import { printableLine } from '../../../base/printable.ts'
-import type { Finding } from '../../../model/problems.ts'
-import { brokerState, statsOf } from './broker-state.ts'
+import { fromReportedProblem } from '../../../formats/protocol/surveys/problems.ts'
+import { compareSeverities, type Finding, severityOf } from '../../../model/problems.ts'
+import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
+import { pointAgeText, recoveryLossText, STANDBY_STALE_MS } from '../../../model/standby/standby-text.ts'
 import { DISK_SPACE_ADVICE, INCOMPATIBLE_VERSION_ADVICE, OFFLINE_LOGS_ADVICE } from './conditions.ts'
-import type { ObservedBroker, ObservedCluster } from './observation.ts'
+import {
+  brokerState,
+  type ObservedBroker,
+  type ObservedCluster,
+  type ObservedStandby,
+  statsOf,
+} from './observation.ts'
 
 const LOOPBACK_URL = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\]):/
 /** If a running broker reports one of these problems, a broker that is down may have the only intact copy of some records. */
@@ -71,7 +78,7 @@ function* stateProblems(broker: ObservedBroker, cluster: ObservedCluster): Itera
   }
 }
 
-export function* diskProblems(broker: ObservedBroker): Iterable<Finding> {
+function* diskProblems(broker: ObservedBroker): Iterable<Finding> {
   const name = `Broker ${broker.brokerId}`
   const stats = statsOf(broker)
   if (stats === null) return
@@ -139,4 +146,111 @@ export function* versionProblems({ brokers, standbys = [], quorum }: ObservedClu
     advice: 'Finish the upgrade. Features that need new metadata wait for the last node.',
     command: 'quorum describe',
   }
+}
+
+/** The problems that the brokers report themselves. */
+export function* reportedProblems({ brokers }: Pick<ObservedCluster, 'brokers'>): Iterable<Finding> {
+  for (const { brokerId, contact } of brokers) {
+    // Other parts of the health check report a broker that does not serve, or whose state ACLs hide.
+    if (contact.kind !== 'serving' || contact.stats === 'denied') continue
+    const { problems = [] } = contact
+    if (problems === 'no response') {
+      yield {
+        code: 'problems-unchecked',
+        severity: 'unknown',
+        message: `Broker ${brokerId} did not report its problems`,
+        advice: 'Check again, with a longer timeout if it is busy. If this stays, read its log.',
+        brokerId,
+      }
+    } else yield* problems.map(fromReportedProblem).map(failingIfUnreadable)
+  }
+}
+
+/** A broker of release 0.6.0 reports unreadable records as a mere warning. */
+function failingIfUnreadable(finding: Finding): Finding {
+  const isUnreadable = finding.code === 'logs-damaged' || finding.code === 'history-lost'
+  return isUnreadable && finding.severity === 'warning' ? { ...finding, severity: 'degraded' } : finding
+}
+
+const WARNING = { severity: 'warning' } as const
+/**
+ * Whether each standby runs, and how old its consistent point is, which is how much a recovery on it would lose. No finding is worse than a
+ * warning, because no write and no election depends on a standby.
+ */
+export function standbyProblems({ standbys = [] }: ObservedCluster): readonly Finding[] {
+  return standbys.flatMap((standby) => {
+    const { status, broker } = standby
+    const ofRole = [...roleProblems(standby)].map(
+      (finding): Finding => ({
+        ...finding,
+        command: 'standby status',
+        ...(broker && { brokerId: status.nodeId }),
+      }),
+    )
+    // Ignore what a standby reports while it has no contact with the controller: that is about its link, or comes from old metadata.
+    if (broker === null || status.state !== 'running') return ofRole
+    const ofNode = [
+      ...[...diskProblems(broker)].map((finding) => ({ ...finding, brokerId: status.nodeId })),
+      ...reportedProblems({ brokers: [broker] }),
+    ]
+    return [...ofRole, ...ofNode.map(atMostWarning)]
+  })
+}
+
+function atMostWarning(finding: Finding): Finding {
+  return compareSeverities({ severity: severityOf(finding) }, WARNING) < 0
+    ? { ...finding, ...WARNING }
+    : finding
+}
+
+function* roleProblems({ status, broker }: ObservedStandby): Iterable<Finding> {
+  const { nodeId, state, reportAgeMs } = status
+  const name = `Standby ${nodeId}`
+  const removal = `If it is gone for good, run "vltava standby remove ${nodeId}".`
+  if (state === 'not-started') {
+    const advice = `Start it with the voters and itself in controller.quorum.voters. A node from before a recovery starts on its data, with the release of this cluster. ${removal}`
+    yield { code: 'standby-down', message: `${name} has not started yet`, advice }
+  } else if (state === 'silent') {
+    // `reportAgeMs` is null if no report of the standby is known, as after a change of controller. If such a standby responds to this
+    // client all the same, the advice says nothing about what a recovery would lose.
+    const loss =
+      reportAgeMs === null && broker?.contact.kind === 'serving' ? '' : `${recoveryLossText(status)} `
+    yield {
+      code: 'standby-down',
+      message: `${name} has no contact with the active controller`,
+      advice: `${loss}Start it, or repair the link. Meanwhile it holds back upgrades and the removal of tombstones. ${removal}`,
+    }
+  } else {
+    if (broker?.contact.kind === 'silent')
+      yield {
+        code: 'standby-down',
+        message: `${name} does not respond: ${broker.contact.reason}`,
+        advice: `Check that it runs, and that this machine reaches ${broker.url}. Clients need that address after a recovery.`,
+      }
+    yield* pointProblems(status)
+  }
+}
+
+function* pointProblems({ nodeId, reportAgeMs, pointAgeMs, obstacle }: StandbyStatus): Iterable<Finding> {
+  const advice =
+    `${obstacle ?? 'It reports no obstacle.'} A point needs a leader for every partition, and a link and a disk that keep up ` +
+    'with the writes. The first copy also obeys the reassignment throttle.'
+  if (reportAgeMs === null)
+    yield {
+      code: 'standby-stale',
+      message: `The age of the consistent point of standby ${nodeId} is unknown`,
+      advice: 'Check again. If this stays, run the command with the address of the standby as --bootstrap.',
+    }
+  else if (pointAgeMs === null)
+    yield {
+      code: 'standby-no-point',
+      message: `Standby ${nodeId} has no consistent point, so a recovery on it could tear transactions`,
+      advice,
+    }
+  else if (pointAgeMs > STANDBY_STALE_MS)
+    yield {
+      code: 'standby-stale',
+      message: `A recovery on standby ${nodeId} would lose the last ${pointAgeText(pointAgeMs)}`,
+      advice,
+    }
 }

@@ -4,8 +4,7 @@ import { newBackupToken } from '../../../model/object-storage/backup-state.ts'
 import { ANY_BROKER } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { booleanOption, type OptionsInput, resolveOptions } from '../../common/options.ts'
-import { startCall } from '../admin-call.ts'
-import { TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-options.ts'
+import { startCall, TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-call.ts'
 import { pollResult } from './backup-admin.ts'
 
 /** The data objects of one partition that the cluster does not know. */

@@ -7,13 +7,12 @@ import { type Call, fetchTopic } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { Coordinator } from '../../cluster/coordinator.ts'
 import { booleanOption, customOption, type OptionsInput, resolveOptions } from '../../common/options.ts'
-import { queryGroupCoordinators, startCall } from '../admin-call.ts'
-import { TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-options.ts'
+import { queryGroupCoordinators, startCall, TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-call.ts'
 import { requireGroupId } from '../config-calls.ts'
 import type { MaybeStale } from '../metadata-freshness.ts'
-import { fetchQueue } from './fetch-queue.ts'
-import { fetchJob, fetchJobs, purgeJobs, requireReceipt, retryJobs } from './job-calls.ts'
 import {
+  fetchJob,
+  fetchJobs,
   type JobAddress,
   type JobList,
   LIST_JOBS_OPTIONS,
@@ -21,21 +20,38 @@ import {
   PURGE_JOBS_OPTIONS,
   type PurgedJobs,
   type PurgeJobsOptions,
+  purgeJobs,
   type QueueJob,
   RETRY_JOBS_OPTIONS,
   type RetriedJobs,
   type RetryJobsOptions,
-} from './job-types.ts'
-import { type CountPendingLetters, countDeadLetters, countDelayed, NOT_COUNTED } from './outside-counts.ts'
-import { type PinQueueOptions, resolvePin } from './pin-options.ts'
-import { buildQueueDescription, type QueueDescription } from './queue-description.ts'
+  requireReceipt,
+  retryJobs,
+} from './job-calls.ts'
+import {
+  buildQueueDescription,
+  type CountPendingLetters,
+  countDeadLetters,
+  countDelayed,
+  fetchQueue,
+  NOT_COUNTED,
+  type QueueDescription,
+} from './queue-description.ts'
 import {
   planQueueReset,
   type QueuePartitionReset,
   type ResetQueueOptions,
   resolveQueueReset,
 } from './queue-reset.ts'
-import { PAUSE, PIN, pauseQueue, switchOff, switchOn } from './queue-switches.ts'
+import {
+  PAUSE,
+  PIN,
+  type PinQueueOptions,
+  pauseQueue,
+  resolvePin,
+  switchOff,
+  switchOn,
+} from './queue-switches.ts'
 
 /** A queue, as `queues.list` returns it. */
 export interface QueueListing extends MaybeStale {

@@ -1,12 +1,19 @@
-// Turns a describe-queue response into the figures that operators read; no I/O.
-
+// `queues.describe`: asks a queue's coordinator, and turns the response into the figures that operators read.
+//
+// It also counts the records of a queue that are outside its topics, which are its dead letters and its timers. Their topics have ACLs and
+// leaders of their own. So if a count fails, it is reported as unknown, and the rest of the description is still returned.
 import type { ResponseOf } from '../../../formats/protocol/api.ts'
-import type { describeQueue } from '../../../formats/protocol/queues/queue-admin.ts'
+import { describeQueue } from '../../../formats/protocol/queues/queue-admin.ts'
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { sumOfLags } from '../../../model/group-lag.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../../model/ids.ts'
 import { retryTopicName } from '../../../model/queues/dead-letter-format.ts'
 import type { QueuePolicy, QueuePolicyConflict } from '../../../model/queues/queue-policy.ts'
 import { type ShareHold, type SharePauseReason, unfinishedCount } from '../../../model/queues/share-state.ts'
+import type { Call } from '../../cluster/call.ts'
+import { Coordinator } from '../../cluster/coordinator.ts'
+import { attemptWithin } from '../admin-call.ts'
+import { countPendingTimers } from '../timer-admin.ts'
 
 /** How many records of a queue are in each state. */
 export interface QueueCounts {
@@ -112,6 +119,22 @@ interface QueueDescriptionInput {
   readonly warnings: readonly string[]
 }
 
+export async function fetchQueue(
+  call: Call,
+  groupId: string,
+): Promise<{ readonly response: DescribeQueueResponse; readonly coordinator: NodeId }> {
+  const coordinator = new Coordinator(call.context, groupId, { create: false })
+  try {
+    const response = await call.send(describeQueue, { groupId }, coordinator)
+    return { response, coordinator: coordinator.brokerId! }
+  } catch (thrown) {
+    const cause = toVltavaError(thrown)
+    if (cause.code !== 'GROUP_ID_NOT_FOUND') throw cause
+    const detail = `There is no queue "${groupId}". Its first worker creates it; "vltava queue list" shows those that exist.`
+    throw new VltavaError(cause.code, detail, { cause })
+  }
+}
+
 /** Maps each retry topic of the queue to its source. */
 export function retrySources(queue: string, { topics }: DescribeQueueResponse): ReadonlyMap<string, string> {
   return new Map(topics.map(({ topic }) => [retryTopicName(topic, queue), topic]))
@@ -199,4 +222,67 @@ export function describePauseReason(reason: SharePauseReason, policy: QueuePolic
     'dead-letters': 'too many of its records wait for their dead letters',
   }
   return texts[reason]
+}
+
+/** Limits each count, so that the caller gets a description in good time even if a dead-letter or timer partition has no leader. */
+const COUNT_TIMEOUT_MS = 5_000
+
+export interface PendingLettersQuery {
+  readonly deadLetterTopic: string
+  readonly group: string
+  readonly topics: readonly string[]
+  readonly signal: AbortSignal
+}
+
+/** Counts a group's pending letters by source topic. The client supplies it, because dead letters are built on the admin. */
+export type CountPendingLetters = (query: PendingLettersQuery) => Promise<CountsByTopic>
+
+interface OutsideCounts {
+  readonly counts: CountsByTopic
+  readonly warnings: readonly string[]
+}
+
+export const NOT_COUNTED: OutsideCounts = { counts: new Map(), warnings: [] }
+
+export async function countDeadLetters(
+  call: Call,
+  queue: { readonly name: string; readonly response: DescribeQueueResponse },
+  count: CountPendingLetters,
+): Promise<OutsideCounts> {
+  const retryTopics = retrySources(queue.name, queue.response)
+  const sources = new Map<string, string[]>()
+  for (const { topic, policy } of queue.response.topics)
+    if (policy.deadLetterTopic !== null && !retryTopics.has(topic))
+      sources.set(policy.deadLetterTopic, [...(sources.get(policy.deadLetterTopic) ?? []), topic])
+  const parts = await Promise.all(
+    [...sources].map(([deadLetterTopic, topics]) =>
+      countOrWarn(call, `The dead letters in "${deadLetterTopic}"`, (_part, signal) =>
+        count({ deadLetterTopic, group: queue.name, topics, signal }),
+      ),
+    ),
+  )
+  return {
+    counts: new Map(parts.flatMap(({ counts }) => [...counts])),
+    warnings: parts.flatMap(({ warnings }) => warnings),
+  }
+}
+
+export function countDelayed(call: Call, { topics }: DescribeQueueResponse): Promise<OutsideCounts> {
+  return countOrWarn(call, 'The timers', async (part) => {
+    const timers = await countPendingTimers(part)
+    const pending = new Map(timers.map((one) => [one.topic, one.pending]))
+    return new Map(topics.map(({ topic }) => [topic, pending.get(topic) ?? 0]))
+  })
+}
+
+async function countOrWarn(
+  call: Call,
+  subject: string,
+  count: (part: Call, signal: AbortSignal) => Promise<CountsByTopic>,
+): Promise<OutsideCounts> {
+  const timeoutMs = Math.min(COUNT_TIMEOUT_MS, call.remainingMs)
+  const counts = await attemptWithin(call, timeoutMs, count)
+  return counts instanceof VltavaError
+    ? { counts: new Map(), warnings: [`${subject} were not counted. ${counts.message}`] }
+    : { counts, warnings: [] }
 }

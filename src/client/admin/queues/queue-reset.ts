@@ -4,8 +4,8 @@ import type { Call } from '../../cluster/call.ts'
 import { isStartPosition } from '../../cluster/start-position.ts'
 import { type OptionsInput, requireObject, resolveOptions, showValue } from '../../common/options.ts'
 import type { TopicPartition } from '../../common/records.ts'
-import type { OffsetAt } from '../admin-options.ts'
 import { hiddenTopicsError, type PlannedOffsetReset, planReset, RESET_OPTIONS } from '../group-reset.ts'
+import type { OffsetAt } from '../log-calls.ts'
 import { type DescribeQueueResponse, retrySources } from './queue-description.ts'
 
 /** Where a queue continues after a reset. An offset must lie within each log. */

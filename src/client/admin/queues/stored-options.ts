@@ -4,8 +4,7 @@ import { toVltavaError } from '../../../model/errors.ts'
 import type { QueueOptions, ResettableOption } from '../../../model/queues/queue-policy.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { startCall } from '../admin-call.ts'
-import { fetchQueue } from './fetch-queue.ts'
-import type { DescribeQueueResponse } from './queue-description.ts'
+import { type DescribeQueueResponse, fetchQueue } from './queue-description.ts'
 
 /**
  * A key in the options of `work()` for `vltava consume --queue`, whose handler never fails a job. Such a worker creates no topics, reads

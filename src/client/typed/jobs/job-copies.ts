@@ -4,8 +4,8 @@
 import { findJobCopies } from '../../../formats/protocol/queues/queue-jobs.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { type DeadLetterInfo, retryTopicName } from '../../../model/queues/dead-letter-format.ts'
-import { jobName } from '../../admin/queues/job-text.ts'
-import type { JobAddress } from '../../admin/queues/job-types.ts'
+import type { JobAddress } from '../../admin/queues/job-calls.ts'
+import { jobName } from '../../admin/queues/queue-text.ts'
 import { Call, toLeader } from '../../cluster/call.ts'
 import { CallAbort } from '../../common/abort.ts'
 import {

@@ -2,7 +2,7 @@
 import { isDate } from '../../../base/type-checks.ts'
 import type { Duration } from '../../../base/units.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { isJobAddress, type JobAddress } from '../../admin/queues/job-types.ts'
+import { isJobAddress, type JobAddress } from '../../admin/queues/job-calls.ts'
 import { type AbortOptions, SIGNAL_OPTION } from '../../common/abort.ts'
 import { isNonNegativeInteger, type Option, showValue } from '../../common/options.ts'
 import { durationOption } from '../../common/unit-options.ts'

@@ -1,6 +1,6 @@
 import { checkGroupId } from '../../../model/group-names.ts'
 import { startCall } from '../../admin/admin-call.ts'
-import { isJobAddress, type JobAddress } from '../../admin/queues/job-types.ts'
+import { isJobAddress, type JobAddress } from '../../admin/queues/job-calls.ts'
 import type { Call } from '../../cluster/call.ts'
 import {
   customOption,

@@ -6,8 +6,7 @@ import { deadLetterTopicName, retryTopicName } from '../../../model/queues/dead-
 import { WAIT_FOR_QUEUES } from '../../../model/queues/queue-retention.ts'
 import { checkTopicName } from '../../../model/topic-name.ts'
 import { startCall } from '../../admin/admin-call.ts'
-import { resolveCreateTopic } from '../../admin/admin-options.ts'
-import { requestTopicCreation } from '../../admin/create-topic.ts'
+import { requestTopicCreation, resolveCreateTopic } from '../../admin/create-topic.ts'
 import { Call, fetchMetadata, fetchTopic } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 

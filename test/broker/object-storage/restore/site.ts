@@ -4,7 +4,7 @@ import type { Admin } from '../../../../src/client/admin/admin.ts'
 import type {
   RestoreDescription,
   StartRestoreOptions,
-} from '../../../../src/client/admin/object-storage/restore-types.ts'
+} from '../../../../src/client/admin/object-storage/restore-admin.ts'
 import type { Client } from '../../../../src/client/client.ts'
 import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'

@@ -1,8 +1,8 @@
 // A cluster through its life: topics are created and grow, a broker is drained, and brokers join before a balance.
 import { expect } from 'vitest'
 import { type Random, seededRandom } from '../../../../src/base/random.ts'
+import { toBalanceBroker } from '../../../../src/client/admin/balance/balance-cluster.ts'
 import { balancePlan } from '../../../../src/client/admin/balance/balance-plan.ts'
-import { toBalanceBroker } from '../../../../src/client/admin/balance/read-balance-input.ts'
 import { drainPlan } from '../../../../src/client/admin/drain-plan.ts'
 import type { WantedReplicas } from '../../../../src/client/admin/reassign-calls.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'

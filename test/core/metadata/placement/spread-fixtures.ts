@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
 import { type Random, seededRandom } from '../../../../src/base/random.ts'
+import { toBalanceBroker } from '../../../../src/client/admin/balance/balance-cluster.ts'
 import { balancePlan } from '../../../../src/client/admin/balance/balance-plan.ts'
-import { toBalanceBroker } from '../../../../src/client/admin/balance/read-balance-input.ts'
 import { spreadProblems } from '../../../../src/controller/spread-problems.ts'
 import {
   type BrokerImage,

@@ -29,7 +29,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     name: 'the health check overlooks a missing voter',
     item: 'ONE-NODE',
     edit: {
-      file: 'src/client/admin/health/assess-votes.ts',
+      file: 'src/client/admin/health/assess-quorum.ts',
       text: 'voters.length >= FAULT_TOLERANT_COUNT) return missing',
       replacement: 'voters.length >= FAULT_TOLERANT_COUNT) return []',
     },

@@ -1,12 +1,120 @@
-// Unclean elections in two steps: a plan that shows what would be lost, and its execution.
+// The admin calls that elect leaders. `electLeaders` does so at once. An unclean election can also be made in two steps: a plan that shows
+// what would be lost, and its execution.
 
+import { electLeaders } from '../../formats/protocol/elect-leaders.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { electUncleanLeaders, planUncleanElections } from '../../formats/protocol/unclean-elections.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { electionPages, electionPlanSchema } from '../../model/unclean-election.ts'
 import { type Call, CONTROLLER } from '../cluster/call.ts'
-import { showValue } from '../common/options.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import {
+  customOption,
+  isNonNegativeInteger,
+  type OptionsInput,
+  requireObject,
+  requireTopicName,
+  resolveOptions,
+  showValue,
+} from '../common/options.ts'
+import { PARTITIONS_OPTION, startCall, TIMEOUT_OPTIONS } from './admin-call.ts'
+
+/**
+ * Which replica to elect. `preferred`: the first of each partition. `replica`: the given in-sync one. `unclean`: for a leaderless
+ * partition, one that may lack acknowledged records (with `replica` null, the live one with the most recent log).
+ */
+export type LeaderElection =
+  | { readonly kind: 'preferred' }
+  | { readonly kind: 'replica'; readonly replica: NodeId }
+  | { readonly kind: 'unclean'; readonly replica: NodeId | null }
+
+const isLeaderElection = (value: unknown): boolean => {
+  if (typeof value !== 'object' || value === null) return false
+  const { kind, replica } = value as { readonly kind?: unknown; readonly replica?: unknown }
+  if (kind === 'preferred') return true
+  return isNonNegativeInteger(replica)
+    ? kind === 'replica' || kind === 'unclean'
+    : kind === 'unclean' && replica === null
+}
+
+const ELECT_LEADERS_OPTIONS = {
+  /** Which replica to elect. Default `{ kind: 'preferred' }`. */
+  election: customOption<LeaderElection>({
+    fallback: { kind: 'preferred' },
+    allowed:
+      '{ kind: "preferred" }, { kind: "replica", replica } or { kind: "unclean", replica } with a broker id or null',
+    check: isLeaderElection,
+  }),
+  /** The partitions to elect leaders for. Default (null): all. */
+  partitions: PARTITIONS_OPTION,
+  ...TIMEOUT_OPTIONS,
+} as const
+
+const ELECT_LEADERS_SIGNATURE = { call: 'electLeaders', required: ['topic'] } as const
+
+/** The options of `admin.electLeaders`. Only `topic` is required. */
+export type ElectLeadersOptions = OptionsInput<typeof ELECT_LEADERS_OPTIONS> & {
+  /** The topic whose leaders to elect. */
+  readonly topic: string
+}
+
+/** The result of an election for one partition. */
+export interface LeaderElected {
+  /** The index of the partition. */
+  readonly partition: PartitionIndex
+  /** The leader after the call; null when there is none. */
+  readonly leader: NodeId | null
+  /** The leader epoch after the call. */
+  readonly leaderEpoch: LeaderEpoch
+  /** Whether the election was unclean, so that acknowledged records may be lost. */
+  readonly unclean: boolean
+  /** Why the election failed; null if the requested replica is the leader. */
+  readonly error: VltavaError | null
+}
+
+export async function requestElections(
+  context: ClientContext,
+  options: ElectLeadersOptions,
+): Promise<readonly LeaderElected[]> {
+  const { topic, ...given } = requireObject(options, ELECT_LEADERS_SIGNATURE)
+  requireTopicName(topic, 'electLeaders')
+  const { partitions, election, ...rest } = resolveOptions(
+    ELECT_LEADERS_OPTIONS,
+    given,
+    ELECT_LEADERS_SIGNATURE,
+  )
+  return await startCall(context, rest, 'electLeaders').run(async (call) => {
+    const replica = election.kind === 'preferred' ? null : election.replica
+    const request = { topic, partitions, election: election.kind, replica }
+    const { partitions: results } = await call.send(electLeaders, request, CONTROLLER)
+    return results.map(({ error, ...result }) => ({
+      ...result,
+      error: error === null ? null : call.withUnknownOutcome(fromWireError(error)),
+    }))
+  })
+}
+
+const PLAN_UNCLEAN_ELECTIONS_OPTIONS = {
+  /** The topic to plan for. Default (null): the offline partitions of all topics, including internal ones. */
+  topic: customOption<string | null>({
+    fallback: null,
+    allowed: 'the name of a topic, or null for all',
+    check: (value) => value === null || typeof value === 'string',
+  }),
+  /** Only these partitions of `topic`. Default (null): all. The plan of one that has a leader has the error ELECTION_NOT_NEEDED. */
+  partitions: PARTITIONS_OPTION,
+  /** The replica to elect. Default (null): the live one with the most recent log. */
+  replica: customOption<NodeId | null>({
+    fallback: null,
+    allowed: 'a broker id, or null',
+    check: (value) => value === null || isNonNegativeInteger(value),
+  }),
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `admin.planUncleanElections`. */
+export type PlanUncleanElectionsOptions = OptionsInput<typeof PLAN_UNCLEAN_ELECTIONS_OPTIONS>
 
 /** What one replica has, and what an unclean election would cost it. */
 export interface ReplicaInElection {
@@ -70,13 +178,14 @@ export interface UncleanLeaderElected {
 }
 
 export async function fetchElectionPlans(
-  call: Call,
-  selection: {
-    readonly topic: string | null
-    readonly partitions: readonly PartitionIndex[] | null
-    readonly replica: NodeId | null
-  },
+  context: ClientContext,
+  options: PlanUncleanElectionsOptions,
 ): Promise<readonly UncleanElectionPlan[]> {
+  const method = 'planUncleanElections'
+  const { timeoutMs, signal, ...selection } = resolveOptions(PLAN_UNCLEAN_ELECTIONS_OPTIONS, options, method)
+  if (selection.topic === null && selection.partitions !== null)
+    throw new VltavaError('INVALID_ARGUMENT', `${method}: partitions needs a topic.`)
+  const call = startCall(context, { timeoutMs, signal }, method)
   const all: UncleanElectionPlan[] = []
   for (;;) {
     const last = all.at(-1)
