@@ -157,7 +157,7 @@ describe.each(['consume', 'exactlyOnce', 'work'])('%s', (kind) => {
       await sim.until(() => handled.length === 1)
       const first = 'orders,value,version,orders,value,2#1'
       expect([handled, failures]).toEqual([[first], [`${first} dead-letter`]])
-      expect({ ...records[0] }.signal).toBeInstanceOf(AbortSignal)
+      expect(records[0]!.signal).toBeInstanceOf(AbortSignal)
       if (kind !== 'exactlyOnce') expect(JSON.stringify(records[0])).not.toContain('signal')
     }),
   )

@@ -68,6 +68,30 @@ it('handlers and loops: get the value, and a key that may be null', () => {
   })
 })
 
+it("a copy of a handler's record: has no signal", () => {
+  neverCalled((client) => {
+    const orders = client.topic('a', { value: json(ZodOrder) })
+    const notes = client.topic('b', { value: text() })
+    orders.consume('billing', (record) => {
+      const { key: _key, ...rest } = record
+      expectTypeOf(record).toHaveProperty('signal')
+      expectTypeOf({ ...record }).not.toHaveProperty('signal')
+      expectTypeOf(rest).not.toHaveProperty('signal')
+    })
+    orders.consume('billing', (record) => expectTypeOf({ ...record }).not.toHaveProperty('signal'), {
+      exactlyOnce: true,
+    })
+    orders.work('billing', (job) => {
+      expectTypeOf(job).toHaveProperty('signal')
+      expectTypeOf({ ...job }).not.toHaveProperty('signal')
+    })
+    client.work([orders, notes], 'billing', (job) => {
+      expectTypeOf(job).toHaveProperty('signal')
+      expectTypeOf({ ...job }).not.toHaveProperty('signal')
+    })
+  })
+})
+
 it('send: takes only what the codecs accept', () => {
   neverCalled(async (client) => {
     const orders = client.topic('a', { value: json(ZodOrder) })

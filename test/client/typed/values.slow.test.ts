@@ -204,18 +204,21 @@ describe('a part that a format leaves out or replaces', () => {
     expect(() => json(schema).encode({ cents: Number.NaN })).toThrow(/^cents: .*NaN/)
   })
 
-  it.each(['consume', 'work'] as const)('%s: a copy of a record -> is sent without its signal', (method) =>
-    staged({}, async ({ client }) => {
-      const topic = client.topic('orders', { value: text() })
-      await topic.send('a')
-      const { raw: _raw, ...copy } = await new Promise<WorkerRecord<string>>((resolve) => {
-        if (method === 'work') topic.work('billing', resolve, { from: 'beginning' })
-        else topic.consume('billing', resolve, { from: 'beginning' })
-      })
-      const { signal, ...data } = copy
-      expect(signal).toBeInstanceOf(AbortSignal)
-      for (const codec of [json(), msgpack()]) expect(roundTrip(codec, copy)).toStrictEqual(data)
-    })(),
+  it.each(['consume', 'work'] as const)(
+    '%s: a copy of a record -> has no signal, and can be sent',
+    (method) =>
+      staged({}, async ({ client }) => {
+        const topic = client.topic('orders', { value: text() })
+        await topic.send('a')
+        const record = await new Promise<WorkerRecord<string>>((resolve) => {
+          if (method === 'work') topic.work('billing', resolve, { from: 'beginning' })
+          else topic.consume('billing', resolve, { from: 'beginning' })
+        })
+        const { raw: _raw, ...copy } = record
+        expect(['signal' in { ...record }, 'signal' in copy]).toEqual([false, false])
+        expect(record.signal).toBeInstanceOf(AbortSignal)
+        for (const codec of [json(), msgpack()]) expect(roundTrip(codec, copy)).toStrictEqual(copy)
+      })(),
   )
 })
 

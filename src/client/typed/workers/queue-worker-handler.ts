@@ -20,17 +20,21 @@ import {
 } from './worker-handler.ts'
 import type { WorkerRecord } from './worker-record.ts'
 
+/** Declared as a class, because only the accessors of a class are left out of the type of a spread. */
+declare class JobSignal {
+  /**
+   * Aborts when the handler's outcome no longer counts. Its `reason` is a VltavaError: JOB_CANCELLED, LOCK_LOST, HANDLER_FAILED after
+   * `timeout`, or CLOSED after `shutdownTimeout`. It is a getter, so `{ ...record }` leaves it out.
+   */
+  get signal(): AbortSignal
+}
+
 /** The argument of a queue worker's handler. A replayed record has the topic, partition, offset and timestamp of the original. */
-export interface QueueRecord<Value, Key = string> extends WorkerRecord<Value, Key> {
+export interface QueueRecord<Value, Key = string> extends JobSignal, WorkerRecord<Value, Key> {
   /** The `id` with which the job was sent. Absent if it has none. */
   readonly id?: string
   /** The attempt number, from 1. The broker counts it across all workers. It restarts if the record is replayed. */
   readonly attempt: number
-  /**
-   * Aborts when the handler's outcome no longer counts. Its `reason` is a VltavaError: JOB_CANCELLED, LOCK_LOST, HANDLER_FAILED after
-   * `timeout`, or CLOSED after `shutdownTimeout`.
-   */
-  readonly signal: AbortSignal
 }
 
 /** Processes one record of a queue. Returning accepts the record, and throwing fails the attempt. */

@@ -22,7 +22,7 @@ import type { Tracing } from '../common/tracing.ts'
 import type { FailedBatchAttempt } from './batch-options.ts'
 import { findErasedBeforeAttempt } from './replay-check.ts'
 import type { FailedAttempt, ResolvedWorkerOptions } from './worker-options.ts'
-import { HandlerRecord, onlyDestructures, type WorkerRecord } from './worker-record.ts'
+import { HandlerRecord, type WorkerRecord } from './worker-record.ts'
 
 /** Processes one record. The record counts as processed when the handler returns or its promise resolves. */
 export type WorkerHandler<Value, Key = string> = (record: WorkerRecord<Value, Key>) => unknown
@@ -39,7 +39,7 @@ export type ExactlyOnceHandler<Value, Key = string> = (record: ExactlyOnceRecord
 export interface DeliveryParts {
   readonly context: ClientContext
   readonly handler: WorkerHandler<unknown, unknown>
-  readonly options: { readonly group: string; readonly retryDecodeErrors: boolean }
+  readonly options: { readonly group: string; readonly retryDecodeErrors: boolean; readonly onError: unknown }
   readonly decoder: RecordDecoder
   readonly tracing: Tracing
 }
@@ -68,13 +68,11 @@ export function createDeliver(
   { context: client, handler, options, decoder, tracing }: DeliveryParts,
   { isQueue = false } = {},
 ): Deliver {
-  const { group, retryDecodeErrors } = options
-  const holdsRecord = isQueue || !onlyDestructures(handler)
+  const { group, retryDecodeErrors, onError } = options
   const call = (record: HandlerRecord, raw: ConsumerRecord, context: WorkerHandlerContext): unknown => {
-    // A handler that holds the record may change it, and `onError` must get what was decoded.
-    context.decoded = holdsRecord ? { key: record.key, value: record.value } : record
+    // The handler may change the record, and `onError` must get what was decoded.
+    context.decoded = onError === null ? record : { key: record.key, value: record.value }
     if (record.raw !== raw) Object.assign(record, { raw, isReplay: true })
-    if (holdsRecord) HandlerRecord.makeSignalOwn(record)
     if (isQueue && raw.headers.length > 0 && ID_HEADER in record.headers)
       record.id = record.headers[ID_HEADER]
     // `collectOutput` is set with `exactlyOnce`. It supplies the `tx`, whose sends are later committed with the record's offset.

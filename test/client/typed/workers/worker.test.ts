@@ -1,6 +1,4 @@
-import { runInThisContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
-import { onlyDestructures } from '../../../../src/client/typed/workers/worker-record.ts'
 import {
   type FailedAttempt,
   PermanentError,
@@ -12,22 +10,6 @@ import { lettersIn, ordersOf, withIds } from '../stage.ts'
 import { expectStoppedAtOnce, FROM_START, topicNames } from './stage.ts'
 
 describe('the record of a handler', () => {
-  it.each([
-    ['({ value }) => value', true],
-    ['async ({ value, key: id, signal }) => {}', true],
-    ['async({value:a})=>a', true],
-    ['(record) => record', false],
-    ['({ value, ...rest }) => rest', false],
-    ['function ({ value }) { return arguments[0] }', false],
-    ['({ value }, ...more) => more', false],
-    ['({ /* }) => */ ...rest }) => rest', false],
-    ['(({ value }) => value).bind(null)', false],
-    ['new Proxy(({ value }) => value, {})', false],
-    ['Object.assign((record) => record, { toString: () => "({ value }) => value" })', false],
-  ])('%s -> only destructures it: %s', (source, expected) => {
-    expect(onlyDestructures(runInThisContext(`(${source})`))).toBe(expected)
-  })
-
   it.each<[string, (keep: (signal: AbortSignal) => unknown) => WorkerHandler<unknown>]>([
     [
       'destructured',
@@ -35,13 +17,7 @@ describe('the record of a handler', () => {
         ({ signal }) =>
           keep(signal),
     ],
-    ['spread', (keep) => (record) => keep({ ...record }.signal)],
-    [
-      'in a rest element',
-      (keep) =>
-        ({ ...rest }) =>
-          keep(rest.signal),
-    ],
+    ['whole', (keep) => (record) => keep(record.signal)],
   ])('%s -> has its own signal, which aborts only if the record is unfinished', (_, toHandler) =>
     staged({}, async (stage, sim) => {
       const orders = ordersOf(stage)
@@ -179,7 +155,6 @@ describe('a worker', () => {
       expect([raw!.topic, isReplay]).toEqual(['orders', false])
       expect(seen[1]).toEqual({
         ...original,
-        signal: expect.any(AbortSignal),
         isReplay: true,
         raw: expect.objectContaining({ topic: 'retry.orders.billing' }),
       })
