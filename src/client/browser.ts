@@ -223,12 +223,11 @@ export type {
   TopicPartition,
 } from './common/records.ts'
 export type { DelayOptions } from './common/write-options.ts'
-export type { BatchCursor } from './consumer/batch-cursor.ts'
-export type { WaitForTransactionsOptions } from './consumer/blocked-partitions.ts'
-export type { Consumer } from './consumer/consumer.ts'
-export type { ConsumerBatch } from './consumer/consumer-batch.ts'
+export type { ConsumerProblem } from './consumer/basic-consumer-options.ts'
+export type { Consumer, WaitForTransactionsOptions } from './consumer/consumer.ts'
+export type { BatchCursor, ConsumerBatch } from './consumer/consumer-batch.ts'
 export type { ConsumerHealth, PartitionHealth } from './consumer/consumer-health.ts'
-export type { ConsumerOptions, ConsumerProblem } from './consumer/consumer-options.ts'
+export type { ConsumerOptions } from './consumer/consumer-options.ts'
 export type {
   DeadLetterPosition,
   DescribeDeadLettersOptions,

@@ -1,5 +1,5 @@
 import type { ConsumerRecord } from '../../client/common/records.ts'
-import type { ConsumerBatch } from '../../client/consumer/consumer.ts'
+import type { ConsumerBatch } from '../../client/consumer/consumer-batch.ts'
 
 export type OffsetsByPartition = ReadonlyMap<number, number>
 

@@ -10,7 +10,7 @@ import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
 import { requireObject } from '../common/options.ts'
-import { findTransactionalIds } from '../reads/transactional-ids.ts'
+import { findTransactionalIds } from '../reads/open-transactions.ts'
 import { queryGroupCoordinators, startCall, type TimeoutOptions } from './admin-call.ts'
 import {
   type AlterGroupConfigsOptions,

@@ -26,7 +26,7 @@ import {
   showValue,
 } from '../common/options.ts'
 import type { TopicPartition } from '../common/records.ts'
-import { ISOLATION_OPTION } from '../reads/isolation-option.ts'
+import { ISOLATION_OPTION } from '../consumer/basic-consumer-options.ts'
 import { PARTITIONS_OPTION, startCall, TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-call.ts'
 
 /** `'beginning'`: the log start offset. `'end'`: where consumers stop. `{ timestampMs }`: the first record at or after it. */

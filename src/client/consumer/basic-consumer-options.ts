@@ -1,7 +1,7 @@
 // The consumer options that `vltava/client/reader` has too. They have their own file so that its browser bundle omits the other options.
-
 import type { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
 import { isStartPositions, START_POSITION_HINT, type StartPositions } from '../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
@@ -11,7 +11,6 @@ import {
   isNonNegativeInteger,
   type Option,
 } from '../common/options.ts'
-import { ISOLATION_OPTION } from '../reads/isolation-option.ts'
 import { KEYS_OPTION } from '../reads/key-filter.ts'
 
 /**
@@ -42,6 +41,8 @@ export function callbackOption<Callback>(): Option<Callback | null> {
   const check = (value: unknown): boolean => value === null || typeof value === 'function'
   return customOption({ fallback: null, allowed: 'a function or null', check })
 }
+
+export const ISOLATION_OPTION = choiceOption(ISOLATION_LEVELS, 'read_committed')
 
 export const BASIC_CONSUMER_OPTIONS = {
   /** The partitions to read. Default: those that `from` names; if it names none, all of them, including any added later. */

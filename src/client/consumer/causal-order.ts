@@ -1,39 +1,42 @@
-// Implements the consumer option `causal`. A record can name records of other partitions in its `dependsOn` header. Its partition is then
-// *blocked* until the consumer has delivered those dependencies. The consumer gives up on a dependency that was lost, is part of a cycle,
-// or makes no progress for `causalWaitMs`. It then reports DEPENDENCY_NOT_MET, and delivers the record anyway.
+// Implements the consumer option `causal`. A record can name records of other partitions in its `dependsOn` header. A fetched batch is
+// split at the first record whose dependencies the consumer has not delivered yet, and its partition is *blocked* until it has. The
+// consumer gives up on a dependency that was lost, is part of a cycle, or makes no progress for `causalWaitMs`. It then reports
+// DEPENDENCY_NOT_MET, and delivers the record anyway.
+import { queueMicrotask } from '../../base/async/microtask.ts'
+import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { ClientEnvironment } from '../common/environment.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { DEPENDS_ON_HEADER, parseToken, type TokenPosition } from '../common/token.ts'
-import type { ConsumerProblem } from './consumer-options.ts'
-import type { CausalDependencyWait, PartitionState } from './partition-state.ts'
+import { BatchCursor, type BatchSlice, nextRecord } from './consumer-batch.ts'
+import type { ConsumerContext } from './consumer-context.ts'
+import type { Fetcher } from './fetcher.ts'
+import type {
+  CausalDependencyWait,
+  DequeuedBatch,
+  PartitionState,
+  SubscriptionState,
+} from './subscription-state.ts'
 
-/** A dependency's partition: `'expected'` if it will be consumed once it is in the metadata, null if it is not consumed. */
-export type DependencyPartition = PartitionState | 'expected' | null
-
-export interface CausalOrderOptions {
-  readonly cpu: ChecksumsAndCodecs
-  readonly causalWaitMs: number
-  readonly findPartition: (dependency: TokenPosition) => DependencyPartition
-  readonly onUnmetDependency: (problem: ConsumerProblem) => void
-}
-
-export function parseDependencies(
-  { headers }: ConsumerRecord,
-  cpu: ChecksumsAndCodecs,
-): readonly TokenPosition[] | VltavaError {
-  try {
-    return headers.flatMap(({ key, value }) =>
-      key === DEPENDS_ON_HEADER && value !== null ? parseToken(cpu.decodeUtf8(value)) : [],
-    )
-  } catch (thrown) {
-    return toVltavaError(thrown)
-  }
+/** Where to resume decoding a batch once the record that waits for a causal dependency can be delivered. */
+interface SavedBatchCursor {
+  readonly slice: BatchSlice
+  readonly cursor: BatchCursor
+  readonly record: ConsumerRecord | null
+  /** The offset at which delivery of the batch resumes. */
+  readonly offset: Offset
 }
 
 export class CausalOrder {
-  readonly #options: CausalOrderOptions
+  unmetDependencyCount = 0
+  readonly #context: ConsumerContext
+  readonly #environment: ClientEnvironment
+  readonly #fetcher: Fetcher
+  readonly #recheckTimer: WakeTimer
+  /** Without saved cursors, two interdependent partitions would decompress and rescan a batch for every record. */
+  readonly #savedCursors = new Map<PartitionState, SavedBatchCursor>()
   readonly #blockedPartitions = new Set<PartitionState>()
   /** For each partition: the offset of its next record, and the dependencies that this record has given up waiting for. */
   readonly #waivedDependencies = new WeakMap<
@@ -44,23 +47,102 @@ export class CausalOrder {
   readonly #timedOutDependencyOffsets = new WeakMap<PartitionState, Offset>()
   /** Per topic: the lowest awaited partition that did not appear in the metadata in time. Later records do not wait for it. */
   readonly #missingPartitions = new Map<TopicId, PartitionIndex>()
-  #unmetDependencyCount = 0
+  #savedDecompressedBytes = 0
 
-  constructor(options: CausalOrderOptions) {
-    this.#options = options
+  constructor(context: ConsumerContext, fetcher: Fetcher) {
+    this.#context = context
+    this.#environment = context.client.environment
+    this.#fetcher = fetcher
+    this.#recheckTimer = new WakeTimer(this.#environment.clock, () => context.changeNotifier.notify())
   }
 
-  get unmetDependencyCount(): number {
-    return this.#unmetDependencyCount
+  /**
+   * Returns the records before the first with an unmet dependency. Even if there are none, the result may skip offsets removed by
+   * compaction. `open` decompresses the batch.
+   */
+  next(
+    { state, batch }: DequeuedBatch,
+    open: () => BatchSlice,
+  ): { readonly slice: BatchSlice; readonly records: readonly ConsumerRecord[] } {
+    const { firstOffset } = batch
+    const kept = this.#takeSavedCursor(state)
+    const saved =
+      kept?.slice.bytes === batch.bytes && kept.offset === firstOffset ? kept : this.#openCursor(open())
+    const { slice, cursor } = saved
+    const records: ConsumerRecord[] = []
+    let { record } = saved
+    // Advance over a compaction gap before blocking: other partitions may depend on the offsets in the gap.
+    let isDeliverable =
+      record?.offset === firstOffset &&
+      this.#admitOrBlockPartition(state, record, this.#environment.clock.monotonicMs())
+    while (isDeliverable) {
+      records.push(record!)
+      record = nextRecord(cursor)
+      isDeliverable = record !== null && this.#areDependenciesMet(state, record)
+    }
+    const nextOffset = record?.offset ?? batch.nextOffset
+    const bytes = slice.decompressed?.length ?? 0
+    if (
+      record !== null &&
+      this.#savedDecompressedBytes + bytes <= this.#context.options.maxBufferedBytes / 2
+    ) {
+      this.#savedCursors.set(state, { slice, cursor, record, offset: nextOffset })
+      this.#savedDecompressedBytes += bytes
+    }
+    return { slice: { ...slice, firstOffset, nextOffset }, records }
   }
 
-  get blockedPartitions(): ReadonlySet<PartitionState> {
-    return this.#blockedPartitions
+  /** Call before reading a batch. Returns whether a partition was unblocked because its dependency is met or timed out. */
+  recheckBlockedPartitions(): boolean {
+    const { size } = this.#blockedPartitions
+    if (size === 0) return false
+    const nowMs = this.#environment.clock.monotonicMs()
+    let dueMs = Number.POSITIVE_INFINITY
+    for (const state of this.#blockedPartitions) {
+      if (this.#recheckIsStillBlocked(state, nowMs))
+        dueMs = Math.min(dueMs, state.blockedOn!.lastProgressAtMs + this.#context.options.causalWaitMs)
+    }
+    this.#recheckTimer.arm(dueMs)
+    return this.#blockedPartitions.size < size
   }
 
-  areDependenciesMet(state: PartitionState, record: ConsumerRecord): boolean {
+  /**
+   * Call when no batch is deliverable. The batches of blocked partitions could fill the buffer, and keep the awaited records from being
+   * fetched. So it drops them, to be refetched, until half of the topic's part of the buffer is free.
+   */
+  evictBlockedBatches(subscription: SubscriptionState): void {
+    const maxBufferedBytes = this.#fetcher.topicBufferBudgets().topicLimitBytes(subscription.bufferedBytes)
+    for (const state of this.#blockedPartitions) {
+      if (subscription.bufferedBytes <= maxBufferedBytes / 2) return
+      if (subscription.partition(state.partition) !== state) continue
+      this.#takeSavedCursor(state)
+      subscription.dropFetchedBatches(state)
+    }
+  }
+
+  forget(state: PartitionState): void {
+    this.#takeSavedCursor(state)
+  }
+
+  close(): void {
+    this.#recheckTimer.cancel()
+  }
+
+  #openCursor(slice: BatchSlice): SavedBatchCursor {
+    const cursor = new BatchCursor(slice, this.#environment.cpu)
+    return { slice, cursor, record: nextRecord(cursor), offset: slice.firstOffset }
+  }
+
+  #takeSavedCursor(state: PartitionState): SavedBatchCursor | undefined {
+    const saved = this.#savedCursors.get(state)
+    this.#savedCursors.delete(state)
+    this.#savedDecompressedBytes -= saved?.slice.decompressed?.length ?? 0
+    return saved
+  }
+
+  #areDependenciesMet(state: PartitionState, record: ConsumerRecord): boolean {
     if (record.headers.length === 0) return true
-    const dependencies = parseDependencies(record, this.#options.cpu)
+    const dependencies = parseDependencies(record, this.#environment.cpu)
     return (
       !(dependencies instanceof VltavaError) &&
       dependencies.every((dependency) => this.#dependencyStatus(dependency, state, record) === 'met')
@@ -68,9 +150,9 @@ export class CausalOrder {
   }
 
   /** Checks the next record of a partition. Returns false if the partition is now blocked on a dependency. */
-  admitOrBlockPartition(state: PartitionState, record: ConsumerRecord, nowMs: number): boolean {
+  #admitOrBlockPartition(state: PartitionState, record: ConsumerRecord, nowMs: number): boolean {
     const { topic, offset } = record
-    const dependencies = parseDependencies(record, this.#options.cpu)
+    const dependencies = parseDependencies(record, this.#environment.cpu)
     if (dependencies instanceof VltavaError) {
       this.#reportUnmetDependency(
         state,
@@ -100,16 +182,6 @@ export class CausalOrder {
     return true
   }
 
-  /** Unblocks partitions whose dependency is met or timed out. Returns the next timeout; Infinity if there is none. */
-  recheckBlockedPartitions(nowMs: number): number {
-    let dueMs = Number.POSITIVE_INFINITY
-    for (const state of this.#blockedPartitions) {
-      if (this.#recheckIsStillBlocked(state, nowMs))
-        dueMs = Math.min(dueMs, state.blockedOn!.lastProgressAtMs + this.#options.causalWaitMs)
-    }
-    return dueMs
-  }
-
   #recheckIsStillBlocked(state: PartitionState, nowMs: number): boolean {
     const { blockedOn } = state
     // Stop waiting if a seek has cleared `blockedOn` or the partition is paused; a resume checks the dependencies again.
@@ -118,7 +190,7 @@ export class CausalOrder {
     if (status === 'met') return this.#unblock(state)
     if (status === 'lost')
       return this.#giveUpOnDependency(state, nowMs, 'which was lost in a change of leader')
-    const { causalWaitMs } = this.#options
+    const { causalWaitMs } = this.#context.options
     const target = this.#awaitedPartition(blockedOn)
     if (target !== null && isMakingProgress(target, blockedOn)) blockedOn.lastProgressAtMs = nowMs
     else if (
@@ -172,7 +244,7 @@ export class CausalOrder {
     state: PartitionState,
     dependent: { readonly offset: Offset },
   ): 'met' | 'open' | 'lost' {
-    const target = this.#options.findPartition(mark)
+    const target = this.#findPartition(mark)
     if (target === null || (target === state && mark.offset <= dependent.offset)) return 'met'
     if (target === 'expected') return 'open'
     const { offset, leaderEpoch, epochStartOffset } = target.position
@@ -197,8 +269,23 @@ export class CausalOrder {
   }
 
   #awaitedPartition({ dependency }: CausalDependencyWait): PartitionState | null {
-    const target = this.#options.findPartition(dependency)
+    const target = this.#findPartition(dependency)
     return target === 'expected' ? null : target
+  }
+
+  /**
+   * The partition of a record that another depends on; null if this consumer does not read it. `expected` means that the consumer reads the
+   * whole topic, but does not know that partition yet.
+   */
+  #findPartition({ topic: { topicId }, partition }: TokenPosition): PartitionState | 'expected' | null {
+    for (const topic of this.#fetcher.topics) {
+      if (topic.topicId !== topicId) continue
+      const state = topic.subscription.partition(partition)
+      if (state !== null || !topic.readsAllPartitions) return state
+      this.#context.client.metadata.requestRefresh()
+      return 'expected'
+    }
+    return null
   }
 
   #giveUpOnDependency(state: PartitionState, nowMs: number, reason: string): false {
@@ -219,19 +306,32 @@ export class CausalOrder {
     record: { readonly topic: string; readonly offset: Offset; readonly forMs: number },
     reason: string,
   ): void {
-    this.#unmetDependencyCount++
+    this.unmetDependencyCount++
     const detail = `Topic "${record.topic}" partition ${partition}: the record at offset ${record.offset} ${reason} It is delivered all the same.`
-    this.#options.onUnmetDependency({
-      ...record,
-      partition,
-      error: new VltavaError('DEPENDENCY_NOT_MET', detail),
-    })
+    const problem = { ...record, partition, error: new VltavaError('DEPENDENCY_NOT_MET', detail) }
+    this.#environment.log.warn('dependency-not-met', { ...problem, error: problem.error.message })
+    const { onProblem } = this.#context.options
+    // Defer the user's callback, so that its exceptions cannot interrupt reading. It still runs before the record is delivered.
+    if (onProblem !== null) queueMicrotask(() => onProblem(problem))
   }
 
   #unblock(state: PartitionState): false {
     state.blockedOn = null
     this.#blockedPartitions.delete(state)
     return false
+  }
+}
+
+export function parseDependencies(
+  { headers }: ConsumerRecord,
+  cpu: ChecksumsAndCodecs,
+): readonly TokenPosition[] | VltavaError {
+  try {
+    return headers.flatMap(({ key, value }) =>
+      key === DEPENDS_ON_HEADER && value !== null ? parseToken(cpu.decodeUtf8(value)) : [],
+    )
+  } catch (thrown) {
+    return toVltavaError(thrown)
   }
 }
 

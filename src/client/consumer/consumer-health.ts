@@ -1,8 +1,18 @@
-import type { VltavaError } from '../../model/errors.ts'
-import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
+// What a consumer's `health()` reports. Most of it is read from the state of the partitions. Two things are not in fetch responses, and are
+// looked up in the background: the lag of followers, and the ids of open transactions.
+
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { Timer } from '../../base/clock.ts'
+import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
+import type { OpenTransactionReport } from '../../formats/protocol/fetch.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import { Call } from '../cluster/call.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import type { BlockingTransaction } from '../common/records.ts'
-import type { PartitionState } from './partition-state.ts'
-import type { SubscriptionState } from './subscription-state.ts'
+import { findTransactionalIds } from '../reads/open-transactions.ts'
+import type { PartitionState, SubscriptionState } from './subscription-state.ts'
 
 /** The status of one partition of a consumer. */
 export interface PartitionHealth {
@@ -60,31 +70,6 @@ export interface ConsumerHealth {
   readonly partitions: readonly PartitionHealth[]
 }
 
-export function consumerHealth(consumer: {
-  readonly isOpen: boolean
-  readonly fatal: VltavaError | null
-  readonly subscription: SubscriptionState | null
-  readonly problemAfterMs: number
-  readonly unmetDependencies: number
-  readonly nowMs: number
-}): ConsumerHealth {
-  const { isOpen, fatal, subscription, problemAfterMs, nowMs } = consumer
-  const states = [...(subscription?.partitions() ?? [])].toSorted((a, b) => a.partition - b.partition)
-  const partitions = states.map((state) => partitionHealth(state, nowMs))
-  const live = isOpen && fatal === null
-  const isStuck = ({ isPaused, hasFailed, failingForMs }: PartitionHealth): boolean =>
-    !isPaused && (hasFailed || failingForMs >= problemAfterMs)
-  return {
-    live,
-    progressing: live && !partitions.some(isStuck),
-    isWaitingForUser: subscription?.hasDeliverableBatch ?? false,
-    bufferedBytes: subscription?.bufferedBytes ?? 0,
-    lastError: fatal ?? partitions.findLast(({ lastError }) => lastError !== null)?.lastError ?? null,
-    unmetDependencies: consumer.unmetDependencies,
-    partitions,
-  }
-}
-
 export function partitionHealth(state: PartitionState, nowMs: number): PartitionHealth {
   const { partition, isPaused, fetch, replicaSelector, blockedOn, lastError } = state
   const { highWatermark, errorStreak } = fetch
@@ -121,4 +106,147 @@ function blockingTransaction(
     return null
   const { transactionalId, producerId, firstOffset, startedAtMs } = fetch.openTransaction
   return { transactionalId, producerId, firstOffset, ageMs: Math.round(nowMs - startedAtMs) }
+}
+
+export function isStuck(
+  { isPaused, hasFailed, failingForMs }: PartitionHealth,
+  problemAfterMs: number,
+): boolean {
+  return !isPaused && (hasFailed || failingForMs >= problemAfterMs)
+}
+
+/** Most transactions end within milliseconds, so only those that last are looked up by name. */
+const LOOKUP_AFTER_MS = 1_000
+/** An id that ACLs hide is never found, so the lookup is repeated only rarely. */
+const LOOKUP_RETRY_MS = 10_000
+
+/** Keeps track of the transactions that hold back a consumer's partitions. Fetch responses have only their producer ids. */
+export class OpenTransactionTracker {
+  readonly #context: ClientContext
+  readonly #topicId: TopicId
+  readonly #subscription: SubscriptionState
+  readonly #timer: WakeTimer
+
+  constructor(context: ClientContext, topicId: TopicId, subscription: SubscriptionState) {
+    this.#context = context
+    this.#topicId = topicId
+    this.#subscription = subscription
+    this.#timer = new WakeTimer(context.environment.clock, () => this.#lookUpDueIds())
+  }
+
+  track({ fetch }: PartitionState, { producerId, firstOffset, ageMs }: OpenTransactionReport): void {
+    const known = fetch.openTransaction
+    if (known !== null && known.producerId === producerId && known.firstOffset === firstOffset) return
+    const nowMs = this.#context.environment.clock.monotonicMs()
+    const lookupAtMs = nowMs + Math.max(0, LOOKUP_AFTER_MS - ageMs)
+    fetch.openTransaction = {
+      transactionalId: null,
+      producerId,
+      firstOffset,
+      startedAtMs: nowMs - ageMs,
+      lookupAtMs,
+    }
+    this.#timer.arm(lookupAtMs)
+  }
+
+  close(): void {
+    this.#timer.cancel()
+  }
+
+  #lookUpDueIds(): void {
+    const { clock, log } = this.#context.environment
+    const nowMs = clock.monotonicMs()
+    const unnamed = [...this.#subscription.partitions()].flatMap(
+      ({ partition, fetch: { openTransaction: open } }) =>
+        open?.transactionalId === null
+          ? [{ topicId: this.#topicId, partition, producerId: open.producerId, open }]
+          : [],
+    )
+    const due = unnamed.filter(({ open }) => open.lookupAtMs <= nowMs)
+    for (const { open } of due) open.lookupAtMs = nowMs + LOOKUP_RETRY_MS
+    for (const { open } of unnamed) this.#timer.arm(open.lookupAtMs)
+    findTransactionalIds(new Call(this.#context, Infinity), due).then(
+      (ids) => {
+        for (const [i, { open }] of due.entries()) open.transactionalId ??= ids[i] ?? null
+      },
+      (error: unknown) => log.debug('transaction-lookup-failed', { error }),
+    )
+  }
+}
+
+const POLL_INTERVAL_MIN_MS = 1_000
+/** A consumer of many partitions polls less often, to bound the load on the leaders. */
+const INTERVAL_PER_PARTITION_MS = 5
+const REQUEST_TIMEOUT_MS = 5_000
+
+/**
+ * Polls the lag of the followers that a consumer fetches from. It queries the leaders, because an isolated follower believes that it is up
+ * to date.
+ */
+export class ReplicaLagPoller {
+  readonly #context: ClientContext
+  readonly #topic: string
+  readonly #subscription: SubscriptionState
+  readonly #leadersBeingQueried = new Set<number>()
+  #timer: Timer
+
+  constructor(context: ClientContext, topic: string, subscription: SubscriptionState) {
+    this.#context = context
+    this.#topic = topic
+    this.#subscription = subscription
+    this.#timer = context.environment.clock.setTimer(POLL_INTERVAL_MIN_MS, () => this.#poll())
+  }
+
+  close(): void {
+    this.#timer.cancel()
+  }
+
+  #poll(): void {
+    const { metadata, environment } = this.#context
+    const states = [...this.#subscription.partitions()]
+    const delayMs = Math.max(POLL_INTERVAL_MIN_MS, states.length * INTERVAL_PER_PARTITION_MS)
+    this.#timer = environment.clock.setTimer(delayMs, () => this.#poll())
+    const topic = metadata.view.topic(this.#topic)
+    if (topic === null) return
+    const byLeader = new Map<BrokerView, PartitionState[]>()
+    for (const state of states) {
+      const leader = leaderOf(metadata.view, topic, state.partition)
+      if (leader === null) state.replicaSelector.updateLag([])
+      else if (
+        leader.brokerId !== state.replicaSelector.brokerId &&
+        !this.#leadersBeingQueried.has(leader.brokerId)
+      ) {
+        if (!byLeader.has(leader)) byLeader.set(leader, [])
+        byLeader.get(leader)!.push(state)
+      }
+    }
+    for (const [leader, followed] of byLeader) {
+      this.#requestLag(leader, topic, followed).catch((thrown: unknown) => {
+        if (!(thrown instanceof VltavaError)) throw thrown
+        for (const { replicaSelector } of followed) replicaSelector.updateLag([])
+      })
+    }
+  }
+
+  async #requestLag(leader: BrokerView, topic: TopicView, states: readonly PartitionState[]): Promise<void> {
+    const { topicId } = topic
+    const partitions = states.map(({ partition }) => ({
+      topicId,
+      partition,
+      currentLeaderEpoch: topic.partitions[partition]!.leaderEpoch,
+    }))
+    this.#leadersBeingQueried.add(leader.brokerId)
+    try {
+      const connection = await this.#context.connections.dial(leader)
+      const { body } = await connection.request(
+        describeReplicas,
+        { partitions },
+        { timeoutMs: REQUEST_TIMEOUT_MS },
+      )
+      for (const [i, { replicaSelector }] of states.entries())
+        replicaSelector.updateLag(body.partitions[i]?.replicas ?? [])
+    } finally {
+      this.#leadersBeingQueried.delete(leader.brokerId)
+    }
+  }
 }

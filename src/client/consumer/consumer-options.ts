@@ -1,3 +1,4 @@
+// The options of a single-topic consumer, with their defaults and checks. A group consumer has most of them too.
 import { isRegExp } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
@@ -14,10 +15,7 @@ import {
 import { tokenOption } from '../common/token.ts'
 import { FILTERED_MAX_WAIT_MS } from '../reads/key-filter.ts'
 import { readFromOption } from '../reads/replica-choice.ts'
-import type { TokenPositions } from '../reads/token-positions.ts'
 import { BASIC_CONSUMER_OPTIONS } from './basic-consumer-options.ts'
-
-export { type ConsumerProblem, callbackOption } from './basic-consumer-options.ts'
 
 const MIB = 1024 * 1024
 
@@ -88,13 +86,6 @@ export type ConsumerOptions = OptionsInput<typeof CONSUMER_OPTIONS> & {
 }
 export type ResolvedConsumerOptions = ResolvedOptions<typeof CONSUMER_OPTIONS> & { readonly topic: string }
 export type FetchOptions = Omit<ResolvedOptions<typeof CONSUMER_OPTIONS>, 'partitions' | 'from' | 'keys'>
-
-/** What the client passes to the constructor of a Consumer or GroupConsumer. */
-export interface ConsumerSetup<Options, Instance> {
-  readonly options: Options
-  readonly session: TokenPositions | null
-  readonly onClosed: (consumer: Instance) => void
-}
 
 export function resolveConsumerOptions(given: ConsumerOptions): ResolvedConsumerOptions {
   const { topic, ...rest } = requireObject(given, CONSUMER_SIGNATURE)

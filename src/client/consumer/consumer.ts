@@ -1,37 +1,56 @@
-// The public API of the single-topic consumer. A record's path: fetcher.ts requests it, topic-fetch.ts validates its batch,
-// subscription-state.ts buffers the batch, and record-delivery.ts delivers the record.
+// The public API of the single-topic consumer. A fetch runs through the files of this folder in this order:
+//
+// 1. fetcher.ts runs the loop, and sends each broker the fetch that the buffer has space for.
+// 2. topic-fetch.ts plans which partitions of a topic that fetch asks for, and handles each partition's response.
+// 3. fetch-session-handler.ts turns the plan into an incremental request, and matches the response to it.
+// 4. consumer-batch.ts validates the batches, which subscription-state.ts buffers.
+// 5. record-delivery.ts decodes them, and hands their records to the application.
 
+import { ChangeNotifier } from '../../base/async/change-notifier.ts'
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import { fetchOffsets, type PartitionOffsets } from '../cluster/partition-offsets.ts'
-import { parseSeekTarget, startingPositions } from '../cluster/start-position.ts'
-import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
+import { parseSeekTarget, readsAllPartitions, startingPositions } from '../cluster/start-position.ts'
+import { warnIfStateExpires } from '../cluster/topic-warnings.ts'
+import { type AbortOptions, CallAbort, resolveSignal, SIGNAL_OPTION } from '../common/abort.ts'
 import { requireOwnRequest } from '../common/environment.ts'
-import { closedError, resolveOptions, showValue } from '../common/options.ts'
+import { closedError, type OptionsInput, resolveOptions, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import { chosenPartitions, encodeFilterKeys } from '../reads/key-filter.ts'
-import { ownTransactions } from '../reads/own-transactions.ts'
+import { ownTransactions, withTransactionalIds } from '../reads/open-transactions.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
-import { type BlockedPartition, findBlockedPartitions } from '../reads/transaction-wait.ts'
-import { withTransactionalIds } from '../reads/transactional-ids.ts'
-import { WAIT_FOR_TRANSACTIONS_OPTIONS, type WaitForTransactionsOptions } from './blocked-partitions.ts'
-import { ChangeNotifier } from './change-notifier.ts'
+import {
+  type BlockedPartition,
+  findBlockedPartitions,
+  TRANSACTION_WAIT_OPTION,
+} from '../reads/transaction-wait.ts'
 import type { ConsumerBatch } from './consumer-batch.ts'
-import { type ConsumerHealth, consumerHealth } from './consumer-health.ts'
-import type { ConsumerSetup, ResolvedConsumerOptions } from './consumer-options.ts'
+import type { ConsumerContext, ConsumerSetup } from './consumer-context.ts'
+import { type ConsumerHealth, isStuck, partitionHealth } from './consumer-health.ts'
+import type { ResolvedConsumerOptions } from './consumer-options.ts'
+import { recreatedTopicError } from './fetch-rules.ts'
 import { Fetcher } from './fetcher.ts'
-import type { PartitionState } from './partition-state.ts'
 import { ConsumerIterator, RecordDelivery } from './record-delivery.ts'
-import type { SubscriptionState } from './subscription-state.ts'
-import { TopicDiscovery } from './topic-discovery.ts'
-import type { TopicFetch } from './topic-fetch.ts'
+import type { PartitionState, SubscriptionState } from './subscription-state.ts'
+import type { TopicFetch, TopicResolver } from './topic-fetch.ts'
 
-export type { ConsumerBatch }
+const WAIT_FOR_TRANSACTIONS_OPTIONS = {
+  /** Milliseconds to wait; 0 only checks. 0 to 3,600,000, default 5,000. */
+  timeoutMs: TRANSACTION_WAIT_OPTION,
+  /** Aborting it makes the call throw ABORTED. Default: none. */
+  signal: SIGNAL_OPTION,
+} as const
+
+/** The options of `consumer.waitForTransactions()`. All are optional. */
+export type WaitForTransactionsOptions = OptionsInput<typeof WAIT_FOR_TRANSACTIONS_OPTIONS>
+
+const byPartition = (a: PartitionState, b: PartitionState): number => a.partition - b.partition
 
 /**
  * Reads all or some partitions of one topic, in offset order, without a group. Create one with `client.consumer({ topic })`.
@@ -56,11 +75,8 @@ export type { ConsumerBatch }
  * ```
  */
 export class Consumer implements AsyncIterable<ConsumerRecord> {
-  readonly #context: ClientContext
-  readonly #options: ResolvedConsumerOptions
-  readonly #keys: readonly Uint8Array[] | undefined
+  readonly #context: ConsumerContext<ResolvedConsumerOptions>
   readonly #onClosed: (consumer: Consumer) => void
-  readonly #notifier: ChangeNotifier
   readonly #fetcher: Fetcher
   readonly #recordDelivery: RecordDelivery
   #topic: TopicFetch | null = null
@@ -73,47 +89,43 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   #removeAbortListener: (() => void) | null = null
 
   /** Internal; use `client.consumer()`. */
-  constructor(context: ClientContext, consumer: ConsumerSetup<ResolvedConsumerOptions, Consumer>) {
-    const { options, onClosed, session: sessionPositions } = consumer
-    this.#context = context
-    this.#options = options
-    this.#keys = encodeFilterKeys(options, context.environment.cpu)
-    if (this.#keys !== undefined && options.causal) {
+  constructor(
+    client: ClientContext,
+    { options, session, onClosed }: ConsumerSetup<ResolvedConsumerOptions, Consumer>,
+  ) {
+    const keys = encodeFilterKeys(options, client.environment.cpu)
+    if (keys !== undefined && options.causal) {
       const detail =
         'consumer: "causal" cannot be combined with "keys", which hide the records that others depend on.'
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    this.#onClosed = onClosed
-    this.#notifier = new ChangeNotifier(context.environment.clock)
-    const onProgress = (): void => this.#notifier.notify()
-    this.#fetcher = new Fetcher({
-      context,
+    const changeNotifier = new ChangeNotifier(client.environment.clock)
+    this.#context = {
+      client,
       options,
-      tokenPositions: (sessionPositions ?? new TokenPositions()).addToken(options.after),
-      keys: this.#keys,
-      hasDynamicAssignment: false,
-      reservedBytes: () => 0,
-      onProgress,
-      onFatal: (error) => {
+      changeNotifier,
+      fail: (error) => {
         this.#fatalError = error
-        onProgress()
+        changeNotifier.notify()
       },
-    })
-    this.#recordDelivery = new RecordDelivery(this.#fetcher, {
-      context,
-      options,
-      sessionPositions,
-      onDue: onProgress,
-    })
+      keys,
+      sessionPositions: session,
+      tokenPositions: (session ?? new TokenPositions()).addToken(options.after),
+      hasDynamicAssignment: false,
+      confirmMembership: () => true,
+    }
+    this.#onClosed = onClosed
+    this.#fetcher = new Fetcher(this.#context, () => changeNotifier.notify())
+    this.#recordDelivery = new RecordDelivery(this.#context, this.#fetcher)
     const { signal } = options
     if (signal?.aborted === true) this.#isClosed = true
     else if (signal !== null)
-      this.#removeAbortListener = context.abortListeners.add(signal, () => this.#close())
+      this.#removeAbortListener = client.abortListeners.add(signal, () => this.#close())
   }
 
   /** The topic that the consumer reads. */
   get topic(): string {
-    return this.#options.topic
+    return this.#context.options.topic
   }
 
   /** True after `close`, or once the signal has aborted. */
@@ -163,9 +175,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   async positions(options?: AbortOptions): Promise<ReadonlyMap<PartitionIndex, Offset>> {
     const states = await this.#callAbort(options, 'positions').step(() => this.#awaitStartOffsets())
     return new Map(
-      states
-        .map(({ partition, position }) => [partition, position.offset] as const)
-        .toSorted(compareByPartition),
+      states.toSorted(byPartition).map(({ partition, position }) => [partition, position.offset]),
     )
   }
 
@@ -177,10 +187,11 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    */
   async checkpoint(options?: AbortOptions): Promise<ReadonlyMap<PartitionIndex, EpochPosition>> {
     const states = await this.#callAbort(options, 'checkpoint').step(() => this.#awaitStartOffsets())
-    const positions = states.map(({ partition, position: { offset, leaderEpoch } }) => {
-      return [partition, { offset, leaderEpoch }] as const
-    })
-    return new Map(positions.toSorted(compareByPartition))
+    return new Map(
+      states
+        .toSorted(byPartition)
+        .map(({ partition, position: { offset, leaderEpoch } }) => [partition, { offset, leaderEpoch }]),
+    )
   }
 
   /**
@@ -192,9 +203,12 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    */
   async endOffsets(options?: AbortOptions): Promise<ReadonlyMap<PartitionIndex, Offset>> {
     if (this.#isClosed) throw closedError('consumer')
-    const offsets = await this.#lookUpEnds(this.#callAbort(options, 'endOffsets'), this.#options.isolation)
+    const offsets = await this.#lookUpEnds(
+      this.#callAbort(options, 'endOffsets'),
+      this.#context.options.isolation,
+    )
     const ends = [...offsets].map(([partition, { highWatermark }]) => [partition, highWatermark] as const)
-    return new Map(ends.toSorted(compareByPartition))
+    return new Map(ends.sort(([a], [b]) => a - b))
   }
 
   /**
@@ -211,23 +225,24 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       'waitForTransactions',
     )
     const abort = this.#callAbort({ signal }, 'waitForTransactions')
-    const { topic, isolation, requestTimeoutMs } = this.#options
+    const { client, changeNotifier } = this.#context
+    const { topic, isolation, requestTimeoutMs } = this.#context.options
     if (isolation === 'read_uncommitted') return []
     let topicId: TopicId | undefined
     const blocked = await findBlockedPartitions({
       topic,
       timeoutMs,
-      clock: this.#context.environment.clock,
-      own: ownTransactions(this.#context, abort),
+      clock: client.environment.clock,
+      own: ownTransactions(client, abort),
       lookUp: () => {
         if (this.#isClosed) throw closedError('consumer')
         return this.#lookUpEnds(abort, 'read_uncommitted', (found) => {
           topicId = found
         })
       },
-      sleep: (delayMs) => abort.step(() => this.#notifier.until(() => this.#isClosed, delayMs)),
+      sleep: (delayMs) => abort.step(() => changeNotifier.until(() => this.#isClosed, delayMs)),
     })
-    return await withTransactionalIds(new Call(this.#context, requestTimeoutMs, abort), topicId!, blocked)
+    return await withTransactionalIds(new Call(client, requestTimeoutMs, abort), topicId!, blocked)
   }
 
   /**
@@ -279,14 +294,23 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
 
   /** The consumer's status. It sends no request, so it is cheap to call. */
   health(): ConsumerHealth {
-    return consumerHealth({
-      isOpen: !this.#isClosed,
-      fatal: this.#fatalError,
-      subscription: this.#subscription,
+    const { client, options } = this.#context
+    const subscription = this.#subscription
+    const nowMs = client.environment.clock.monotonicMs()
+    const partitions = [...(subscription?.partitions() ?? [])]
+      .sort(byPartition)
+      .map((state) => partitionHealth(state, nowMs))
+    const live = !this.#isClosed && this.#fatalError === null
+    return {
+      live,
+      progressing: live && !partitions.some((one) => isStuck(one, options.problemAfterMs)),
+      isWaitingForUser: subscription?.hasDeliverableBatch ?? false,
+      bufferedBytes: subscription?.bufferedBytes ?? 0,
+      lastError:
+        this.#fatalError ?? partitions.findLast(({ lastError }) => lastError !== null)?.lastError ?? null,
       unmetDependencies: this.#recordDelivery.unmetDependencyCount,
-      problemAfterMs: this.#options.problemAfterMs,
-      nowMs: this.#context.environment.clock.monotonicMs(),
-    })
+      partitions,
+    }
   }
 
   /** Stops reading. A waiting loop ends without an error. Idempotent. */
@@ -301,7 +325,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   }
 
   #callAbort(options: AbortOptions | undefined, call: string): CallAbort {
-    return new CallAbort(this.#context.abortListeners, resolveSignal(options, call), call)
+    return new CallAbort(this.#context.client.abortListeners, resolveSignal(options, call), call)
   }
 
   #lookUpEnds(
@@ -309,22 +333,26 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     isolation: IsolationLevel,
     onTopic?: (topicId: TopicId) => void,
   ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
-    const { topic, from, requestTimeoutMs } = this.#options
-    return fetchOffsets(new Call(this.#context, requestTimeoutMs, abort), topic, {
+    const { client, options, keys } = this.#context
+    return fetchOffsets(new Call(client, options.requestTimeoutMs, abort), options.topic, {
       isolation,
       queriesFor: (found) => {
-        this.#context.metadata.refreshIfPartitionsAdded(found)
+        client.metadata.refreshIfPartitionsAdded(found)
         const { name, topicId, partitions } = found
         onTopic?.(topicId)
-        const chosen = chosenPartitions(this.#options, this.#keys, found)
-        const positions = startingPositions(from, { name, partitionsCount: partitions.length, chosen })
+        const chosen = chosenPartitions(options, keys, found)
+        const positions = startingPositions(options.from, {
+          name,
+          partitionsCount: partitions.length,
+          chosen,
+        })
         return new Map([...positions.keys()].map((partition) => [partition, { type: 'latest' }]))
       },
     })
   }
 
   async #awaitStartOffsets(): Promise<readonly PartitionState[]> {
-    const { requestTimeoutMs } = this.#options
+    const { requestTimeoutMs } = this.#context.options
     let states: readonly PartitionState[] = []
     let missing: PartitionState | undefined
     const isLocated = (): boolean => {
@@ -336,7 +364,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       if (error !== undefined) throw error
       return this.#subscription !== null && missing === undefined
     }
-    if (await this.#notifier.until(isLocated, requestTimeoutMs)) return states
+    if (await this.#context.changeNotifier.until(isLocated, requestTimeoutMs)) return states
     const detail = `The positions were not found within ${requestTimeoutMs} ms.`
     throw missing?.lastError ?? new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true })
   }
@@ -347,7 +375,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     this.#removeAbortListener?.()
     this.#recordDelivery.close()
     if (this.#topic !== null) this.#fetcher.removeTopic(this.#topic)
-    this.#notifier.notify()
+    this.#context.changeNotifier.notify()
     this.#onClosed(this)
   }
 
@@ -373,24 +401,18 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       const value = poll()
       if (value !== null) return value
       if (this.#fatalError !== null) throw this.#fatalError
-      await this.#notifier.next()
+      await this.#context.changeNotifier.next()
     }
     return null
   }
 
   #start(): void {
-    requireOwnRequest(this.#context)
+    requireOwnRequest(this.#context.client)
     this.#topic ??= this.#fetcher.addTopic(
-      new TopicDiscovery({
-        context: this.#context,
-        options: this.#options,
-        keys: this.#keys,
-        onSubscribed: (subscription) => {
-          for (const change of this.#deferredChanges.splice(0)) change(subscription)
-          this.#subscription = subscription
-          this.#notifier.notify()
-        },
-        wakeAt: (dueMs) => this.#fetcher.wakeAt(dueMs),
+      new TopicDiscovery(this.#context, this.#fetcher, (subscription) => {
+        for (const change of this.#deferredChanges.splice(0)) change(subscription)
+        this.#subscription = subscription
+        this.#context.changeNotifier.notify()
       }),
     )
   }
@@ -404,7 +426,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     }
     change(subscription)
     this.#fetcher.wake()
-    this.#notifier.notify()
+    this.#context.changeNotifier.notify()
   }
 
   #setPaused(partitions: readonly PartitionIndex[] | undefined, isPaused: boolean): void {
@@ -432,9 +454,84 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   }
 }
 
-function compareByPartition(
-  a: readonly [PartitionIndex, unknown],
-  b: readonly [PartitionIndex, unknown],
-): number {
-  return a[0] - b[0]
+/**
+ * Resolves the consumer's topic: waits for its metadata, subscribes to the partitions that the options select, and follows added
+ * partitions. A missing or re-created topic is fatal.
+ */
+class TopicDiscovery implements TopicResolver {
+  readonly name: string
+  readonly readsAllPartitions: boolean
+  topicId: TopicId | null = null
+  readonly #context: ConsumerContext<ResolvedConsumerOptions>
+  readonly #fetcher: Fetcher
+  readonly #onSubscribed: (subscription: SubscriptionState) => void
+  /** The deadline for the first metadata, excluding time in which the process was frozen. */
+  readonly #deadlineExcludingPausesMs: number
+  #partitionsCount = 0
+
+  /** `onSubscribed` is called once, when the partitions are known and before the first request for them. An error that it throws is fatal. */
+  constructor(
+    context: ConsumerContext<ResolvedConsumerOptions>,
+    fetcher: Fetcher,
+    onSubscribed: (subscription: SubscriptionState) => void,
+  ) {
+    const { client, options } = context
+    this.name = options.topic
+    this.readsAllPartitions = readsAllPartitions(options.from, options.partitions)
+    this.#context = context
+    this.#fetcher = fetcher
+    this.#onSubscribed = onSubscribed
+    this.#deadlineExcludingPausesMs =
+      client.environment.clock.monotonicMs() - client.metadata.frozenMs + options.requestTimeoutMs
+  }
+
+  lookup(nowMs: number): TopicView | null {
+    const { client, options } = this.#context
+    const { metadata } = client
+    const topic = metadata.view.topic(this.name)
+    if (topic !== null) return topic
+    const isStarting = this.topicId === null
+    const unknown = metadata.view.unknownTopic(this.name)
+    if (unknown !== null) {
+      const error = unknownTopicError(this.name, { nowMs, waitMs: UNKNOWN_TOPIC_WAIT_MS, unknown })
+      if (error !== null) throw error
+    } else if (isStarting && metadata.bootstrapFailure !== null) {
+      throw metadata.bootstrapFailure
+    } else if (isStarting && nowMs >= this.#firstMetadataDeadlineMs) {
+      const detail = `The metadata of topic "${this.name}" did not arrive within ${options.requestTimeoutMs} ms.`
+      throw metadata.lastFailure ?? new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true })
+    }
+    metadata.requestTopic(this.name)
+    const dueMs = unknown === null ? this.#firstMetadataDeadlineMs : unknown.sinceMs + UNKNOWN_TOPIC_WAIT_MS
+    // A wake-up time in the past would spin the loop, so wait for a metadata update instead.
+    if (isStarting && dueMs > nowMs) this.#fetcher.wakeAt(dueMs)
+    return null
+  }
+
+  addPartitions(topic: TopicView, subscription: SubscriptionState): void {
+    const { name, topicId, partitions } = topic
+    const { client, options, keys } = this.#context
+    const partitionsCount = partitions.length
+    if (this.topicId === null) {
+      const starts = startingPositions(options.from, {
+        name,
+        partitionsCount,
+        chosen: chosenPartitions(options, keys, topic),
+      })
+      for (const [partition, start] of starts) subscription.add(partition, start)
+      this.topicId = topicId
+      this.#partitionsCount = partitionsCount
+      if (keys !== undefined && options.from === 'beginning') warnIfStateExpires(client.warnings, topic)
+      this.#onSubscribed(subscription)
+    } else if (topicId !== this.topicId) {
+      throw recreatedTopicError(name)
+    }
+    // Partitions added later are read from the beginning, whatever `from` says: all their records are newer than the consumer.
+    while (this.readsAllPartitions && this.#partitionsCount < partitionsCount)
+      subscription.add(this.#partitionsCount++, 'beginning')
+  }
+
+  get #firstMetadataDeadlineMs(): number {
+    return this.#deadlineExcludingPausesMs + this.#context.client.metadata.frozenMs
+  }
 }

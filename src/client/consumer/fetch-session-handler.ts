@@ -15,9 +15,16 @@ import type { Connection } from '../../io/net/connection.ts'
 import { LARGE_TRANSFER_BYTES, MIN_PROGRESS_BYTES } from '../../io/net/link/transfer-monitor.ts'
 import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
-import { type FetchLimits, scaleLimitsToBandwidth } from './fetch-plan.ts'
-import type { PartitionRequest, PartitionState } from './partition-state.ts'
-import { PollBackoff } from './poll-backoff.ts'
+import { PollBackoff } from './fetch-rules.ts'
+import type { PartitionRequest, PartitionState } from './subscription-state.ts'
+
+/** The per-partition byte limit may grow to this multiple of the largest partition's bytes in the last fetch response. */
+const PARTITION_LIMIT_GROWTH_FACTOR = 4
+
+export interface FetchLimits {
+  readonly maxBytes: number
+  readonly maxPartitionBytes: number
+}
 
 export interface PendingPartitionRequest {
   readonly state: PartitionState
@@ -31,14 +38,6 @@ export interface PendingFetch extends PendingPartitionRequest {
 /** Whether the response still applies: a seek or a leader change invalidates the request. */
 export function isRequestStillValid({ state, request }: PendingPartitionRequest): boolean {
   return state.fetch.inFlightRequest === request
-}
-
-interface FetchSessionHandlerOptions {
-  readonly brokerId: NodeId
-  readonly connection: Connection
-  /** The fetch session id; null to fetch without a session, so that every fetch lists all partitions. */
-  readonly sessionId: number | null
-  readonly isolation?: IsolationLevel
 }
 
 export class FetchSessionHandler {
@@ -63,7 +62,13 @@ export class FetchSessionHandler {
   expectsLargeResponse = true
   #lastLargestPartitionBytes = 0
 
-  constructor({ brokerId, connection, sessionId, isolation }: FetchSessionHandlerOptions) {
+  /** @param sessionId null to fetch without a session, so that every fetch lists all partitions */
+  constructor(
+    brokerId: NodeId,
+    connection: Connection,
+    sessionId: number | null,
+    isolation?: IsolationLevel,
+  ) {
     this.brokerId = brokerId
     this.connection = connection
     this.#sessionId = sessionId
@@ -104,14 +109,27 @@ export class FetchSessionHandler {
     return [...this.#pendingCountByTopic.keys()]
   }
 
+  /**
+   * Scales the fetch limits down to the bytes that the network can transfer in a short time. The per-partition limit shrinks too: a
+   * broker reserves that limit for each partition that it reads from disk, so a small fetch would otherwise return only one partition.
+   * The most that one partition returned in the last response raises that limit again, so that a partition with a backlog can fill the
+   * whole fetch.
+   */
   limitToBandwidth(limits: FetchLimits, minBytes: number): FetchLimits {
     const { transferMonitor } = this.connection
     if (transferMonitor === null) return limits
+    const { maxBytes, maxPartitionBytes } = limits
     // Keep the limits above `minBytes`, or every fetch would wait for `maxWaitMs`.
-    return scaleLimitsToBandwidth(limits, {
-      windowBytes: Math.max(transferMonitor.nextFetchMaxBytes, 2 * minBytes),
-      largestPartitionBytes: Math.max(this.#lastLargestPartitionBytes, minBytes),
-    })
+    const windowBytes = Math.max(transferMonitor.nextFetchMaxBytes, 2 * minBytes)
+    if (windowBytes >= maxBytes) return limits
+    const partitionBytes = Math.max(
+      Math.ceil((maxPartitionBytes * windowBytes) / maxBytes),
+      PARTITION_LIMIT_GROWTH_FACTOR * Math.max(this.#lastLargestPartitionBytes, minBytes),
+    )
+    return {
+      maxBytes: Math.ceil(windowBytes),
+      maxPartitionBytes: Math.min(maxPartitionBytes, partitionBytes),
+    }
   }
 
   add({ state, request }: PendingPartitionRequest, topicId: TopicId, maxPartitionBytes: number): void {

@@ -4,7 +4,6 @@
 // The buffer's limit is `maxBufferedBytes`. A fetch in flight *reserves* its byte limit there. Its response can still be larger, because a
 // broker returns the first batch whatever its size. A fetch can also grant the broker a *window*: bytes that the broker may *push* as
 // further responses before the next fetch arrives. That brings a distant consumer new records without a round trip.
-
 import type { Timer } from '../../base/clock.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fetch } from '../../formats/protocol/fetch.ts'
@@ -15,24 +14,19 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { filteredWaitMs } from '../reads/key-filter.ts'
+import { copyBytes, RefCountedResponseBuffer } from './consumer-batch.ts'
+import type { ConsumerContext } from './consumer-context.ts'
+import type { FetchOptions } from './consumer-options.ts'
+import { emptyResponsePauseMs } from './fetch-rules.ts'
 import {
-  type BrokerFetchPlan,
-  causalFetchLimits,
   type FetchLimits,
-  fetchLimitsIfIdle,
-  nextFetchByteLimit,
-} from './fetch-plan.ts'
-import {
   FetchSessionHandler,
   isRequestStillValid,
   type PendingFetch,
   setSilenceTimer,
 } from './fetch-session-handler.ts'
-import { copyBytes, RefCountedResponseBuffer } from './fetched-batches.ts'
-import type { PartitionState } from './partition-state.ts'
-import { emptyResponsePauseMs } from './poll-backoff.ts'
-import { sum, TopicBufferBudgets } from './topic-buffer-budgets.ts'
-import { TopicFetch, type TopicFetchOptions, type TopicResolver, throwUncaught } from './topic-fetch.ts'
+import type { PartitionState } from './subscription-state.ts'
+import { type BrokerFetchPlan, TopicFetch, type TopicResolver, throwUncaught } from './topic-fetch.ts'
 
 /** Timeout of a fetch from a follower, on top of `maxWaitMs`. Short, because the consumer can fall back to the leader. */
 const FOLLOWER_FETCH_TIMEOUT_MS = 5_000
@@ -46,13 +40,16 @@ const FETCHES_PER_SESSION_MAX = 2
  */
 const FILTERED_FETCHES_PER_BROKER = 8
 
-export interface FetcherOptions extends TopicFetchOptions {
-  /** The option `keys`: brokers return only the records with these keys. */
-  readonly keys?: readonly Uint8Array[] | undefined
-  /** Whether a rebalance can add partitions at any time; a pending long poll must then not delay their first fetch. */
-  readonly hasDynamicAssignment: boolean
-  /** The part of `maxBufferedBytes` that fetches must leave free for a group consumer's records in processing or retry. */
-  readonly reservedBytes: () => number
+/** An idle group member long-polls for longer and reserves less buffer, or 10,000 of them would cause 20,000 responses a second. */
+const IDLE_FETCH_WAIT_MS = 30_000
+
+const IDLE_FETCH_SIZE_FRACTION = 1 / 64
+
+/** The memory of records that a group consumer's handlers have not finished; it counts against `maxBufferedBytes`. */
+export interface ReadAheadMemory {
+  /** The part of the buffer that fetches must leave free. */
+  readonly reservedBytes: number
+  readonly bytes: number
 }
 
 interface FetchInFlight {
@@ -69,7 +66,9 @@ type MatchedRequests = readonly RespondedFetchState<PendingFetch>[]
 type AddedPartitions = ReadonlyMap<TopicFetch, readonly PartitionState[]>
 
 export class Fetcher {
-  readonly #options: FetcherOptions
+  readAheadMemory: ReadAheadMemory | null = null
+  readonly #context: ConsumerContext
+  readonly #onProgress: () => void
   readonly #topics = new Set<TopicFetch>()
   readonly #topicsById = new Map<TopicId, TopicFetch>()
   readonly #fetchesInFlight = new Set<FetchInFlight>()
@@ -78,8 +77,9 @@ export class Fetcher {
   #sessionId: number | null = null
   #startedAtMs = 0
 
-  constructor(options: FetcherOptions) {
-    this.#options = options
+  constructor(context: ConsumerContext, onProgress: () => void) {
+    this.#context = context
+    this.#onProgress = onProgress
   }
 
   get topics(): ReadonlySet<TopicFetch> {
@@ -88,7 +88,7 @@ export class Fetcher {
 
   addTopic(resolver: TopicResolver): TopicFetch {
     this.#loop ??= this.#startLoop()
-    const topic = new TopicFetch(resolver, { ...this.#options, onProgress: () => this.#notifyProgress() })
+    const topic = new TopicFetch(this.#context, resolver, () => this.#notifyProgress())
     this.#topics.add(topic)
     this.wake()
     return topic
@@ -106,7 +106,7 @@ export class Fetcher {
     if (this.#topics.size > 0) return
     this.#loop!.close()
     this.#loop = null
-    this.#options.context.fetchSessionIds.release(this.#sessionId)
+    this.#context.client.fetchSessionIds.release(this.#sessionId)
   }
 
   moveTopicToBackOfQueue(topic: TopicFetch): void {
@@ -114,9 +114,9 @@ export class Fetcher {
   }
 
   topicBufferBudgets(): TopicBufferBudgets {
-    const { options, reservedBytes } = this.#options
+    const maxBytes = this.#context.options.maxBufferedBytes - (this.readAheadMemory?.reservedBytes ?? 0)
     const bufferedBytes = [...this.#topics].map(({ subscription }) => subscription.bufferedBytes)
-    return new TopicBufferBudgets(options.maxBufferedBytes - reservedBytes(), bufferedBytes)
+    return new TopicBufferBudgets(maxBytes, bufferedBytes)
   }
 
   wake(): void {
@@ -128,14 +128,14 @@ export class Fetcher {
   }
 
   #startLoop(): WorkLoop {
-    const { context } = this.#options
-    this.#sessionId = this.#options.keys === undefined ? context.fetchSessionIds.acquire() : null
+    const { client, keys } = this.#context
+    this.#sessionId = keys === undefined ? client.fetchSessionIds.acquire() : null
     this.#startedAtMs = this.#nowMs()
-    return new WorkLoop(context, {
+    return new WorkLoop(client, {
       run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
       onDialFailed: ({ brokerId }, error) => {
         for (const topic of this.#topics) topic.dialFailed(brokerId, error)
-        this.#options.onProgress()
+        this.#onProgress()
       },
     })
   }
@@ -165,7 +165,7 @@ export class Fetcher {
 
   #sendPlannedFetches(plans: ReadonlyMap<TopicFetch, BrokerFetchPlan>): void {
     const { broker } = plans.values().next().value!
-    const connection = this.#options.context.connections.connectedTo(broker)
+    const connection = this.#context.client.connections.connectedTo(broker)
     if (connection === null) {
       this.#loop?.dial(broker)
       return
@@ -182,8 +182,12 @@ export class Fetcher {
     const found = this.#sessions.get(brokerId)
     if (found?.connection === connection) return found
     if (found !== undefined) this.#dropSession(found)
-    const { isolation } = this.#options.options
-    const session = new FetchSessionHandler({ brokerId, connection, sessionId: this.#sessionId, isolation })
+    const session = new FetchSessionHandler(
+      brokerId,
+      connection,
+      this.#sessionId,
+      this.#context.options.isolation,
+    )
     this.#sessions.set(brokerId, session)
     return session
   }
@@ -203,7 +207,7 @@ export class Fetcher {
 
   /** Sends the session's next fetch, with the partitions in `additions`, unless a fetch in flight suffices or the buffer is full. */
   #fetch(session: FetchSessionHandler, additions: AddedPartitions): void {
-    const { options, hasDynamicAssignment } = this.#options
+    const { options, hasDynamicAssignment } = this.#context
     const inSession = [...this.#fetchesInFlight].filter(
       (one) => one.session === session && one.request.session,
     )
@@ -222,12 +226,14 @@ export class Fetcher {
 
     const fitted = (maxPartitionBytes: number): FetchLimits =>
       session.limitToBandwidth({ maxBytes: limitBytes, maxPartitionBytes }, options.minBytes)
-    // An idle group member may poll for longer and reserve less of the buffer, so that many idle members cost the broker little.
-    const isIdle = hasDynamicAssignment && session.isIdle && additions.size === 0
-    const { maxBytes, maxWaitMs } = fetchLimitsIfIdle(options, {
-      limitBytes: fitted(limitBytes).maxBytes,
-      isIdle,
-    })
+    const isIdle =
+      hasDynamicAssignment &&
+      session.isIdle &&
+      additions.size === 0 &&
+      options.minBytes === 1 &&
+      options.readFrom === 'leader'
+    const maxBytes = Math.ceil(fitted(limitBytes).maxBytes * (isIdle ? IDLE_FETCH_SIZE_FRACTION : 1))
+    const maxWaitMs = isIdle ? Math.max(options.maxWaitMs, IDLE_FETCH_WAIT_MS) : options.maxWaitMs
     const totalBytes = sum(allowedBytes)
     const reservedBytes = new Map<TopicFetch, number>()
     const partitionLimits = new Map<TopicId, number>()
@@ -253,7 +259,7 @@ export class Fetcher {
     })
     const sentAtMs = this.#nowMs()
     const waitMs =
-      this.#options.keys === undefined ? maxWaitMs : filteredWaitMs(maxWaitMs, sentAtMs - this.#startedAtMs)
+      this.#context.keys === undefined ? maxWaitMs : filteredWaitMs(maxWaitMs, sentAtMs - this.#startedAtMs)
     this.#send({ session, request, maxBytes, reservedBytes, sentAtMs }, waitMs)
   }
 
@@ -275,7 +281,7 @@ export class Fetcher {
     const earlier = [...this.#fetchesInFlight]
       .filter(isResponseStillNeeded)
       .map((one) => ({ session: one.session, reservedBytes: reservedBytesByTopic(one) }))
-    const { options, hasDynamicAssignment, keys } = this.#options
+    const { options, hasDynamicAssignment, keys } = this.#context
     const fetchesPerBroker = keys === undefined ? 1 : FILTERED_FETCHES_PER_BROKER
     const sessionTopics = session.isOpen ? session.topicIds().map((id) => this.#topicsById.get(id)) : []
     // A topic normally has one fetch in flight per broker, so an earlier fetch that reserves space for it blocks this one. The exception is
@@ -290,12 +296,14 @@ export class Fetcher {
       const { subscription, brokersCount } = topic
       const { bufferedBytes } = subscription
       const limits = { ...options, maxBufferedBytes: budgets.topicLimitBytes(bufferedBytes) }
-      const divided = causalFetchLimits(limits, {
-        // Count twice the brokers, so that half of the topic's buffer budget stays unreserved and a newly assigned partition need
-        // not wait for a long poll to end.
-        brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : fetchesPerBroker * brokersCount,
-        partitionsCount: subscription.size,
-      })
+      // Count twice the brokers, so that half of the topic's buffer budget stays unreserved and a newly assigned partition need
+      // not wait for a long poll to end.
+      const sharesCount = hasDynamicAssignment
+        ? 2 * Math.max(1, brokersCount)
+        : fetchesPerBroker * brokersCount
+      const divided = options.causal
+        ? causalFetchLimits(limits, sharesCount, subscription.size)
+        : { brokersCount: sharesCount, maxPartitionBytes: options.maxPartitionBytes }
       // Cap the buffer space counted per in-flight fetch. Otherwise a long poll that was sent when the topic's buffer budget was
       // larger would block other fetches.
       const perFetchBytes = Math.floor(limits.maxBufferedBytes / Math.max(1, divided.brokersCount))
@@ -317,7 +325,7 @@ export class Fetcher {
    */
   #send(inFlight: FetchInFlight, maxWaitMs: number): void {
     const { session, request, maxBytes } = inFlight
-    const { minBytes, requestTimeoutMs } = this.#options.options
+    const { minBytes, requestTimeoutMs } = this.#context.options
     let fetchesInFlight = 0
     for (const other of this.#fetchesInFlight) if (other.session === session) fetchesInFlight++
     // A consumer that waits for `minBytes` has asked for fewer responses, not for earlier ones.
@@ -325,13 +333,13 @@ export class Fetcher {
     this.#fetchesInFlight.add(inFlight)
     const body = {
       // Do not long-poll in a session's first fetch: partitions can be added only after its response.
-      maxWaitMs: this.#options.hasDynamicAssignment && request.requestNumber === 1 ? 0 : maxWaitMs,
+      maxWaitMs: this.#context.hasDynamicAssignment && request.requestNumber === 1 ? 0 : maxWaitMs,
       minBytes: Math.min(minBytes, maxBytes),
       maxBytes,
       partitions: request.updates.map(({ fetchState }) => fetchState.body),
       session: request.session,
       forgotten: request.forgotten,
-      keys: this.#options.keys,
+      keys: this.#context.keys,
       windowBytes: hasWindow ? maxBytes : undefined,
       fetchesInFlight: hasWindow ? fetchesInFlight : undefined,
     }
@@ -347,7 +355,7 @@ export class Fetcher {
       : undefined
     const { connection, pollBackoff } = session
     const lane = pollBackoff.isIdle ? 'idle-reader' : 'backlog'
-    this.#options.context.connections.longPolls
+    this.#context.client.connections.longPolls
       .send(connection, {
         lane: request.session === null ? lane : null,
         maxWaitMs: body.maxWaitMs,
@@ -374,11 +382,11 @@ export class Fetcher {
    * that the broker leads wait the full `requestTimeoutMs`.
    */
   #setFollowerTimeoutTimer(session: FetchSessionHandler, timeoutMs: number): Timer | null {
-    const { context, options } = this.#options
+    const { client, options } = this.#context
     if (options.readFrom === 'leader' || this.#topics.size === 1) return null
     const requests = session.requestsOfFollowerOnlyTopics()
     if (requests.length === 0) return null
-    return setSilenceTimer(context.environment.clock, { connection: session.connection, timeoutMs }, () => {
+    return setSilenceTimer(client.environment.clock, { connection: session.connection, timeoutMs }, () => {
       this.#failRequests(requests, new VltavaError('REQUEST_TIMED_OUT'))
       this.#notifyProgress()
     })
@@ -410,7 +418,7 @@ export class Fetcher {
     if (matched === null) return
     session.trackResponseSizes(partitions, payload.length)
     const nowMs = this.#nowMs()
-    const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#options.options.maxWaitMs
+    const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#context.options.maxWaitMs
     session.isIdle = session.isOpen && payload.length === 0 && !cameEarly
     const earlyPauseMs = cameEarly ? emptyResponsePauseMs(response, nowMs - sentAtMs) : 0
     if (cameEarly) session.nextFetchNotBeforeMs = nowMs + earlyPauseMs
@@ -473,7 +481,7 @@ export class Fetcher {
         : null
     const wholeFrame = new RefCountedResponseBuffer(
       payload.length,
-      this.#options.options.reuseBuffers ? () => session.connection.recycle(payload) : null,
+      this.#context.options.reuseBuffers ? () => session.connection.recycle(payload) : null,
     )
     let position = 0
     for (const [i, one] of matched.entries()) {
@@ -505,7 +513,7 @@ export class Fetcher {
    * stay forever at a replica that was only the second choice.
    */
   #mayChangeReplica({ state }: PendingFetch): boolean {
-    return this.#options.options.readFrom !== 'leader' && state.replicaSelector.isChoiceOld(this.#nowMs())
+    return this.#context.options.readFrom !== 'leader' && state.replicaSelector.isChoiceOld(this.#nowMs())
   }
 
   #handleFailure({ session, request }: FetchInFlight, error: VltavaError): void {
@@ -522,12 +530,12 @@ export class Fetcher {
 
   #notifyProgress(): void {
     if (this.#loop === null) return
-    this.#options.onProgress()
+    this.#onProgress()
     this.wake()
   }
 
   #nowMs(): number {
-    return this.#options.context.environment.clock.monotonicMs()
+    return this.#context.client.environment.clock.monotonicMs()
   }
 }
 
@@ -551,3 +559,100 @@ function isResponseStillNeeded({ session, request }: FetchInFlight): boolean {
   for (const pending of session.pendingRequests) if (isRequestStillValid(pending)) return true
   return false
 }
+
+/**
+ * With `causal`, a record waits for the records of other partitions that it depends on. The buffer must then have room for all partitions
+ * at once, so fetches use half of it, and each partition a share.
+ */
+function causalFetchLimits(
+  { maxBufferedBytes, maxPartitionBytes }: FetchOptions,
+  brokersCount: number,
+  partitionsCount: number,
+): { readonly brokersCount: number; readonly maxPartitionBytes: number } {
+  // The limits of all partitions add up to about a quarter of the buffer. Doubling `brokersCount` halves each broker's share in
+  // `nextFetchByteLimit`.
+  const partBytes = Math.ceil(maxBufferedBytes / 4 / partitionsCount)
+  return {
+    brokersCount: 2 * Math.max(1, brokersCount),
+    maxPartitionBytes: Math.min(maxPartitionBytes, partBytes),
+  }
+}
+
+/**
+ * The byte limit of the next fetch; null if too little of the buffer is free. The buffer is divided among the brokers, so that a
+ * long poll at an idle broker cannot block fetches from the others.
+ */
+export function nextFetchByteLimit(buffer: {
+  readonly maxBufferedBytes: number
+  /** Bytes that are buffered or reserved by in-flight fetches. */
+  readonly takenBytes: number
+  readonly brokersCount: number
+  readonly maxBytes: number
+  readonly maxPartitionBytes: number
+}): number | null {
+  const { maxBufferedBytes, takenBytes, brokersCount, maxBytes, maxPartitionBytes } = buffer
+  const shareBytes = Math.max(1, Math.floor(maxBufferedBytes / Math.max(1, brokersCount)))
+  const freeBytes = Math.min(shareBytes, maxBufferedBytes - takenBytes)
+  // A fetch smaller than `maxPartitionBytes` is not worth a round trip: wait for more buffer space.
+  return freeBytes < Math.min(maxPartitionBytes, shareBytes) ? null : Math.min(freeBytes, maxBytes)
+}
+
+/**
+ * A snapshot of how the buffer is divided among the topics, so that a busy or slowly consumed topic cannot starve the others. `ownBytes`
+ * parameters are one topic's buffered bytes.
+ *
+ * Each topic has an equal share. A fetch has one byte limit for all its topics, so a busy topic can exceed its share. That stops once the
+ * topics above their share hold half of the buffer; the other topics divide the rest equally.
+ */
+export class TopicBufferBudgets {
+  readonly usedBytes: number
+  readonly #equalBytesPerTopic: number
+  /** What each of the other topics gets if they equally divide the space that the topics above their share have left. */
+  readonly #leftoverBytesPerTopic: number
+  readonly freeBytes: number
+  /** How much more the topics above their share may buffer before they hold half of the buffer. */
+  readonly #busyTopicsHeadroomBytes: number
+
+  /** @param bufferedBytes one entry per topic. */
+  constructor(maxBytes: number, bufferedBytes: readonly number[]) {
+    this.usedBytes = sum(bufferedBytes)
+    this.#equalBytesPerTopic = Math.floor(maxBytes / bufferedBytes.length)
+    const above = bufferedBytes.filter((bytes) => bytes > this.#equalBytesPerTopic)
+    this.#leftoverBytesPerTopic = Math.floor((maxBytes - sum(above)) / (bufferedBytes.length - above.length))
+    this.freeBytes = maxBytes - this.usedBytes
+    this.#busyTopicsHeadroomBytes = Math.floor(maxBytes / 2) - sum(above)
+  }
+
+  /** Whether some topics fill so much of the buffer that a topic with nothing buffered gets under half of its equal share. */
+  get starvesEmptyTopics(): boolean {
+    return this.topicLimitBytes(0) < this.#equalBytesPerTopic / 2
+  }
+
+  exceedsEqualBudget(ownBytes: number): boolean {
+    return ownBytes > this.#equalBytesPerTopic
+  }
+
+  /** How much a topic may buffer in all: its equal share, or less if the other topics have not left that much. */
+  topicLimitBytes(ownBytes: number): number {
+    const limitBytes = Math.min(this.#equalBytesPerTopic, this.freeBytes + ownBytes)
+    return this.exceedsEqualBudget(ownBytes) ? limitBytes : Math.min(limitBytes, this.#leftoverBytesPerTopic)
+  }
+
+  isTopicFull(ownBytes: number): boolean {
+    return ownBytes >= this.topicLimitBytes(ownBytes)
+  }
+
+  /**
+   * The byte limit of one fetch; 0 or less forbids it. `allowedBytes` lists how much more each of its topics may buffer.
+   * The whole response may belong to one topic, so only the smallest allowance is sure to keep each topic within its share. The fetch may
+   * ask for more, up to the sum of the allowances, as far as the busy topics have headroom. It never asks for more than the free space that
+   * the fetches in flight leave.
+   */
+  fetchLimitBytes(allowedBytes: readonly number[], inFlightBytes: number): number {
+    if (allowedBytes.length === 0) return 0
+    const pooledBytes = Math.min(sum(allowedBytes), this.#busyTopicsHeadroomBytes - inFlightBytes)
+    return Math.min(Math.max(Math.min(...allowedBytes), pooledBytes), this.freeBytes - inFlightBytes)
+  }
+}
+
+const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)

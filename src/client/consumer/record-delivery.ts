@@ -1,32 +1,24 @@
 // The part of a consumer that hands records to the application. It decodes the batches that the Fetcher has buffered, delivers them record
-// by record or whole, round-robin over the topics, and advances each partition's position.
-//
-// With the consumer option `causal`, a record can name records that it depends on, and its partition waits until those are delivered. The
-// CausalBatchSplitter splits a batch where that is needed.
+// by record or whole, round-robin over the topics, and advances each partition's position. With the consumer option `causal`, the
+// CausalOrder decides how much of a batch may be delivered.
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { recordsCountOf } from '../../formats/record/batch-format.ts'
 import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { TokenPosition } from '../common/token.ts'
-import type { TokenPositions } from '../reads/token-positions.ts'
-import { BatchCursor, type BatchSlice, nextRecord, type RecordSource } from './batch-cursor.ts'
-import { CausalBatchSplitter } from './causal-batch-splitter.ts'
-import type { DependencyPartition } from './causal-order.ts'
-import { ConsumerBatch } from './consumer-batch.ts'
+import {
+  BatchCursor,
+  type BatchSlice,
+  ConsumerBatch,
+  nextRecord,
+  type RecordSource,
+} from './consumer-batch.ts'
+import type { ConsumerContext } from './consumer-context.ts'
+import { withPartitionContext } from './fetch-rules.ts'
 import type { Fetcher } from './fetcher.ts'
-import { withPartitionContext } from './partition-error-handler.ts'
-import type { PartitionState } from './partition-state.ts'
-import type { DequeuedBatch } from './subscription-state.ts'
-import type { TopicFetch, TopicFetchOptions } from './topic-fetch.ts'
-
-export interface RecordDeliveryOptions extends Pick<TopicFetchOptions, 'context' | 'options'> {
-  /** The read-your-writes state of the session that created the consumer; advanced by each delivery. */
-  readonly sessionPositions: TokenPositions | null
-  /** Called when a wait for a causal dependency may have timed out. */
-  readonly onDue: () => void
-}
+import type { DequeuedBatch, PartitionState } from './subscription-state.ts'
+import type { TopicFetch } from './topic-fetch.ts'
 
 export interface BatchLimits {
   readonly maxRecords: number
@@ -54,25 +46,21 @@ interface CurrentBatch {
 
 export class RecordDelivery {
   readonly #fetcher: Fetcher
-  readonly #options: RecordDeliveryOptions
-  readonly #causalSplitter: CausalBatchSplitter | null
+  readonly #context: ConsumerContext
+  readonly #causalOrder: CausalOrder | null
   /** The batch being delivered. It counts as buffered until delivery moves on to the next. */
   #currentBatch: CurrentBatch | null = null
   /** Whether the application may still use a record after the next is read, as the handlers of `run` do. */
   readsAhead = false
 
-  constructor(fetcher: Fetcher, deliveryOptions: RecordDeliveryOptions) {
-    const { context, options, onDue } = deliveryOptions
+  constructor(context: ConsumerContext, fetcher: Fetcher) {
+    this.#context = context
     this.#fetcher = fetcher
-    this.#options = deliveryOptions
-    const findPartition = this.#findDependencyPartition.bind(this)
-    this.#causalSplitter = options.causal
-      ? new CausalBatchSplitter(context.environment, options, { findPartition, onDue })
-      : null
+    this.#causalOrder = context.options.causal ? new CausalOrder(context, fetcher) : null
   }
 
   get unmetDependencyCount(): number {
-    return this.#causalSplitter?.unmetDependencyCount ?? 0
+    return this.#causalOrder?.unmetDependencyCount ?? 0
   }
 
   get hasRecords(): boolean {
@@ -106,7 +94,7 @@ export class RecordDelivery {
       if (current === null) return null
       try {
         const { slice, records } = this.#decodeBatch(current)
-        const { cpu } = this.#options.context.environment
+        const { cpu } = this.#context.client.environment
         current.recordCursor = records === null ? new BatchCursor(slice, cpu) : cursorOver(records)
         current.nextOffset = slice.nextOffset
       } catch (thrown) {
@@ -125,7 +113,7 @@ export class RecordDelivery {
         // With `causal`, a slice can have no records. It is skipped, unless it reaches the end of the partition, for which the
         // application's loop may be waiting.
         if (records?.length !== 0 || slice.nextOffset === slice.highWatermark)
-          return new ConsumerBatch(slice, this.#options.context.environment.cpu, records)
+          return new ConsumerBatch(slice, this.#context.client.environment.cpu, records)
       } catch (thrown) {
         this.#failPartition(current, thrown)
       }
@@ -157,17 +145,17 @@ export class RecordDelivery {
     this.#currentBatch = null
     // Wake the fetcher if memory was freed. With `causal`, it fetches a partition only once that has no buffered records, so wake it then
     // too.
-    const isDrained = this.#causalSplitter !== null && !dequeued.state.position.hasBufferedRecords
+    const isDrained = this.#causalOrder !== null && !dequeued.state.position.hasBufferedRecords
     if (topic.subscription.returnBatchToBuffer(dequeued) || isDrained) this.#fetcher.wake()
   }
 
   forgetCausalState(state: PartitionState): void {
-    this.#causalSplitter?.forget(state)
+    this.#causalOrder?.forget(state)
   }
 
   close(): void {
     this.returnBatchToBuffer()
-    this.#causalSplitter?.close()
+    this.#causalOrder?.close()
   }
 
   /** Appends the batch's records, and moves the position past them. Returns its uncompressed size. */
@@ -180,7 +168,7 @@ export class RecordDelivery {
     const countBefore = records.length
     try {
       const slice = this.#decompress(current)
-      const cursor = new BatchCursor(slice, this.#options.context.environment.cpu)
+      const cursor = new BatchCursor(slice, this.#context.client.environment.cpu)
       appendRecords(cursor, records, maxCount)
       this.#advancePosition(current, records.length < maxCount ? batch.nextOffset : cursor.offset + 1)
       return cursor.bytes.length
@@ -227,20 +215,16 @@ export class RecordDelivery {
         if (failure !== null) throw failure
       }
       // Repeat, because checking one topic's causal dependencies may have unblocked a topic that was already checked.
-    } while (this.#causalSplitter !== null && this.hasRecords)
+    } while (this.#causalOrder !== null && this.hasRecords)
     return null
   }
 
   #dequeueBatch({ name, subscription }: TopicFetch, accepts?: PartitionFilter): DequeuedBatch | null {
-    const causal = this.#causalSplitter
+    const causal = this.#causalOrder
     for (;;) {
       const hasUnblocked = causal?.recheckBlockedPartitions()
       const taken = subscription.take(accepts && ((state) => accepts(name, state)))
-      if (causal !== null && taken === null)
-        causal.evictBlockedBatches(
-          subscription,
-          this.#fetcher.topicBufferBudgets().topicLimitBytes(subscription.bufferedBytes),
-        )
+      if (taken === null) causal?.evictBlockedBatches(subscription)
       // Wake the fetcher: with causal ordering it skips partitions that wait for a dependency or still have buffered batches.
       if (causal !== null && (taken === null || hasUnblocked)) this.#fetcher.wake()
       if (taken === null || !taken.batch.isControlOrEmpty || isEmptyBatchAtEnd(taken)) return taken
@@ -254,8 +238,8 @@ export class RecordDelivery {
     readonly slice: BatchSlice
     readonly records: readonly ConsumerRecord[] | null
   } {
-    if (this.#causalSplitter === null) return { slice: this.#decompress(current), records: null }
-    return this.#causalSplitter.next(current.dequeued, () => this.#decompress(current))
+    if (this.#causalOrder === null) return { slice: this.#decompress(current), records: null }
+    return this.#causalOrder.next(current.dequeued, () => this.#decompress(current))
   }
 
   /** Batches are buffered compressed and decompressed only here, one at a time (SEC-14). */
@@ -264,7 +248,7 @@ export class RecordDelivery {
     const { partition } = state
     // A follower that took over since the batch was fetched may have reported a lower high watermark.
     const highWatermark = Math.max(state.fetch.highWatermark ?? 0, nextOffset)
-    const decompressed = decompressRecords(bytes, this.#options.context.environment.cpu)
+    const decompressed = decompressRecords(bytes, this.#context.client.environment.cpu)
     if (decompressed !== undefined) topic.subscription.retainDecompressed(decompressed.length)
     return {
       topic: topic.name,
@@ -281,7 +265,7 @@ export class RecordDelivery {
   #advancePosition({ topic, dequeued }: CurrentBatch, offset: Offset): void {
     topic.subscription.advance(dequeued, offset)
     const { partition, position } = dequeued.state
-    this.#options.sessionPositions?.add({
+    this.#context.sessionPositions?.add({
       topic: topic.identity!,
       partition,
       offset,
@@ -298,21 +282,6 @@ export class RecordDelivery {
     subscription.seek(state, state.position)
     subscription.fail(state, withPartitionContext(name, state, thrown))
     this.#fetcher.wake()
-  }
-
-  /**
-   * The partition of a record that another depends on; null if this consumer does not read it. `expected` means that the consumer reads the
-   * whole topic, but does not know that partition yet.
-   */
-  #findDependencyPartition({ topic: { topicId }, partition }: TokenPosition): DependencyPartition {
-    for (const topic of this.#fetcher.topics) {
-      if (topic.topicId !== topicId) continue
-      const state = topic.subscription.partition(partition)
-      if (state !== null || !topic.readsAllPartitions) return state
-      this.#options.context.metadata.requestRefresh()
-      return 'expected'
-    }
-    return null
   }
 }
 

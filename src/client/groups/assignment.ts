@@ -10,11 +10,10 @@ import type { StartPosition } from '../cluster/start-position.ts'
 import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
 import type { TokenPosition, TopicIdentity } from '../common/token.ts'
 import { ConsumerBatch } from '../consumer/consumer-batch.ts'
-import { Fetcher } from '../consumer/fetcher.ts'
+import { Fetcher, type ReadAheadMemory } from '../consumer/fetcher.ts'
 import { type BatchLimits, type PolledRecords, RecordDelivery } from '../consumer/record-delivery.ts'
 import type { SubscriptionState } from '../consumer/subscription-state.ts'
 import type { TopicFetch } from '../consumer/topic-fetch.ts'
-import { TokenPositions } from '../reads/token-positions.ts'
 import type { GroupContext } from './group-context.ts'
 import {
   type AssignedPartition,
@@ -29,12 +28,6 @@ import {
  */
 const YIELD_TO_EVENT_LOOP_AFTER_MS = 20
 
-/** The memory of records that the handlers have not finished; it counts against `maxBufferedBytes`. */
-interface ReadAheadMemory {
-  readonly reservedBytes: number
-  readonly bytes: number
-}
-
 interface OwnedTopic {
   readonly fetch: TopicFetch
   readonly partitions: Map<PartitionIndex, OwnedPartition>
@@ -43,7 +36,6 @@ interface OwnedTopic {
 export class Assignment {
   readonly #context: GroupContext
   readonly #onOffsetMoved: () => void
-  readonly #onProgress: () => void
   readonly #fetcher: Fetcher
   readonly #recordDelivery: RecordDelivery
   readonly #topics = new Map<string, OwnedTopic>()
@@ -52,7 +44,6 @@ export class Assignment {
   readonly #inFlightDeliveries = new Set<PendingDelivery>()
   /** Whether the latest `consumer.run()` had `concurrency` above 1. Stays set afterwards: its handlers may still be running. */
   #isConcurrent = false
-  #readAheadMemory: ReadAheadMemory | null = null
   #revision = 0
   #nextDeliverySequence = 0
   #isPausedByDefault = false
@@ -60,34 +51,12 @@ export class Assignment {
   readonly #pauseOverrides = new Set<string>()
   #nextEventLoopYield: { readonly endMs: number; readonly timer: Timer } | null = null
 
-  /**
-   * `sessionPositions` is the read-your-writes state of the session that created the consumer. `onOffsetMoved` is called when the
-   * offset to commit may have moved.
-   */
-  constructor(context: GroupContext, sessionPositions: TokenPositions | null, onOffsetMoved: () => void) {
-    const { client, options, changeNotifier, fail } = context
+  /** `onOffsetMoved` is called when the offset to commit may have moved. */
+  constructor(context: GroupContext, onOffsetMoved: () => void) {
     this.#context = context
     this.#onOffsetMoved = onOffsetMoved
-    this.#onProgress = () => {
-      onOffsetMoved()
-      changeNotifier.notify()
-    }
-    this.#fetcher = new Fetcher({
-      context: client,
-      options,
-      tokenPositions: (sessionPositions ?? new TokenPositions()).addToken(options.after),
-      hasDynamicAssignment: true,
-      confirmMembership: context.confirmMembership,
-      reservedBytes: () => this.#readAheadMemory?.reservedBytes ?? 0,
-      onProgress: this.#onProgress,
-      onFatal: fail,
-    })
-    this.#recordDelivery = new RecordDelivery(this.#fetcher, {
-      context: client,
-      options,
-      sessionPositions,
-      onDue: () => changeNotifier.notify(),
-    })
+    this.#fetcher = new Fetcher(context, () => this.#onProgress())
+    this.#recordDelivery = new RecordDelivery(context, this.#fetcher)
   }
 
   /** The records or batches being processed, oldest first. Their partitions may have been revoked since. */
@@ -101,7 +70,7 @@ export class Assignment {
   }
 
   get bufferedBytes(): number {
-    return this.#fetcher.topicBufferBudgets().usedBytes + (this.#readAheadMemory?.bytes ?? 0)
+    return this.#fetcher.topicBufferBudgets().usedBytes + (this.#fetcher.readAheadMemory?.bytes ?? 0)
   }
 
   get hasBufferedRecords(): boolean {
@@ -188,13 +157,13 @@ export class Assignment {
   /** Call when a loop or `run` starts. `readAheadMemory` is set if records are taken ahead of the handlers that process them. */
   beginReading(isConcurrent: boolean, readAheadMemory: ReadAheadMemory | null): void {
     this.#isConcurrent = isConcurrent
-    this.#readAheadMemory = readAheadMemory
+    this.#fetcher.readAheadMemory = readAheadMemory
     this.#recordDelivery.readsAhead = readAheadMemory !== null
   }
 
   /** Rewinds each partition to its oldest unfinished record, so that the next reading loop starts there. */
   endReading(): void {
-    this.#readAheadMemory = null
+    this.#fetcher.readAheadMemory = null
     this.#recordDelivery.returnBatchToBuffer()
     for (const owned of this.partitions()) {
       if (owned.oldestUnfinished !== null) this.#seekTo(owned, owned.processedPosition!, 0)
@@ -357,6 +326,11 @@ export class Assignment {
   close(): void {
     this.#nextEventLoopYield?.timer.cancel()
     this.#recordDelivery.close()
+  }
+
+  #onProgress(): void {
+    this.#onOffsetMoved()
+    this.#context.changeNotifier.notify()
   }
 
   #addTopic({ topic: name, topicId }: AssignedPartition): OwnedTopic {

@@ -2,6 +2,8 @@
 // - Assignment: the owned partitions and their records, on top of the Fetcher and RecordDelivery that Consumer uses too.
 // - ConsumerCoordinator: group membership, rebalances, offset commits, startup and shutdown.
 // - PollLoop or HandlerScheduler: delivery to a `for await` loop or to the handlers of `run`.
+
+import { ChangeNotifier } from '../../base/async/change-notifier.ts'
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -21,10 +23,10 @@ import {
 } from '../common/options.ts'
 import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
-import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
-import type { ConsumerSetup } from '../consumer/consumer-options.ts'
+import type { ConsumerSetup } from '../consumer/consumer-context.ts'
 import { ConsumerIterator } from '../consumer/record-delivery.ts'
+import { TokenPositions } from '../reads/token-positions.ts'
 import { OpenTransaction } from '../transactions/open-transaction.ts'
 import type { Transaction } from '../transactions/transaction.ts'
 import { Assignment } from './assignment.ts'
@@ -75,12 +77,20 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   /** Internal; use `client.consumer()`. */
   constructor(client: ClientContext, consumer: ConsumerSetup<ResolvedGroupOptions, GroupConsumer>) {
     const { options, session } = consumer
-    const { clock, log, cpu } = client.environment
-    const fail = (error: unknown): void => this.#coordinator.fail(error)
-    const confirmMembership = (sinceMs: number): boolean => this.#coordinator.confirmMembership(sinceMs)
-    const changeNotifier = new ChangeNotifier(clock)
-    this.#context = { client, options, clock, log, cpu, changeNotifier, fail, confirmMembership }
-    this.#assignment = new Assignment(this.#context, session, () => this.#coordinator.scheduleAutoCommit())
+    const { clock, log } = client.environment
+    this.#context = {
+      client,
+      options,
+      clock,
+      log,
+      changeNotifier: new ChangeNotifier(clock),
+      fail: (error) => this.#coordinator.fail(error),
+      sessionPositions: session,
+      tokenPositions: (session ?? new TokenPositions()).addToken(options.after),
+      hasDynamicAssignment: true,
+      confirmMembership: (sinceMs) => this.#coordinator.confirmMembership(sinceMs),
+    }
+    this.#assignment = new Assignment(this.#context, () => this.#coordinator.scheduleAutoCommit())
     const skipListening = timeSkipsOf(clock)?.listen(
       workerSkipListener(this.#context, this.#assignment, () => ({
         coordinator: this.#coordinator,

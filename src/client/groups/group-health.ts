@@ -2,7 +2,7 @@
 import { maxTimestampOf } from '../../formats/record/batch-format.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { type PartitionHealth, partitionHealth } from '../consumer/consumer-health.ts'
+import { isStuck, type PartitionHealth, partitionHealth } from '../consumer/consumer-health.ts'
 import type { Assignment } from './assignment.ts'
 import type { GroupContext, RetryState } from './group-context.ts'
 import type { Stall } from './group-options.ts'
@@ -161,9 +161,7 @@ function findClusterStall(
   const { retryState, topicError, partitions } = status
   const { problemAfterMs } = options
   if (topicError !== null) return { reason: 'topic', detail: topicError.message, record: null }
-  const stuck = partitions.find(
-    (one) => !one.isPaused && (one.hasFailed || one.failingForMs >= problemAfterMs),
-  )
+  const stuck = partitions.find((one) => isStuck(one, problemAfterMs))
   if (stuck !== undefined) {
     const detail = `The consumer cannot read ${describePartition(stuck)}: ${stuck.lastError?.message}`
     return { reason: 'partition', detail, record: null }

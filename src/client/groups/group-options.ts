@@ -18,7 +18,8 @@ import {
   showValue,
 } from '../common/options.ts'
 import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
-import { CONSUMER_OPTIONS, callbackOption } from '../consumer/consumer-options.ts'
+import { callbackOption } from '../consumer/basic-consumer-options.ts'
+import { CONSUMER_OPTIONS } from '../consumer/consumer-options.ts'
 import type { BatchLimits } from '../consumer/record-delivery.ts'
 import type { TransactionOptions } from '../transactions/transaction.ts'
 import type { TopicPosition } from './owned-partition.ts'

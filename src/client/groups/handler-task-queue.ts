@@ -321,9 +321,9 @@ export class HandlerTaskQueue {
 
   /** Whether a causal dependency of the task is unprocessed. Only records delivered earlier count, so no cycle can form. */
   #hasUnfinishedDependency({ value, pending }: HandlerTask): boolean {
-    const { options, cpu } = this.#context
+    const { client, options } = this.#context
     if (!options.causal || pending.status !== 'open') return false
-    const dependencies = parseDependencies(value!, cpu)
+    const dependencies = parseDependencies(value!, client.environment.cpu)
     if (dependencies instanceof VltavaError) return false
     return dependencies.some((dependency) => {
       const oldest = this.#assignment.findByTokenPosition(dependency)?.oldestUnfinished ?? null

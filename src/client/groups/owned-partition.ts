@@ -11,7 +11,7 @@ import {
 } from '../../model/ids.ts'
 import type { RetryState } from '../cluster/retry.ts'
 import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
-import type { PartitionState } from '../consumer/partition-state.ts'
+import type { PartitionState } from '../consumer/subscription-state.ts'
 
 /** The next offset to process in a partition, with a leader epoch as described in StartPosition. */
 export interface TopicPosition extends TopicPartition, EpochPosition {}

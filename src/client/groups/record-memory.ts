@@ -1,6 +1,6 @@
 // Copies and measures the records that a consumer holds for its handlers.
 import type { ConsumerRecord } from '../common/records.ts'
-import { copyBytes } from '../consumer/fetched-batches.ts'
+import { copyBytes } from '../consumer/consumer-batch.ts'
 
 const RECORD_OVERHEAD_BYTES = 512
 

@@ -18,11 +18,10 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import { warnIfStateExpires } from '../cluster/topic-warnings.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { BatchCursor } from '../consumer/batch-cursor.ts'
+import { BatchCursor } from '../consumer/consumer-batch.ts'
 import { hostsOf, type ReadFrom } from '../reads/replica-choice.ts'
 import { isTokenError, missingTokenRecordError, REPLICA_WAIT_MAX_MS } from '../reads/replica-read.ts'
-import type { TokenPositions } from '../reads/token-positions.ts'
-import { positionsContradictingMetadata } from '../reads/token-validation.ts'
+import { positionsContradictingMetadata, type TokenPositions } from '../reads/token-positions.ts'
 import { ReadRoutingCache } from '../session/read-routing-cache.ts'
 import {
   byPartition,

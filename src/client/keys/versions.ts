@@ -10,8 +10,7 @@ import type { TopicView } from '../cluster/cluster-view.ts'
 import { CallAbort } from '../common/abort.ts'
 import { showValue } from '../common/options.ts'
 import { parseToken, type TokenPosition, type TopicIdentity, topicIdentity } from '../common/token.ts'
-import { TokenPositions } from '../reads/token-positions.ts'
-import { recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
+import { recheckTokenWithFreshMetadata, TokenPositions } from '../reads/token-positions.ts'
 import type { KeyCall, MetadataCheck, Target } from './key-call.ts'
 
 /** A version has its own advice. Other token errors suggest going on without the token, which here would drop the write's condition. */

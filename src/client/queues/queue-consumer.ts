@@ -6,6 +6,8 @@
 // - HandlerPool: the running handlers.
 // A record whose earlier worker was lost may have crashed that process. So a client's workers take turns, through the `LastAttemptGate`, to
 // acquire such records for their last attempt.
+
+import { ChangeNotifier } from '../../base/async/change-notifier.ts'
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -14,7 +16,6 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { closedError } from '../common/options.ts'
-import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import { describeThrown } from '../groups/failure-reason.ts'
 import type { RetryState } from '../groups/group-context.ts'
 import { prepareWorker } from '../groups/worker-startup.ts'

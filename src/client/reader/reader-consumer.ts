@@ -1,5 +1,7 @@
 // The consumer of the `Reader`, the small read-only client for browsers. It delivers the batches that reader-fetcher.ts has buffered to a
 // `RecordStream`, in place of the full client's `Consumer`.
+
+import { ChangeNotifier } from '../../base/async/change-notifier.ts'
 import { deferred } from '../../base/async/deferred.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { compressionOf, isControl } from '../../formats/record/batch-format.ts'
@@ -7,9 +9,8 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
 import { closedError } from '../common/options.ts'
-import { BatchCursor } from '../consumer/batch-cursor.ts'
-import { ChangeNotifier } from '../consumer/change-notifier.ts'
-import { withPartitionContext } from '../consumer/partition-error-handler.ts'
+import { BatchCursor } from '../consumer/consumer-batch.ts'
+import { withPartitionContext } from '../consumer/fetch-rules.ts'
 import { type BlockedPartition, findBlockedPartitions, type PartitionEnd } from '../reads/transaction-wait.ts'
 import type { BatchSource, SourceBatch } from '../typed/common/record-stream.ts'
 import type { ReaderContext } from './reader-context.ts'

@@ -19,17 +19,20 @@ import {
   toOffsetSpec,
 } from '../cluster/start-position.ts'
 import { warnIfStateExpires } from '../cluster/topic-warnings.ts'
-import { isFetchErrorFinal, isOutOfRangeFinal, retriableIfCorrupt } from '../consumer/fetch-error-rules.ts'
-import { type FetchedBatch, readFetchedBatches } from '../consumer/fetched-batches.ts'
+import { type FetchedBatch, readFetchedBatches } from '../consumer/consumer-batch.ts'
 import {
   divergencePoint,
+  EMPTY_RESPONSE_BACKOFF_MS,
+  isFetchErrorFinal,
+  isOutOfRangeFinal,
   logTruncatedError,
   offsetOutOfRangeError,
+  PollBackoff,
+  recreatedTopicError,
+  retriableIfCorrupt,
   withPartitionContext,
-} from '../consumer/partition-error-handler.ts'
-import { PartitionPosition } from '../consumer/partition-state.ts'
-import { EMPTY_RESPONSE_BACKOFF_MS, PollBackoff } from '../consumer/poll-backoff.ts'
-import { recreatedTopicError } from '../consumer/topic-discovery.ts'
+} from '../consumer/fetch-rules.ts'
+import { PartitionPosition } from '../consumer/subscription-state.ts'
 import { chosenPartitions, encodeFilterKeys, filteredWaitMs } from '../reads/key-filter.ts'
 import type { PartitionEnd } from '../reads/transaction-wait.ts'
 import type { ReaderContext } from './reader-context.ts'

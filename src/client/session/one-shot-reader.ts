@@ -13,9 +13,9 @@ import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { CallAbort } from '../common/abort.ts'
 import { requireOwnRequest } from '../common/environment.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { BatchCursor } from '../consumer/batch-cursor.ts'
-import { RefCountedResponseBuffer, readFetchedBatches } from '../consumer/fetched-batches.ts'
+import { BatchCursor, RefCountedResponseBuffer, readFetchedBatches } from '../consumer/consumer-batch.ts'
 import { chosenPartitions, encodeFilterKeys } from '../reads/key-filter.ts'
+import { ON_HELD_BACK } from '../reads/open-transactions.ts'
 import { hostsOf } from '../reads/replica-choice.ts'
 import {
   isTokenError,
@@ -23,9 +23,11 @@ import {
   type ReplicaReadResponse,
   readReplica,
 } from '../reads/replica-read.ts'
-import { ON_HELD_BACK } from '../reads/stable-page.ts'
-import { TokenPositions } from '../reads/token-positions.ts'
-import { positionsContradictingMetadata, recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
+import {
+  positionsContradictingMetadata,
+  recheckTokenWithFreshMetadata,
+  TokenPositions,
+} from '../reads/token-positions.ts'
 import {
   type ReadOptions,
   type ResolvedReadOptions,

@@ -17,7 +17,7 @@ import {
   resolveOptions,
 } from '../common/options.ts'
 import { tokenOption } from '../common/token.ts'
-import { ISOLATION_OPTION } from '../reads/isolation-option.ts'
+import { ISOLATION_OPTION } from '../consumer/basic-consumer-options.ts'
 import { KEYS_OPTION } from '../reads/key-filter.ts'
 import { type ReadFrom, readFromOption } from '../reads/replica-choice.ts'
 import type { ReadRange } from '../reads/replica-read.ts'

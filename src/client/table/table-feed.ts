@@ -4,6 +4,8 @@
 // A pass can no longer be trusted if the log was truncated, partitions were added, or it may have missed a tombstone that compaction has
 // removed. A regular *check* compares the pass with the leaders' offsets to find that out. Another pass then loads beside the published
 // rows, and replaces them in one step (ADR 90).
+
+import { ChangeNotifier } from '../../base/async/change-notifier.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -12,7 +14,6 @@ import { warnIfStateExpires } from '../cluster/topic-warnings.ts'
 import { closedError } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { toBytes, toMs } from '../common/unit-options.ts'
-import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import { chosenPartitions, encodeFilterKeys } from '../reads/key-filter.ts'
 import { findBlockedPartitions, requireComplete } from '../reads/transaction-wait.ts'
 import { decodeRows } from './decode-rows.ts'

@@ -3,13 +3,13 @@
 // has a lender of its own. One further lender has the automatic ids, which the client generates.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { ChangeNotifier } from '../../base/async/change-notifier.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { EXPLICIT_TRANSACTIONAL_IDS_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
 import { requireOwnRequest } from '../common/environment.ts'
 import { closedError, showValue } from '../common/options.ts'
-import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import { OpenTransaction, type TransactionListener } from './open-transaction.ts'
 import { type LenderOptions, ProducerLender } from './producer-lender.ts'
 import {
@@ -17,7 +17,7 @@ import {
   resolveTransactionOptions,
   type TransactionOptions,
 } from './transaction.ts'
-import type { TransactionalProducer } from './transactional-producer.ts'
+import { TransactionalProducer } from './transactional-producer.ts'
 
 /** How often the producers of idle ids are freed. A transaction triggers it, so that no timer keeps the process alive. */
 const SWEEP_INTERVAL_MS = 60_000

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { toConsumerView } from '../../../src/broker/fetch/consumer-view.ts'
-import { RefCountedResponseBuffer, readFetchedBatches } from '../../../src/client/consumer/fetched-batches.ts'
+import { RefCountedResponseBuffer, readFetchedBatches } from '../../../src/client/consumer/consumer-batch.ts'
 import { abortedInBatches } from '../../../src/core/log/aborted-transactions.ts'
 import {
   producerIdOf,

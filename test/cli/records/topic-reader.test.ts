@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { type ReadOptions, readTopics, type TopicConsumer } from '../../../src/cli/records/topic-reader.ts'
 import type { StartPosition } from '../../../src/client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../../src/client/common/records.ts'
-import type { ConsumerBatch } from '../../../src/client/consumer/consumer.ts'
+import type { ConsumerBatch } from '../../../src/client/consumer/consumer-batch.ts'
 
 const recordAt = (offset: number): ConsumerRecord => ({
   ...{ topic: 't', partition: 0, offset, leaderEpoch: 0, timestampMs: 0 },

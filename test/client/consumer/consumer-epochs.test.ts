@@ -1,7 +1,7 @@
 // Positions with leader epochs (KIP-320): what a consumer makes of leaders that were replaced and of logs that lost their
 // ends.
 import { describe, expect, it } from 'vitest'
-import type { ConsumerProblem } from '../../../src/client/consumer/consumer-options.ts'
+import type { ConsumerProblem } from '../../../src/client/consumer/basic-consumer-options.ts'
 import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { writeBaseOffsetAndEpoch } from '../../../src/formats/record/batch-format.ts'

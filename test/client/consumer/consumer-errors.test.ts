@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { ConsumerProblem } from '../../../src/client/consumer/consumer-options.ts'
+import type { ConsumerProblem } from '../../../src/client/consumer/basic-consumer-options.ts'
 import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import { writeBaseOffsetAndEpoch } from '../../../src/formats/record/batch-format.ts'
 import { NO_SESSION_ANSWER } from '../../formats/protocol/no-session.ts'

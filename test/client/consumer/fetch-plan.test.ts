@@ -8,8 +8,9 @@ import {
   startingPositions,
   toOffsetSpec,
 } from '../../../src/client/cluster/start-position.ts'
-import { nextFetchByteLimit, planFetches } from '../../../src/client/consumer/fetch-plan.ts'
-import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
+import { nextFetchByteLimit } from '../../../src/client/consumer/fetcher.ts'
+import { PartitionState } from '../../../src/client/consumer/subscription-state.ts'
+import { planFetches } from '../../../src/client/consumer/topic-fetch.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 
 /** A topic whose partitions have these leaders, each in epoch 5; brokers 1 and 2 are known. */

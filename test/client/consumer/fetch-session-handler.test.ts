@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { FetchSessionIds } from '../../../src/client/cluster/client-context.ts'
 import { FetchSessionHandler, setSilenceTimer } from '../../../src/client/consumer/fetch-session-handler.ts'
-import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
+import { PartitionState } from '../../../src/client/consumer/subscription-state.ts'
 import type { Connection } from '../../../src/io/net/connection.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
 import { TestClock } from '../test-clock.ts'
@@ -12,11 +12,7 @@ const target = (partition: number) => ({ topicId: TOPIC, partition })
 function sessionOf(id: number | null = 1) {
   const sent: unknown[] = []
   const connection = { isOpen: true, notify: (_api: unknown, body: unknown) => sent.push(body) }
-  const session = new FetchSessionHandler({
-    brokerId: 1,
-    connection: connection as unknown as Connection,
-    sessionId: id,
-  })
+  const session = new FetchSessionHandler(1, connection as unknown as Connection, id)
   return { session, sent }
 }
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { randomFrom, seededRandom } from '../../../src/base/random.ts'
 import { ClusterView } from '../../../src/client/cluster/cluster-view.ts'
-import { planFetches } from '../../../src/client/consumer/fetch-plan.ts'
-import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
+import { PartitionState } from '../../../src/client/consumer/subscription-state.ts'
+import { planFetches } from '../../../src/client/consumer/topic-fetch.ts'
 import type { ReadFrom } from '../../../src/client/reads/replica-choice.ts'
 
 interface Known {

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
+import { PartitionState } from '../../../src/client/consumer/subscription-state.ts'
 import { staged } from '../groups/stage.ts'
 
 const PARTITIONS = 12

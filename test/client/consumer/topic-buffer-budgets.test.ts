@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { TopicBufferBudgets } from '../../../src/client/consumer/topic-buffer-budgets.ts'
+import { TopicBufferBudgets } from '../../../src/client/consumer/fetcher.ts'
 
 describe('TopicBufferBudgets', () => {
   it('one topic -> the whole buffer, and a fetch gets all that the topic allows', () => {

@@ -1,6 +1,6 @@
 // Writes a script of transactions, and reads the result.
 import { expect } from 'vitest'
-import type { ConsumerBatch } from '../../../src/client/consumer/consumer.ts'
+import type { ConsumerBatch } from '../../../src/client/consumer/consumer-batch.ts'
 import { offsetsOf, ScriptedLog } from '../../broker/scripted-log.ts'
 import { play, type Stage, type StageOptions, topic, valuesOf } from './stage.ts'
 

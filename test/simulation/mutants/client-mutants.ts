@@ -41,7 +41,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'a consumer skips every thousandth record',
     item: 'CHK-6, CHK-8',
     edit: {
-      file: 'src/client/consumer/batch-cursor.ts',
+      file: 'src/client/consumer/consumer-batch.ts',
       text: 'while (cursor.offset < this.#slice.firstOffset)',
       replacement: 'while (cursor.offset < this.#slice.firstOffset || cursor.offset % 1_000 === 999)',
     },

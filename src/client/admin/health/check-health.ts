@@ -24,7 +24,7 @@ import {
   type OptionsInput,
   resolveOptions,
 } from '../../common/options.ts'
-import { findTransactionalIds } from '../../reads/transactional-ids.ts'
+import { findTransactionalIds } from '../../reads/open-transactions.ts'
 import { queryBroker, startCall, TIMEOUT_MIN_MS, TIMEOUT_OPTIONS, unlessCallEnded } from '../admin-call.ts'
 import { fetchGroups } from '../group-admin.ts'
 import { queryPermissions } from '../permissions.ts'

@@ -29,7 +29,7 @@ import {
 } from '../../common/options.ts'
 import type { TopicPartition } from '../../common/records.ts'
 import { parseToken } from '../../common/token.ts'
-import { waitForPartition } from '../../reads/partition-wait.ts'
+import { waitForPartition } from '../../reads/open-transactions.ts'
 import { FILTER_OPTION, TIMEOUT_OPTIONS, unlessCallEnded } from '../admin-call.ts'
 import { fetchQueue, type QueueMember } from './queue-description.ts'
 

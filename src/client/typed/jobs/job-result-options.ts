@@ -6,7 +6,7 @@ import { isJobAddress, type JobAddress } from '../../admin/queues/job-calls.ts'
 import { type AbortOptions, SIGNAL_OPTION } from '../../common/abort.ts'
 import { isNonNegativeInteger, type Option, showValue } from '../../common/options.ts'
 import { durationOption } from '../../common/unit-options.ts'
-import { callbackOption } from '../../consumer/consumer-options.ts'
+import { callbackOption } from '../../consumer/basic-consumer-options.ts'
 import { RESULTS_OPTION, type ResultsTopic } from './job-result-format.ts'
 
 /** Names a delayed job, or one run of a schedule: the first record that a timer publishes from a given time on. */

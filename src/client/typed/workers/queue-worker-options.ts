@@ -29,7 +29,7 @@ import {
   resolveOptions,
 } from '../../common/options.ts'
 import { durationOption, toMs } from '../../common/unit-options.ts'
-import { callbackOption } from '../../consumer/consumer-options.ts'
+import { callbackOption } from '../../consumer/basic-consumer-options.ts'
 import type { Stall } from '../../groups/group-options.ts'
 import { RUN_OPTIONS } from '../../groups/run-options.ts'
 import type { QueueConsumerOptions, QueueTerms } from '../../queues/queue-context.ts'

@@ -23,7 +23,7 @@ import {
   toMs,
   type WithDurations,
 } from '../../common/unit-options.ts'
-import { callbackOption } from '../../consumer/consumer-options.ts'
+import { callbackOption } from '../../consumer/basic-consumer-options.ts'
 import {
   GROUP_OPTIONS,
   type GroupConsumerOptions,

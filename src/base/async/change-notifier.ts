@@ -1,5 +1,5 @@
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import type { Clock } from '../../base/clock.ts'
+import type { Clock } from '../clock.ts'
+import { type Deferred, deferred } from './deferred.ts'
 
 /** A condition variable: `notify` wakes all waiters, and each rechecks its own condition. */
 export class ChangeNotifier {
