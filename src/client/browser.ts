@@ -264,7 +264,7 @@ export type {
   TimerAddress,
 } from './producer/timer-record.ts'
 export type { JobRetryOptions } from './queues/job-retry.ts'
-export type { QueueWorkerHealth } from './queues/queue-health.ts'
+export type { QueueWorkerHealth } from './queues/queue-consumer.ts'
 export { RetryLater } from './queues/retry-later.ts'
 export type { ReadFrom } from './reads/replica-choice.ts'
 export type { BlockedPartition } from './reads/transaction-wait.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { recordFromJson } from '../../src/cli/records/record-json.ts'
-import { deadLetterHeaders } from '../../src/client/groups/failure-reason.ts'
+import { deadLetterHeaders } from '../../src/client/groups/dead-letter-producer.ts'
 import { json, msgpack } from '../../src/client/node.ts'
 import { RECORD_HEADERS_MAX } from '../../src/model/limits.ts'
 import { expectCleanClose, makeHarness } from './harness.ts'

@@ -3,7 +3,7 @@
 import { crc32 } from 'node:zlib'
 import type { TopicDescription } from '../../client/admin/describe-topic.ts'
 import { Client } from '../../client/client.ts'
-import { knownRecoveryCount } from '../../client/groups/worker-startup.ts'
+import { knownRecoveryCount } from '../../client/cluster/client-context.ts'
 import { toVltavaError } from '../../model/errors.ts'
 
 const DESCRIBE_TIMEOUT_MS = 2_000

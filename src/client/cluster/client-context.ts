@@ -195,3 +195,8 @@ class LastPositions {
     if (this.get(topicId, partition) === lost) this.#byTopic.get(topicId)!.delete(partition)
   }
 }
+
+/** The number of forced recoveries that the cluster has had, as far as the client has learned. */
+export function knownRecoveryCount({ connections, metadata }: ClientContext): number {
+  return connections.recoveryCountOf(metadata.view.clusterId)
+}

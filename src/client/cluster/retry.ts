@@ -100,3 +100,7 @@ export interface RetryState {
   readonly firstFailureAtMs: number
   readonly failures: number
 }
+
+export function nextRetryState(before: RetryState | null, error: VltavaError, nowMs: number): RetryState {
+  return { error, firstFailureAtMs: before?.firstFailureAtMs ?? nowMs, failures: (before?.failures ?? 0) + 1 }
+}

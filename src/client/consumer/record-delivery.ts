@@ -7,6 +7,7 @@ import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import { CausalOrder } from './causal-order.ts'
 import {
   BatchCursor,
   type BatchSlice,

@@ -44,7 +44,8 @@ export class Assignment {
   readonly #inFlightDeliveries = new Set<PendingDelivery>()
   /** Whether the latest `consumer.run()` had `concurrency` above 1. Stays set afterwards: its handlers may still be running. */
   #isConcurrent = false
-  #revision = 0
+  /** Incremented whenever a seek or a rebalance discards pending records. */
+  revision = 0
   #nextDeliverySequence = 0
   #isPausedByDefault = false
   /** The `topic/partition` names whose paused state is the opposite of `#isPausedByDefault`. They survive rebalances. */
@@ -62,11 +63,6 @@ export class Assignment {
   /** The records or batches being processed, oldest first. Their partitions may have been revoked since. */
   get inFlightDeliveries(): ReadonlySet<PendingDelivery> {
     return this.#inFlightDeliveries
-  }
-
-  /** Incremented whenever a seek or a rebalance discards pending records. */
-  get revision(): number {
-    return this.#revision
   }
 
   get bufferedBytes(): number {
@@ -129,7 +125,7 @@ export class Assignment {
   /** Stops delivering the partition's records. Those being processed may still finish. */
   beginRevoke(owned: OwnedPartition): void {
     owned.beginRevoke()
-    this.#revision++
+    this.revision++
     this.#updatePause(owned)
   }
 
@@ -148,7 +144,7 @@ export class Assignment {
     }
     this.#fetcher.wake()
     owned.release()
-    this.#revision++
+    this.revision++
     for (const delivery of this.#inFlightDeliveries)
       if (delivery.owned === owned) delivery.pending.abortController?.abort()
     this.#context.changeNotifier.notify()
@@ -370,7 +366,7 @@ export class Assignment {
     owned.dropPendingFrom(keepBelow)
     this.#subscription(owned).seek(owned.state, target)
     this.#fetcher.wake()
-    this.#revision++
+    this.revision++
     this.#onProgress()
   }
 

@@ -1,5 +1,5 @@
 // Commits for an exactlyOnce worker. What its handler sends is the *output* of a record, and waits in a queue in memory. Each commit is one
-// transaction with the queued output and the consumed offsets. It never waits for a handler. This class takes the place of the
+// transaction with the queued output and the consumed offsets. It never waits for a handler. This committer takes the place of the
 // OffsetCommitter, so that no plain commit can pass uncommitted output. What follows a failure (ADR 59):
 //
 // - Aborted: the output is still queued, and is written again.
@@ -9,15 +9,21 @@
 // - Any other refusal: smaller transactions commit what they can, and then the worker stops.
 import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { TransactionOptions } from '../transactions/transaction.ts'
+import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import { nextRetryState, type RetryState } from '../cluster/retry.ts'
+import type { ConsumerRecord, OnSettled, ProducerRecord } from '../common/records.ts'
+import { codecsToFit } from '../producer/fitting-codec.ts'
+import { AttemptOutput, type AttemptOutputOptions, OutputChecker } from '../transactions/attempt-output.ts'
+import type { OpenTransaction } from '../transactions/open-transaction.ts'
+import type { TransactionOptions, WorkerTransaction } from '../transactions/transaction.ts'
 import { TransactionPool } from '../transactions/transaction-pool.ts'
-import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
-import { FINAL_COMMIT_TIMEOUT_MS } from './offset-committer.ts'
-import { OutputQueue } from './output-queue.ts'
-import { OutputWriter } from './output-writer.ts'
-import type { OwnedPartition } from './owned-partition.ts'
-import { TransactionalOffsets, type TransactionalOffsetsOptions } from './transactional-offsets.ts'
+import type { GroupContext } from './group-context.ts'
+import type { Membership } from './membership.ts'
+import { FINAL_COMMIT_TIMEOUT_MS, type Positions, TransactionalOffsets } from './offset-committer.ts'
+import type { OwnedPartition, PendingDelivery } from './owned-partition.ts'
+import { copyRecord, recordMemoryBytes } from './record-memory.ts'
 
 /** After these errors, only the group's committed offsets tell where to continue. */
 const RELOAD_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
@@ -44,7 +50,7 @@ const isRefusal = ({ retriable, code }: VltavaError): boolean => !retriable && !
 export class ExactlyOnceCommitter {
   readonly outputs: OutputQueue
   readonly #context: GroupContext
-  readonly #options: TransactionalOffsetsOptions
+  readonly #membership: Membership
   readonly #transactionOptions: TransactionOptions
   readonly #offsets: TransactionalOffsets
   readonly #pool: TransactionPool
@@ -52,27 +58,23 @@ export class ExactlyOnceCommitter {
   #transactionMaxBytes: number
   #preparing: Promise<void> | null = null
   #timer: Timer | null = null
-  #retryState: RetryState | null = null
+  retryState: RetryState | null = null
   #isCommitDue = false
   #isRunning = false
   #isStopped = false
 
-  constructor(context: GroupContext, options: TransactionalOffsetsOptions) {
+  constructor(context: GroupContext, membership: Membership, offsets: TransactionalOffsets) {
     this.outputs = new OutputQueue(context)
     this.#context = context
-    this.#options = options
+    this.#membership = membership
     this.#transactionOptions = context.options.exactlyOnce!
-    this.#offsets = new TransactionalOffsets(context, options)
+    this.#offsets = offsets
     this.#pool = new TransactionPool(context.client, {
-      label: options.membership.groupId,
+      label: membership.groupId,
       compressToFit: true,
       writeTimeoutMs: TRANSACTION_TIMEOUT_MS,
     })
     this.#transactionMaxBytes = context.options.maxBufferedBytes
-  }
-
-  get retryState(): RetryState | null {
-    return this.#retryState
   }
 
   /** Fails the consumer if it cannot have transactions, as on an old cluster or without the ACL. Never rejects. */
@@ -88,25 +90,28 @@ export class ExactlyOnceCommitter {
     const { options, clock } = this.#context
     if (this.#isStopped) return
     // Commit once the output fills half of the buffer, so that the handlers can fill the other half meanwhile.
-    if (this.outputs.bytes >= options.maxBufferedBytes / 2) this.#requestCommit()
+    if (this.outputs.bytes >= options.maxBufferedBytes / 2) this.autoCommitNow()
     this.#timer ??= clock.setTimer(options.autoCommitIntervalMs, () => {
       this.#timer = null
-      this.#requestCommit()
+      this.autoCommitNow()
     })
   }
 
   autoCommitNow(): void {
-    this.#requestCommit()
+    this.#isCommitDue = true
+    if (this.#isRunning || this.#isStopped) return
+    this.#isRunning = true
+    this.#runCommitLoop().catch(this.#context.fail)
   }
 
   /** Commits when partitions are revoked or the worker stops. Never rejects: what is not committed is processed again. */
   async commitFinal(partitions: readonly OwnedPartition[]): Promise<void> {
     const { options, log, changeNotifier } = this.#context
     const isDone = (): boolean => this.#isStopped || !partitions.some((owned) => owned.hasUncommittedProgress)
-    this.#requestCommit()
+    this.autoCommitNow()
     if (await changeNotifier.until(isDone, FINAL_COMMIT_TIMEOUT_MS)) return
     const detail =
-      this.#retryState?.error.message ?? `The transaction did not end within ${FINAL_COMMIT_TIMEOUT_MS} ms.`
+      this.retryState?.error.message ?? `The transaction did not end within ${FINAL_COMMIT_TIMEOUT_MS} ms.`
     log.warn('last-commit-failed', { group: options.group, detail })
   }
 
@@ -116,13 +121,6 @@ export class ExactlyOnceCommitter {
     return this.#pool.close(0)
   }
 
-  #requestCommit(): void {
-    this.#isCommitDue = true
-    if (this.#isRunning || this.#isStopped) return
-    this.#isRunning = true
-    this.#runCommitLoop().catch(this.#context.fail)
-  }
-
   async #runCommitLoop(): Promise<void> {
     await this.prepare()
     while (this.#isCommitDue && !this.#isStopped) {
@@ -130,7 +128,7 @@ export class ExactlyOnceCommitter {
       const writer = new OutputWriter()
       try {
         await this.#commitOnce(writer)
-        this.#retryState = null
+        this.retryState = null
       } catch (thrown) {
         if (!this.#isStopped) await this.#handleFailure(toVltavaError(thrown), writer)
       }
@@ -164,15 +162,15 @@ export class ExactlyOnceCommitter {
     const { code, message: detail } = error
     // Act on a refusal only when it repeats: the first may come from stale metadata, which the producer has refreshed by the next try. A
     // refused timestamp counts at once, because only the leader checks timestamps.
-    const isRefusedAgain = isRefusal(error) && this.#retryState !== null && isRefusal(this.#retryState.error)
-    this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
+    const isRefusedAgain = isRefusal(error) && this.retryState !== null && isRefusal(this.retryState.error)
+    this.retryState = nextRetryState(this.retryState, error, clock.monotonicMs())
     this.#isCommitDue = true
     log.warn('transaction-failed', { group: options.group, code, detail })
-    if (RELOAD_ERRORS.has(code)) this.#options.reloadPartitions()
+    if (RELOAD_ERRORS.has(code)) this.#offsets.reloadPartitions()
     else if (refused.size > 0 && (isRefusedAgain || code === 'INVALID_TIMESTAMP'))
       return this.#deadLetter(refused)
     else if (isRefusedAgain && outputCount <= 1) return this.#stop(error)
-    await this.#options.membership.coordinator.backOff(this.#retryState.failures)
+    await this.#membership.coordinator.backOff(this.retryState.failures)
   }
 
   /**
@@ -183,9 +181,9 @@ export class ExactlyOnceCommitter {
     const isolators = [...refused.keys()].flatMap(({ fallback }) => fallback?.isolate ?? [])
     for (const isolate of isolators) isolate()
     try {
-      if (isolators.length > 0) this.#options.reloadPartitions()
+      if (isolators.length > 0) this.#offsets.reloadPartitions()
       else for (const [output, error] of refused) await this.outputs.replaceByDeadLetter(output, error)
-      this.#retryState = null
+      this.retryState = null
     } catch (thrown) {
       this.#stop(toVltavaError(thrown))
     }
@@ -198,6 +196,214 @@ export class ExactlyOnceCommitter {
     const detail = `${call}: the exactlyOnce worker cannot commit, and stops at its committed offsets. ${cause.message}`
     this.#context.fail(new VltavaError(cause.code, detail, { cause }))
     // Nothing that the handlers still finish can be committed.
-    this.#options.reloadPartitions()
+    this.#offsets.reloadPartitions()
+  }
+}
+
+/** One attempt of a handler may send this many bytes however small `maxBuffered` is, so that any record fits. */
+const ATTEMPT_LIMIT_MIN_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
+
+/** What it takes to make a dead letter of a record whose output is refused at the commit. */
+export interface OutputFallback {
+  readonly input: ConsumerRecord
+  readonly topicId: TopicId
+  readonly attempt: number
+  /** Reports the failure, and passes the dead letter to `write`. Resolves to false if the record is erased, and gets none. */
+  readonly deadLetter: (failed: OutputFallback, error: VltavaError, write: LetterWriter) => Promise<boolean>
+  /**
+   * Set if the output belongs to a batch of several records. After this call they are handled one by one, which shows the record at fault.
+   */
+  readonly isolate?: () => void
+}
+
+export type LetterWriter = (letter: ProducerRecord) => Promise<unknown>
+
+/** The output of the record at this position. */
+interface QueuedOutput extends EpochPosition {
+  readonly owned: OwnedPartition
+  readonly records: readonly ProducerRecord[]
+  readonly bytes: number
+  /** null if the worker has no dead-letter topic, or if this output is itself a dead letter. */
+  readonly fallback: OutputFallback | null
+}
+
+/**
+ * The output that awaits its commit. A record's output joins the queue in the same step in which the partition's processed position passes
+ * the record. So the queue holds exactly the output between the committed and the processed positions, in the order of each partition.
+ */
+export class OutputQueue {
+  readonly #limitBytes: number
+  readonly #attemptOptions: AttemptOutputOptions
+  #outputs: QueuedOutput[] = []
+  bytes = 0
+
+  constructor({ client, options }: GroupContext) {
+    this.#limitBytes = options.maxBufferedBytes
+    this.#attemptOptions = {
+      context: client,
+      checker: new OutputChecker(client),
+      codecs: [options.exactlyOnce?.producer?.compression ?? 'none'],
+      maxBytes: Math.max(options.maxBufferedBytes, ATTEMPT_LIMIT_MIN_BYTES),
+    }
+  }
+
+  /** No handler may start while this is true. */
+  get isFull(): boolean {
+    return this.bytes >= this.#limitBytes
+  }
+
+  /** Runs one attempt of a handler. If it succeeds, its sends become the record's output. */
+  collect(
+    delivery: PendingDelivery,
+    attempt: (tx: WorkerTransaction) => unknown,
+    fallback: OutputFallback | null,
+  ): Promise<void> {
+    return this.#collect(delivery, attempt, this.#attemptOptions, fallback)
+  }
+
+  collectDeadLetter(delivery: PendingDelivery, letter: ProducerRecord): Promise<void> {
+    return this.#collect(delivery, (tx) => tx.send(letter), this.#letterOptions, null)
+  }
+
+  /**
+   * Replaces an output of the last `peek`, which the commit has refused, by a dead letter of its record, so that no handler has to run
+   * again. It does nothing if the worker has given up (released) the partition.
+   */
+  async replaceByDeadLetter(output: QueuedOutput, error: VltavaError): Promise<void> {
+    const { owned, fallback } = output
+    if (owned.phase === 'released' || fallback === null) return
+    const replace = (collected: Pick<QueuedOutput, 'records' | 'bytes'>): void => {
+      this.#outputs[this.#outputs.indexOf(output)] = { ...output, ...collected, fallback: null }
+      this.bytes += collected.bytes - output.bytes
+    }
+    const hasLetter = await fallback.deadLetter(fallback, error, async (letter) =>
+      replace(await new AttemptOutput(this.#letterOptions).collect((tx) => tx.send(letter))),
+    )
+    if (!hasLetter) replace({ records: [], bytes: 0 })
+  }
+
+  /**
+   * Selects the oldest outputs for a transaction: at least one, and no more once `maxBytes` are reached.
+   * @param positions the processed positions, which this moves back to each partition's first output that is left out
+   */
+  peek(
+    maxBytes: number,
+    positions: Positions,
+  ): { readonly outputs: readonly QueuedOutput[]; readonly bytes: number } {
+    this.#keep(this.#outputs.filter(({ owned }) => owned.phase !== 'released'))
+    let count = 0
+    let bytes = 0
+    while (count < this.#outputs.length && bytes < maxBytes) bytes += this.#outputs[count++]!.bytes
+    const outputs = this.#outputs.slice(0, count)
+    // After a log truncation, a position can be back at the committed offset. Commit it anyway: only that makes the coordinator check that
+    // this member still owns the partition whose output it writes.
+    for (const { owned } of outputs)
+      if (!positions.has(owned)) positions.set(owned, owned.processedPosition ?? nextPosition(outputs, owned))
+    // Go backwards, so that each partition ends up at the earliest of its outputs that are left out.
+    for (const { owned, offset, leaderEpoch } of this.#outputs.slice(count).reverse())
+      positions.set(owned, { offset, leaderEpoch })
+    this.#attemptOptions.checker.forgetTopics()
+    return { outputs, bytes }
+  }
+
+  /** Removes the outputs of the last `peek`, once they are committed. */
+  remove(count: number): void {
+    this.#keep(this.#outputs.slice(count))
+  }
+
+  /** A record that was stored compressed may need compression again as a dead letter. */
+  get #letterOptions(): AttemptOutputOptions {
+    const { codecs, context } = this.#attemptOptions
+    return { ...this.#attemptOptions, codecs: codecsToFit(codecs[0]!, context.environment.cpu) }
+  }
+
+  #keep(outputs: QueuedOutput[]): void {
+    this.#outputs = outputs
+    this.bytes = outputs.reduce((sum, { bytes }) => sum + bytes, 0)
+  }
+
+  async #collect(
+    { owned, pending }: PendingDelivery,
+    attempt: (tx: WorkerTransaction) => unknown,
+    options: AttemptOutputOptions,
+    given: OutputFallback | null,
+  ): Promise<void> {
+    const { records, bytes: outputBytes } = await new AttemptOutput(options).collect(attempt)
+    // Without a copy, the input would keep its whole fetch response in memory.
+    const fallback =
+      given === null || records.length === 0 ? null : { ...given, input: copyRecord(given.input) }
+    const bytes = outputBytes + (fallback === null ? 0 : recordMemoryBytes(fallback.input))
+    const { offset, leaderEpoch } = pending
+    const enqueue = (): void => {
+      this.#outputs.push({ owned, offset, leaderEpoch, records, bytes, fallback })
+      this.bytes += bytes
+    }
+    owned.setOutput(pending, records.length === 0 ? null : { bytes, enqueue })
+  }
+}
+
+/**
+ * The position after a partition's last output. It stands in for the processed position, which is null while an offset reset looks up where
+ * the partition continues.
+ */
+function nextPosition(outputs: readonly QueuedOutput[], partition: OwnedPartition): EpochPosition {
+  const { offset, leaderEpoch } = outputs.findLast(({ owned }) => owned === partition)!
+  return { offset: offset + 1, leaderEpoch }
+}
+
+/**
+ * The errors for which the sent record itself is at fault. A missing ACL or a full broker is not among them, because that would make a dead
+ * letter of every record.
+ */
+const RECORD_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'INVALID_ARGUMENT',
+  'INVALID_RECORD',
+  'INVALID_TIMESTAMP',
+  'MESSAGE_TOO_LARGE',
+  'RECORD_TOO_LARGE',
+  'UNKNOWN_TOPIC_OR_PARTITION',
+])
+
+/** A transaction tracks the outcomes of its records itself. */
+const ignoreOutcome = (): void => {}
+
+/**
+ * Writes outputs into one transaction. If the producer or a broker refuses a record, it finds the consumed record whose handler sent it, so
+ * that the worker can make a dead letter of that one.
+ */
+class OutputWriter {
+  /** The outputs that failed the transaction, and that a dead letter can replace. */
+  readonly refused = new Map<QueuedOutput, VltavaError>()
+  outputCount = 0
+
+  async write(tx: OpenTransaction, outputs: readonly QueuedOutput[]): Promise<void> {
+    this.outputCount = outputs.length
+    for (const output of outputs) {
+      for (const record of output.records) {
+        const onSettled =
+          output.fallback === null
+            ? ignoreOutcome
+            : (error: VltavaError | null): void => {
+                // Blame this record only if its own error has failed the transaction. The producer splits a refused batch until only the
+                // records at fault fail, and the errors of the other records are merely a result of the abort.
+                if (error === null || error !== tx.writes.failure || !RECORD_ERRORS.has(error.code)) return
+                // Without a timestamp from the handler, the worker's clock is at fault.
+                if (error.code !== 'INVALID_TIMESTAMP' || record.timestampMs !== undefined)
+                  this.refused.set(output, error)
+              }
+        while (!enqueue(tx, record, onSettled)) await tx.writable()
+      }
+    }
+  }
+}
+
+/** Also passes an immediate refusal of this record to `onSettled`. */
+function enqueue(tx: OpenTransaction, record: ProducerRecord, onSettled: OnSettled): boolean {
+  tx.writes.checkOpen()
+  try {
+    return tx.enqueue(record, onSettled)
+  } catch (thrown) {
+    onSettled(tx.writes.failure, null)
+    throw thrown
   }
 }

@@ -1,11 +1,10 @@
 // The public API of the multi-topic consumer, a facade over three parts:
-// - Assignment: the owned partitions and their records, on top of the Fetcher and RecordDelivery that Consumer uses too.
 // - ConsumerCoordinator: group membership, rebalances, offset commits, startup and shutdown.
+// - Its Assignment: the owned partitions and their records, on top of the Fetcher and RecordDelivery that Consumer uses too.
 // - PollLoop or HandlerScheduler: delivery to a `for await` loop or to the handlers of `run`.
-
 import { ChangeNotifier } from '../../base/async/change-notifier.ts'
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
-import { timeSkipsOf } from '../../base/time-skips.ts'
+import { type SkipListener, timeSkipsOf } from '../../base/time-skips.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
@@ -25,20 +24,23 @@ import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import type { ConsumerSetup } from '../consumer/consumer-context.ts'
-import { ConsumerIterator } from '../consumer/record-delivery.ts'
+import { ConsumerIterator, type IteratorSource } from '../consumer/record-delivery.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
 import { OpenTransaction } from '../transactions/open-transaction.ts'
 import type { Transaction } from '../transactions/transaction.ts'
-import { Assignment } from './assignment.ts'
+import type { Assignment } from './assignment.ts'
 import { ConsumerCoordinator } from './consumer-coordinator.ts'
 import type { GroupContext } from './group-context.ts'
 import type { GroupConsumerHealth } from './group-health.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
 import { HandlerScheduler } from './handler-scheduler.ts'
-import { describePartition, type TopicPosition } from './owned-partition.ts'
-import { PollLoop, type PollLoopOptions } from './poll-loop.ts'
+import {
+  describePartition,
+  type OwnedPartition,
+  type PendingDelivery,
+  type TopicPosition,
+} from './owned-partition.ts'
 import { type RecordHandler, type RunOptions, resolveRunOptions } from './run-options.ts'
-import { workerSkipListener } from './worker-skip-listener.ts'
 
 /** The options of `consumer.commit()`. */
 export interface CommitOptions extends AbortOptions {
@@ -70,7 +72,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #coordinator: ConsumerCoordinator
-  #loop: Pick<PollLoop<unknown>, 'current'> | null = null
+  #loop: { readonly current: PendingDelivery | null } | null = null
   #scheduler: HandlerScheduler | null = null
   #removeAbortListener: (() => void) | null = null
 
@@ -90,18 +92,13 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       hasDynamicAssignment: true,
       confirmMembership: (sinceMs) => this.#coordinator.confirmMembership(sinceMs),
     }
-    this.#assignment = new Assignment(this.#context, () => this.#coordinator.scheduleAutoCommit())
-    const skipListening = timeSkipsOf(clock)?.listen(
-      workerSkipListener(this.#context, this.#assignment, () => ({
-        coordinator: this.#coordinator,
-        scheduler: this.#scheduler,
-      })),
-    )
-    this.#coordinator = new ConsumerCoordinator(this.#context, this.#assignment, () => {
+    const skipListening = timeSkipsOf(clock)?.listen(this.#skipListener())
+    this.#coordinator = new ConsumerCoordinator(this.#context, () => {
       this.#removeAbortListener?.()
       skipListening?.cancel()
       consumer.onClosed(this)
     })
+    this.#assignment = this.#coordinator.assignment
     const { signal } = options
     if (signal?.aborted === true) this.#coordinator.beginClosing()
     else if (signal !== null)
@@ -161,12 +158,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     if (typeof handler !== 'function')
       throw invalidArgumentError(`run: the handler must be a function, got ${showValue(handler)}.`)
     const runOptions = resolveRunOptions(options, this.#context.options.topics)
-    const scheduler = new HandlerScheduler(this.#context, this.#assignment, {
-      ...runOptions,
-      handler,
-      exactlyOnce: this.#coordinator.exactlyOnce,
-      hasEnded: () => this.#coordinator.hasConsumptionEnded(),
-    })
+    const scheduler = new HandlerScheduler(this.#context, this.#coordinator, handler, runOptions)
     this.#coordinator.beginReading()
     this.#scheduler = scheduler
     try {
@@ -377,20 +369,8 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     }
   }
 
-  #startPollLoop<T>({
-    take,
-    advance,
-  }: Pick<PollLoopOptions<T>, 'take' | 'advance'>): AsyncIterableIterator<T> {
-    this.#coordinator.beginReading()
-    const loop = new PollLoop(this.#context, this.#assignment, {
-      take,
-      advance,
-      hasEnded: () => this.#coordinator.hasConsumptionEnded(),
-      onEnded: () => {
-        this.#loop = null
-        this.#coordinator.endReading()
-      },
-    })
+  #startPollLoop<T>(source: DeliverySource<T>): AsyncIterableIterator<T> {
+    const loop = new PollLoop(this.#context, this.#coordinator, source)
     this.#loop = loop
     return new ConsumerIterator(loop)
   }
@@ -410,6 +390,59 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       throw invalidArgumentError(detail)
     }
   }
+
+  /**
+   * Lets a test cluster skip time (`advanceTime`) without overtaking a worker. Before it moves the clock, the cluster waits until every
+   * worker is idle. The listener reports what this one is still doing, and which partitions it reads. Only a consumer with a handler takes
+   * part: a `for await` loop reads whenever it likes, so it has no idle state.
+   */
+  #skipListener(): SkipListener {
+    const { group, isWorker, autoCommit } = this.#context.options
+    const uncommitted = (): readonly OwnedPartition[] => {
+      if (
+        this.#scheduler === null ||
+        group === null ||
+        !(autoCommit || this.#coordinator.exactlyOnce !== null)
+      )
+        return []
+      return this.#assignment
+        .partitions()
+        .filter((one) => one.phase === 'reading' && one.hasUncommittedProgress && one.commitError === null)
+    }
+    return {
+      // A test cluster calls this while a test waits. Without an early commit, the group would look stalled after a skip of time,
+      // and retention could pass its offsets. A partition with `hasUncommittedOffset` has a commit under way already.
+      flush: () => {
+        if (uncommitted().some((one) => !one.hasUncommittedOffset)) this.#coordinator.autoCommitNow()
+      },
+      activity: () => {
+        // The scheduler runs the handlers. A worker has none until it has started, and a consumer without a handler never has one.
+        if (this.#scheduler === null && !isWorker) return null
+        if (this.#scheduler?.isBusy) {
+          const attempts = Array.from(this.#assignment.inFlightDeliveries, (task) => [
+            task.pending.startedAtMs,
+            task.pending.readOrder,
+            task.pending.offset,
+            'attempt' in task ? Number(task.attempt) : 1,
+          ])
+          return { what: `a handler of group ${group} is running`, progress: attempts.join() }
+        }
+        if (this.#coordinator.isClosing) return null
+        if (this.#scheduler === null || (group !== null && this.#coordinator.health().memberEpoch === 0))
+          return { what: `a worker has not joined group ${group}` }
+        return uncommitted().length > 0 ? { what: `a worker of group ${group} has yet to commit` } : null
+      },
+      subscription: () => {
+        const scheduler = this.#scheduler
+        if (scheduler === null || this.#coordinator.isClosing) return null
+        const owned = this.#assignment.partitions().map((one) => {
+          const isReading = scheduler.takesRecords && !one.isThrottled && !this.#assignment.isPaused(one)
+          return { ...one.topicPartition, nextOffset: isReading ? one.readOffset : null }
+        })
+        return { group, topics: this.#coordinator.topicWatcher.topics, owned }
+      },
+    }
+  }
 }
 
 /** Whether the argument is nothing or `{ signal, tx }`. The prototype is checked because a Map of offsets has no keys of its own. */
@@ -420,4 +453,73 @@ function isCommitOptions(given: unknown): boolean {
     isPlainObject(given) &&
     Object.entries(given).every(([key, value]) => key === 'signal' || key === 'tx' || value === undefined)
   )
+}
+
+interface DeliverySource<T> {
+  readonly take: () => PendingDelivery<T> | null
+  /** Tries to finish the delivery and to reuse it for the next record, which is cheaper than `take`. */
+  readonly advance: (delivery: PendingDelivery<T>, nowMs: number) => boolean
+}
+
+/** One `for await` loop over the consumer. A record counts as processed when the loop requests the next (TXN-12). */
+class PollLoop<T> implements IteratorSource<T> {
+  readonly #context: GroupContext
+  readonly #assignment: Assignment
+  readonly #coordinator: ConsumerCoordinator
+  readonly #source: DeliverySource<T>
+  /** The record or batch that the loop body is processing; null while the loop waits. */
+  current: PendingDelivery<T> | null = null
+  /** An error caught in `nextIfReady`, which must not throw; `next` rethrows it. */
+  #failure: { readonly error: unknown } | null = null
+
+  constructor(context: GroupContext, coordinator: ConsumerCoordinator, source: DeliverySource<T>) {
+    this.#context = context
+    this.#coordinator = coordinator
+    this.#assignment = coordinator.assignment
+    this.#source = source
+    coordinator.beginReading()
+    // A loop processes one delivery at a time, and takes no records ahead of it.
+    this.#assignment.beginReading(false, null)
+  }
+
+  nextIfReady(): T | null {
+    // Read the clock for every record: any one of them may be the first that blocks the event loop for long.
+    const nowMs = this.#context.clock.monotonicMs()
+    const current = this.current
+    try {
+      const mayDeliver =
+        this.#failure === null &&
+        !this.#coordinator.hasConsumptionEnded() &&
+        this.#assignment.mayDeliverBeforeYield(nowMs)
+      if (mayDeliver && current !== null && this.#source.advance(current, nowMs)) return current.value
+      this.#endCurrentDelivery(true)
+      if (mayDeliver) this.current = this.#source.take()
+    } catch (error) {
+      this.#endCurrentDelivery(true)
+      this.#failure = { error }
+    }
+    if (this.current === null) return null
+    this.#assignment.startDelivery(this.current, nowMs)
+    return this.current.value
+  }
+
+  async next(): Promise<T | null> {
+    for (;;) {
+      const value = this.nextIfReady()
+      if (this.#failure !== null) throw this.#failure.error
+      if (value !== null || this.#coordinator.hasConsumptionEnded()) return value
+      await this.#context.changeNotifier.next()
+    }
+  }
+
+  onEnd(): void {
+    this.#endCurrentDelivery(false)
+    this.#assignment.endReading()
+    this.#coordinator.endReading()
+  }
+
+  #endCurrentDelivery(isProcessed: boolean): void {
+    if (this.current !== null) this.#assignment.endDelivery(this.current, isProcessed)
+    this.current = null
+  }
 }

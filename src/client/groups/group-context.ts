@@ -1,7 +1,5 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
-import type { VltavaError } from '../../model/errors.ts'
-import type { RetryState } from '../cluster/retry.ts'
 import type { ConsumerContext } from '../consumer/consumer-context.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
 
@@ -11,10 +9,4 @@ export interface GroupContext extends ConsumerContext<ResolvedGroupOptions> {
   readonly log: Log
   /** Closes the consumer with a fatal error, which is thrown to the application. */
   readonly fail: (error: unknown) => void
-}
-
-export type { RetryState }
-
-export function nextRetryState(before: RetryState | null, error: VltavaError, nowMs: number): RetryState {
-  return { error, firstFailureAtMs: before?.firstFailureAtMs ?? nowMs, failures: (before?.failures ?? 0) + 1 }
 }

@@ -2,9 +2,10 @@
 import { maxTimestampOf } from '../../formats/record/batch-format.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { RetryState } from '../cluster/retry.ts'
 import { isStuck, type PartitionHealth, partitionHealth } from '../consumer/consumer-health.ts'
 import type { Assignment } from './assignment.ts'
-import type { GroupContext, RetryState } from './group-context.ts'
+import type { GroupContext } from './group-context.ts'
 import type { Stall } from './group-options.ts'
 import { describePartition, type OwnedPartition } from './owned-partition.ts'
 

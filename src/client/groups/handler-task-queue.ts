@@ -1,25 +1,47 @@
 // Decides which record the handler of `consumer.run()` gets next. It takes records from the assignment, and makes a task of each record, or
-// of each batch for a batch worker.
-// A task waits for earlier records with its key, for its retry backoff and, with `causal`, for the records that it depends on. None of
-// these waits occupies a concurrency slot.
+// of each batch for a batch worker. A task waits for earlier records with its key, for its retry backoff and, with `causal`, for the
+// records that it depends on. None of these waits occupies a concurrency slot, so the `ReadAheadLimiter` bounds the memory of the waiting
+// tasks.
 //
 // In a task, `owned` is its partition, and `pending` is its entry among that partition's unfinished offsets, which keeps commits from
-// passing it. `value` is the record, or null if `readAhead` has dropped it to save memory and it must be fetched again.
+// passing it.
 import type { Timer } from '../../base/clock.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
 import { murmur2 } from '../../formats/record/key-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
+import type { Offset, PartitionKey } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { parseDependencies } from '../consumer/causal-order.ts'
+import type { BatchLimits } from '../consumer/record-delivery.ts'
 import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
+import type { ResolvedGroupOptions } from './group-options.ts'
 import { BatchSizing, HandlerTaskBatch } from './handler-task-batch.ts'
 import { type OwnedPartition, type PendingDelivery, partitionKeyOf } from './owned-partition.ts'
-import type { HandlerTask, ReadAheadLimiter } from './read-ahead-limiter.ts'
+import { copyRecord, recordMemoryBytes } from './record-memory.ts'
+import type { ResolvedRunOptions } from './run-options.ts'
+
+/** A record that is queued for, or being processed by, the handler of `consumer.run()`. */
+export interface HandlerTask extends PendingDelivery<ConsumerRecord | null> {
+  /** null if the record was dropped to save memory: the task keeps its place in the queue, and the record is refetched for it. */
+  value: ConsumerRecord | null
+  /** With `batchLimits`: the records that begin with `value`. They are dropped with it. */
+  batch: HandlerTaskBatch | null
+  /**
+   * Tasks with the same order key run in order. It is the partition of a batch, or the hash of a record's key; a collision of hashes only
+   * reduces concurrency. null if the task waits for no other.
+   */
+  readonly orderKey: PartitionKey | number | null
+  /** The number of the current or next attempt, from 1. */
+  attempt: number
+  /** The size of the task's own copy of the record; 0 if it has none. */
+  recordCopyBytes: number
+  /** Whether a retry (its own or an earlier record's) has delayed the task. Stays set until the task ends. */
+  isDelayedByRetry: boolean
+}
 
 export class HandlerTaskQueue {
-  readonly #readAhead: ReadAheadLimiter
+  readonly readAhead: ReadAheadLimiter
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #isConcurrent: boolean
@@ -48,14 +70,11 @@ export class HandlerTaskQueue {
   #seenAssignmentRevision: number
   #isDraining = false
 
-  constructor(
-    context: GroupContext,
-    assignment: Assignment,
-    { readAhead, isConcurrent }: { readonly readAhead: ReadAheadLimiter; readonly isConcurrent: boolean },
-  ) {
+  constructor(context: GroupContext, assignment: Assignment, options: ResolvedRunOptions) {
+    const isConcurrent = options.concurrency > 1
     this.#context = context
     this.#assignment = assignment
-    this.#readAhead = readAhead
+    this.readAhead = new ReadAheadLimiter(context, assignment, options)
     this.#isConcurrent = isConcurrent
     const { causal, exactlyOnce, batchLimits } = context.options
     this.#mayReuseTasks = !isConcurrent && !causal && exactlyOnce === null && batchLimits === null
@@ -84,7 +103,7 @@ export class HandlerTaskQueue {
         this.#assignment.rewindToRefetch(task)
         this.end(task, false)
       } else if (task.value !== null) {
-        if (task.pending === task.owned.oldestUnfinished || !this.#readAhead.holdsTooMuchOutput(task.owned))
+        if (task.pending === task.owned.oldestUnfinished || !this.readAhead.holdsTooMuchOutput(task.owned))
           return task
         this.#awaitOutputSpace(task)
       } else {
@@ -153,7 +172,7 @@ export class HandlerTaskQueue {
 
   #remove(task: HandlerTask, isProcessed: boolean): void {
     this.#assignment.endDelivery(task, isProcessed)
-    this.#readAhead.remove(task)
+    this.readAhead.remove(task)
     if (this.#tasksAwaitingOutputSpace.size > 0) this.#recheckOutputSpace(task.owned)
     const sameKey = task.orderKey === null ? undefined : this.#tasksByKey.get(task.orderKey)
     if (sameKey?.[0] !== task) return
@@ -176,7 +195,7 @@ export class HandlerTaskQueue {
     for (const task of [...this.#retryTimers.keys(), ...this.#tasksAwaitingDependencies])
       if (this.#isObsolete(task)) this.#cancel(task)
     for (const owned of this.#assignment.partitions())
-      if (owned.isThrottled) this.#readAhead.updateThrottle(owned)
+      if (owned.isThrottled) this.readAhead.updateThrottle(owned)
   }
 
   /** For a shutdown: takes no more records, and ends the tasks that wait for a retry, a dependency or output space as unprocessed. */
@@ -190,7 +209,7 @@ export class HandlerTaskQueue {
 
   #markDelayed(task: HandlerTask): void {
     for (const delayed of task.orderKey === null ? [task] : this.#tasksByKey.get(task.orderKey)!)
-      this.#readAhead.markDelayedByRetry(delayed)
+      this.readAhead.markDelayedByRetry(delayed)
   }
 
   /**
@@ -233,7 +252,7 @@ export class HandlerTaskQueue {
   #queueNextRecord(): boolean {
     if (this.#tasksAwaitingDependencies.size > 0 && this.#enqueueFirstUnblockedTask()) return true
     if (
-      !this.#readAhead.hasSpace ||
+      !this.readAhead.hasSpace ||
       (this.#tasksAwaitingDependencies.size > 0 && this.#retryTimers.size === 0)
     )
       return false
@@ -249,7 +268,7 @@ export class HandlerTaskQueue {
     const delivery = this.#assignment.takeRecords(sizing.limits)
     if (delivery === null) {
       // The buffered records may belong to partitions whose handlers still run. Check whether those should stop fetching.
-      for (const { owned } of this.#assignment.inFlightDeliveries) this.#readAhead.updateThrottle(owned)
+      for (const { owned } of this.#assignment.inFlightDeliveries) this.readAhead.updateThrottle(owned)
       return false
     }
     const { value, owned, pending } = delivery
@@ -278,7 +297,7 @@ export class HandlerTaskQueue {
       recordCopyBytes: 0,
       isDelayedByRetry: false,
     }
-    this.#readAhead.add(task)
+    this.readAhead.add(task)
     if (this.#hasUnfinishedDependency(task)) this.#tasksAwaitingDependencies.add(task)
     else this.#enqueue(task)
   }
@@ -298,7 +317,7 @@ export class HandlerTaskQueue {
       return
     }
     sameKey.push(task)
-    if (isRetry(sameKey[0]!)) this.#readAhead.markDelayedByRetry(task)
+    if (isRetry(sameKey[0]!)) this.readAhead.markDelayedByRetry(task)
   }
 
   /**
@@ -310,11 +329,11 @@ export class HandlerTaskQueue {
     for (const task of this.#tasksAwaitingDependencies) {
       if (!this.#hasUnfinishedDependency(task)) {
         this.#tasksAwaitingDependencies.delete(task)
-        this.#readAhead.resumePartitionForTask(task)
+        this.readAhead.resumePartitionForTask(task)
         this.#enqueue(task)
         return true
       }
-      if (this.#retryTimers.size > 0) this.#readAhead.pausePartitionForTask(task)
+      if (this.#retryTimers.size > 0) this.readAhead.pausePartitionForTask(task)
     }
     return false
   }
@@ -335,4 +354,187 @@ export class HandlerTaskQueue {
 /** `codecOutage` is set after an outage of a codec, or of the check for erased records. That call is repeated, but costs no attempt. */
 export function isRetry({ attempt, codecOutage }: HandlerTask): boolean {
   return attempt > 1 || codecOutage !== undefined
+}
+
+interface RetryDelayedTasks {
+  count: number
+  bytes: number
+  /** While this is set, no later record of the partition is read. The task's end or `resumePartitionForTask` clears it. */
+  taskPausingPartition: HandlerTask | null
+}
+
+/**
+ * Limits the memory of the unfinished records. A partition that exceeds its share is throttled, which means that no further records of it
+ * are read.
+ *
+ * Unfinished records get half of `maxBufferedBytes`. Tasks delayed by a retry may stay for hours, so they are counted separately, and
+ * active tasks get half of what remains. Once delayed tasks exceed a quarter of the buffer, the partitions with the most delayed bytes are
+ * throttled and their newest record is evicted, to be fetched again later. So retries never block other partitions.
+ */
+export class ReadAheadLimiter {
+  readonly #assignment: Assignment
+  readonly #options: ResolvedGroupOptions
+  readonly #maxAheadRecords: number
+  readonly #isConcurrent: boolean
+  readonly #limitBytes: number
+  readonly #retryDelayedByPartition = new Map<OwnedPartition, RetryDelayedTasks>()
+  #activeTaskBytes = 0
+  #retryDelayedBytes = 0
+
+  constructor(
+    { options }: GroupContext,
+    assignment: Assignment,
+    { concurrency, maxAheadRecords }: ResolvedRunOptions,
+  ) {
+    this.#assignment = assignment
+    this.#options = options
+    this.#maxAheadRecords = maxAheadRecords
+    this.#isConcurrent = concurrency > 1
+    this.#limitBytes = Math.floor(options.maxBufferedBytes / 2)
+  }
+
+  get bytes(): number {
+    return this.#activeTaskBytes + this.#retryDelayedBytes
+  }
+
+  /** The bytes of `maxBufferedBytes` that are reserved for unfinished records, so fetches must not use them. */
+  get reservedBytes(): number {
+    const activeBytes = this.#isConcurrent ? Math.floor(this.#limitBytes / 2) : 0
+    return Math.min(this.#limitBytes, activeBytes + this.#retryDelayedBytes)
+  }
+
+  get hasSpace(): boolean {
+    if (this.#activeTaskBytes === 0 && !this.#options.causal) return true
+    return this.#activeTaskBytes <= (this.#limitBytes - this.#retryDelayedBytes) / 2
+  }
+
+  /** Copies a new task's record and counts its memory. Without concurrency, that is put off until the task needs a retry. */
+  add(task: HandlerTask): void {
+    if (!this.#isConcurrent) return
+    this.#copyAndCountRecord(task)
+    this.updateThrottle(task.owned)
+  }
+
+  /** Counts the task as waiting for a retry, and evicts its record if delayed tasks use too much memory. */
+  markDelayedByRetry(task: HandlerTask): void {
+    const { owned, pending } = task
+    if (task.value === null || pending.status !== 'open') return
+    const delayed = this.#countAsRetryDelayed(task)
+    const isOverLimit = this.#retryDelayedBytes > this.#limitBytes || this.#exceedsDelayedBytesLimit(delayed)
+    // Only the newest record can be evicted: refetching an older one would repeat the finished records after it. With `causal` none
+    // can, because the records that depend on it would overtake it.
+    const isNewest = owned.newestPendingOffset === pending && delayed.taskPausingPartition === null
+    if (isOverLimit && isNewest && !this.#options.causal && owned.phase === 'reading') {
+      this.#assignment.rewindToRefetch(task)
+      this.#retryDelayedBytes -= task.recordCopyBytes
+      delayed.bytes -= task.recordCopyBytes
+      delayed.taskPausingPartition = task
+      task.recordCopyBytes = 0
+      task.value = null
+      task.batch = null
+    }
+    this.updateThrottle(owned)
+  }
+
+  /** Pauses the partition until `resumePartitionForTask` or the task's end, and counts the task as delayed by a retry. */
+  pausePartitionForTask(task: HandlerTask): void {
+    this.#countAsRetryDelayed(task).taskPausingPartition = task
+    this.updateThrottle(task.owned)
+  }
+
+  resumePartitionForTask(task: HandlerTask): void {
+    const delayed = this.#retryDelayedByPartition.get(task.owned)
+    if (delayed?.taskPausingPartition === task) delayed.taskPausingPartition = null
+    this.updateThrottle(task.owned)
+  }
+
+  remove(task: HandlerTask): void {
+    const { owned, recordCopyBytes, isDelayedByRetry } = task
+    if (isDelayedByRetry) {
+      const delayed = this.#retryDelayedByPartition.get(owned)!
+      this.#retryDelayedBytes -= recordCopyBytes
+      delayed.bytes -= recordCopyBytes
+      if (--delayed.count === 0) this.#retryDelayedByPartition.delete(owned)
+      this.resumePartitionForTask(task)
+    } else {
+      this.#activeTaskBytes -= recordCopyBytes
+      if (owned.isThrottled) this.updateThrottle(owned)
+    }
+  }
+
+  updateThrottle(owned: OwnedPartition): void {
+    const { batchLimits } = this.#options
+    const delayed = this.#retryDelayedByPartition.get(owned)
+    // A retry stops the reading of its partition unless other records can be handled meanwhile, which needs concurrent handlers of single
+    // records. Even then it stops the reading if a task has paused the partition, or if the delayed tasks exceed their share of the memory.
+    const isDelayed =
+      delayed !== undefined &&
+      (!this.#isConcurrent ||
+        batchLimits !== null ||
+        delayed.taskPausingPartition !== null ||
+        this.#exceedsDelayedBytesLimit(delayed))
+    const isThrottled =
+      isDelayed || (this.#isConcurrent && this.#isTooFarAhead(owned)) || this.holdsTooMuchOutput(owned)
+    if (isThrottled !== owned.isThrottled) this.#assignment.setThrottled(owned, isThrottled)
+  }
+
+  /**
+   * With `exactlyOnce`: whether the partition's held output exceeds its share. That output is what the handlers of finished records have
+   * sent, and it waits in memory until the earlier records are finished too.
+   */
+  holdsTooMuchOutput({ heldOutputBytes }: OwnedPartition): boolean {
+    return (
+      heldOutputBytes > 0 &&
+      heldOutputBytes * this.#assignment.partitionCount > this.#options.maxBufferedBytes
+    )
+  }
+
+  #isTooFarAhead(owned: OwnedPartition): boolean {
+    const { batchLimits } = this.#options
+    const { pendingOffsetCount, isThrottled } = owned
+    // While the handler works on a batch, fetch only until the next batch is full. More would take the buffer from the other partitions.
+    if (batchLimits !== null)
+      return pendingOffsetCount > 0 && (isThrottled || hasFullBatchBuffered(owned, batchLimits))
+    // Resume only at half of `maxAheadRecords`, because each pause makes RecordDelivery decode its current batch again.
+    return isThrottled
+      ? pendingOffsetCount > this.#maxAheadRecords / 2
+      : pendingOffsetCount >= this.#maxAheadRecords
+  }
+
+  /**
+   * Whether the delayed tasks of all partitions exceed a quarter of the buffer, and this partition has more than an equal share of that.
+   */
+  #exceedsDelayedBytesLimit({ bytes }: RetryDelayedTasks): boolean {
+    const sharedBytes = this.#limitBytes / 2
+    return this.#retryDelayedBytes > sharedBytes && bytes > sharedBytes / this.#retryDelayedByPartition.size
+  }
+
+  #countAsRetryDelayed(task: HandlerTask): RetryDelayedTasks {
+    const delayed = this.#retryDelayedByPartition.get(task.owned) ?? {
+      count: 0,
+      bytes: 0,
+      taskPausingPartition: null,
+    }
+    if (task.isDelayedByRetry) return delayed
+    if (task.recordCopyBytes === 0) this.#copyAndCountRecord(task)
+    task.isDelayedByRetry = true
+    this.#activeTaskBytes -= task.recordCopyBytes
+    this.#retryDelayedBytes += task.recordCopyBytes
+    delayed.bytes += task.recordCopyBytes
+    delayed.count++
+    this.#retryDelayedByPartition.set(task.owned, delayed)
+    return delayed
+  }
+
+  #copyAndCountRecord(task: HandlerTask): void {
+    task.recordCopyBytes = task.batch?.copyRecords() ?? recordMemoryBytes(task.value!)
+    task.value = task.batch?.first ?? copyRecord(task.value!)
+    this.#activeTaskBytes += task.recordCopyBytes
+  }
+}
+
+function hasFullBatchBuffered({ state }: OwnedPartition, { maxRecords, maxBytes }: BatchLimits): boolean {
+  const { position, batches } = state
+  if (position.fetchOffset - position.offset >= maxRecords) return true
+  return batches.reduce((sum, { bytes }) => sum + bytes.length, 0) >= maxBytes
 }

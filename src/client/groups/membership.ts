@@ -9,7 +9,8 @@ import type { Connection } from '../../io/net/connection.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import { COORDINATOR_TIMEOUT_MS, type Coordinator } from '../cluster/coordinator.ts'
 import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
-import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
+import { nextRetryState, type RetryState } from '../cluster/retry.ts'
+import type { GroupContext } from './group-context.ts'
 import { type AssignedPartition, groupByTopic } from './owned-partition.ts'
 
 export interface MembershipListener {
@@ -38,8 +39,8 @@ export class Membership {
   readonly #context: GroupContext
   readonly #listener: MembershipListener
   readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof groupHeartbeat>>
-  #memberEpoch = 0
-  #retryState: RetryState | null = null
+  memberEpoch = 0
+  retryState: RetryState | null = null
   /** When the last heartbeat that succeeded was sent. */
   #confirmedAtMs = Number.NEGATIVE_INFINITY
   #timeoutMs = COORDINATOR_TIMEOUT_MS
@@ -50,7 +51,7 @@ export class Membership {
     const willReturn = context.options.instanceId !== null
     this.#heartbeats = new HeartbeatLoop(context.client, groupId, {
       timeoutMs: () => this.#timeoutMs,
-      hasJoined: () => this.#memberEpoch !== 0,
+      hasJoined: () => this.memberEpoch !== 0,
       heartbeat: (connection, timeoutMs) => this.#heartbeat(connection, timeoutMs),
       leave: ({ send }) => send(leaveGroup, { groupId, memberId: this.memberId, willReturn }),
       onResponse: (response) => this.#handleResponse(response),
@@ -62,14 +63,6 @@ export class Membership {
     this.coordinator = this.#heartbeats.coordinator
     this.#context = context
     this.#listener = listener
-  }
-
-  get memberEpoch(): number {
-    return this.#memberEpoch
-  }
-
-  get retryState(): RetryState | null {
-    return this.#retryState
   }
 
   start(): void {
@@ -93,7 +86,7 @@ export class Membership {
   /** Stops the heartbeats and leaves the group. Never rejects. */
   async leave(): Promise<void> {
     await this.#heartbeats.leave()
-    this.#memberEpoch = 0
+    this.memberEpoch = 0
   }
 
   async #heartbeat(connection: Connection, timeoutMs: number): Promise<ResponseOf<typeof groupHeartbeat>> {
@@ -102,7 +95,7 @@ export class Membership {
     const request = {
       groupId: this.groupId,
       memberId: this.memberId,
-      memberEpoch: this.#memberEpoch,
+      memberEpoch: this.memberEpoch,
       instanceId,
       clientId: client.settings.clientId,
       rack: client.settings.rack,
@@ -122,8 +115,8 @@ export class Membership {
   }
 
   #handleResponse(response: ResponseOf<typeof groupHeartbeat>): void {
-    this.#retryState = null
-    this.#memberEpoch = response.memberEpoch
+    this.retryState = null
+    this.memberEpoch = response.memberEpoch
     // If the coordinator hangs, time out early enough to reach the next coordinator before the session expires.
     this.#timeoutMs = Math.min(COORDINATOR_TIMEOUT_MS, Math.ceil(response.sessionTimeoutMs / 3))
     this.#heartbeatTimeoutCapMs = Math.ceil(response.sessionTimeoutMs / 2)
@@ -136,12 +129,12 @@ export class Membership {
   /** Returns the number of consecutive failures. Rethrows the error if neither retrying nor rejoining the group can fix it. */
   #handleFailure(error: VltavaError): number {
     const { clock, log } = this.#context
-    this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
-    const { failures } = this.#retryState
+    this.retryState = nextRetryState(this.retryState, error, clock.monotonicMs())
+    const { failures } = this.retryState
     log.debug('heartbeat-failed', { group: this.groupId, failures, code: error.code })
     if (!error.retriable) {
       log.warn('membership-lost', { group: this.groupId, code: error.code, detail: messageWithCauses(error) })
-      this.#memberEpoch = 0
+      this.memberEpoch = 0
       this.#listener.onMembershipLost()
       if (!isFenced(error)) throw error
     }

@@ -1,4 +1,5 @@
-// Copies and measures the records that a consumer holds for its handlers.
+// Copies and measures the records that a consumer holds for its handlers: those that wait for a call, and those whose output waits for its
+// commit.
 import type { ConsumerRecord } from '../common/records.ts'
 import { copyBytes } from '../consumer/consumer-batch.ts'
 

@@ -1,4 +1,4 @@
-// The options of `consumer.run()`, and the context that its handler gets with each record.
+// The options of `consumer.run()`, the context that its handler gets with each record, and the rule for retrying a failed call.
 import { VltavaError } from '../../model/errors.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import {
@@ -11,6 +11,7 @@ import {
 import type { ConsumerRecord } from '../common/records.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
 import type { HandlerTaskBatch } from './handler-task-batch.ts'
+import { isPermanentFailure } from './permanent-error.ts'
 
 /** The second argument of the handler of `consumer.run()`. */
 export interface HandlerContext {
@@ -89,4 +90,19 @@ export function resolveRunOptions(given: RunOptions, topics: readonly string[]):
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   return { ...options, retry }
+}
+
+export function isRetried(thrown: unknown, attempt: number, attempts: number): boolean {
+  return attempt < attempts && !isPermanentFailure(thrown)
+}
+
+/** What follows a failed call. A batch that gets no more retries is split, so only a record that has failed alone is given up. */
+export function stepAfterFailure(
+  thrown: unknown,
+  attempt: number,
+  batch: HandlerTaskBatch | null,
+  attempts: number,
+): 'retry' | 'split' | 'give-up' {
+  if (isRetried(thrown, attempt, attempts) && batch?.mayRetry !== false) return 'retry'
+  return batch !== null && batch.count > 1 ? 'split' : 'give-up'
 }

@@ -7,14 +7,14 @@
 //
 // A forced recovery can undo the initial commit. The log has grown since, so `from` must not be applied to it again. The member then starts
 // at the offsets that it remembers, but no later than where `from` pointed right after the recovery.
-
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { commitPositions, fetchPositions } from '../../formats/protocol/groups/positions.ts'
-import type { CoordinatorPosition } from '../../model/coordinator-position.ts'
+import { type CoordinatorPosition, mayBeUndone } from '../../model/coordinator-position.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Offset, PartitionKey, TopicId } from '../../model/ids.ts'
+import type { Offset, PartitionIndex, PartitionKey, TopicId } from '../../model/ids.ts'
+import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
 import { Call, fetchTopic, type TopicSnapshot } from '../cluster/call.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
 import { type PartitionOffsets, queryOffsets } from '../cluster/partition-offsets.ts'
@@ -22,7 +22,6 @@ import { type OffsetSpec, resolveStartOffset, toOffsetSpec } from '../cluster/st
 import type { GroupContext } from './group-context.ts'
 import type { Membership } from './membership.ts'
 import { type AssignedPartition, groupByTopic, partitionKeyOf } from './owned-partition.ts'
-import { StartMemory } from './start-memory.ts'
 import type { TopicWatcher } from './topic-watcher.ts'
 
 /** Errors about a matched topic that has just left the subscription, or that the coordinator does not know as part of it yet. */
@@ -33,12 +32,13 @@ const TOPIC_NOT_SUBSCRIBED_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'STALE_MEMBER_EPOCH',
 ])
 
-interface PartitionStart extends AssignedPartition {
+interface PartitionOffset {
+  readonly topicId: TopicId
+  readonly partition: PartitionIndex
   readonly offset: Offset
 }
 
 export class StartOffsetResolver {
-  /** Remembers where the group started, and tells whether a recovery has undone that. */
   readonly memory = new StartMemory()
   readonly #context: GroupContext
   readonly #membership: Membership
@@ -124,7 +124,7 @@ export class StartOffsetResolver {
         throw fromWireError(error)
   }
 
-  async #lookUpMatchedTopic(topic: string): Promise<readonly PartitionStart[]> {
+  async #lookUpMatchedTopic(topic: string): Promise<readonly PartitionOffset[]> {
     try {
       return await this.#lookUpStartOffsets(
         await fetchTopic(new Call(this.#context.client, COORDINATOR_TIMEOUT_MS), topic),
@@ -137,7 +137,7 @@ export class StartOffsetResolver {
   }
 
   #sendInitialCommit(
-    starts: readonly PartitionStart[],
+    starts: readonly PartitionOffset[],
   ): Promise<{ readonly body: ResponseOf<typeof commitPositions> }> {
     if (this.#coordinatorPosition) this.memory.onInitialCommit(starts, this.#coordinatorPosition)
     const positions = starts.map(({ topicId, offset, partition }) => ({
@@ -160,7 +160,7 @@ export class StartOffsetResolver {
     )
   }
 
-  async #lookUpStartOffsets(snapshot: TopicSnapshot): Promise<readonly PartitionStart[]> {
+  async #lookUpStartOffsets(snapshot: TopicSnapshot): Promise<readonly PartitionOffset[]> {
     const { name: topic, topicId, partitions } = snapshot.topic
     const starts = partitions.map(({ partition }) =>
       this.#topicWatcher.startPosition({ topic, topicId, partition }),
@@ -181,9 +181,9 @@ export class StartOffsetResolver {
         // ended after it (less the count of `last`). The remembered offset alone could skip new records that reuse offsets of lost ones.
         const remembered = this.memory.offsetOf(topicId, partition) ?? offset
         const resumed = Math.min(offset, remembered, recovered[partition]!.offset!)
-        return { topic, topicId, partition, offset: resumed }
+        return { topicId, partition, offset: resumed }
       }
-      return { topic, topicId, partition, offset }
+      return { topicId, partition, offset }
     })
   }
 
@@ -210,4 +210,80 @@ export class StartOffsetResolver {
 /** The end of the log after the last recovery, less the records that `{ last }` asks for. */
 function atRecovery(spec: OffsetSpec): OffsetSpec {
   return { type: 'latest', minus: spec.type === 'latest' ? spec.minus : undefined, atRecovery: true }
+}
+
+interface TopicStart {
+  readonly recoveryCount: number
+  /** The coordinator's log end when the member first saw committed offsets; infinite while its initial commit is unconfirmed. */
+  endOffset: Offset
+  /** The lowest offset that the member has seen for each partition. */
+  readonly offsets: Map<PartitionIndex, Offset>
+  /** Whether the member has left the group since. The group may then have been deleted and started again. */
+  isOutdated: boolean
+}
+
+/**
+ * Remembers the offsets at which the group started, without I/O. After a forced recovery the group can look new again, so the member must
+ * tell offsets that a recovery has undone from those that expired or were deleted. The *recovery count* is the number of forced recoveries
+ * that the cluster has had.
+ */
+export class StartMemory {
+  readonly #topics = new Map<TopicId, TopicStart>()
+  /** The recovery count when the member first joined, or when it last had all its partitions; null before it has joined. */
+  #recoveryCount: number | null = null
+  #latestRecoveryCount = 0
+
+  onHeartbeat(recoveryCount: number): void {
+    this.#recoveryCount ??= recoveryCount
+    this.#latestRecoveryCount = recoveryCount
+  }
+
+  /**
+   * @param hadStarted whether the member had the start offsets of all its partitions. If so, it has dealt with all earlier recoveries, and
+   * forgets the starts from before them.
+   */
+  onMembershipLost(hadStarted: boolean): void {
+    if (hadStarted) this.#recoveryCount = this.#latestRecoveryCount
+    for (const [topicId, topic] of this.#topics) {
+      topic.isOutdated = true
+      if (hadStarted && topic.recoveryCount < this.#latestRecoveryCount) this.#topics.delete(topicId)
+    }
+  }
+
+  /** Call before the commit is sent, because it may succeed without a response. */
+  onInitialCommit(starts: readonly PartitionOffset[], now: CoordinatorPosition): void {
+    // A commit that only replaces undone offsets must not overwrite the memory of the original start.
+    const fresh = starts.filter(({ topicId }) => !this.isUndone(topicId, now))
+    for (const { topicId } of fresh) this.#topics.delete(topicId)
+    this.onCommittedOffsets(fresh, { ...now, endOffset: Number.POSITIVE_INFINITY })
+  }
+
+  onCommittedOffsets(committed: readonly PartitionOffset[], now: CoordinatorPosition): void {
+    const { recoveryCount, endOffset } = now
+    for (const { topicId, partition, offset } of committed) {
+      let topic = this.#topics.get(topicId)
+      if (topic === undefined || topic.isOutdated || topic.recoveryCount !== recoveryCount) {
+        topic = { recoveryCount, endOffset, offsets: new Map(), isOutdated: false }
+        this.#topics.delete(topicId)
+        this.#topics.set(topicId, topic)
+        // Forget the oldest topic, because a pattern may match any number of short-lived topics.
+        if (this.#topics.size > TOPICS_PER_GROUP_MAX) this.#topics.delete(this.#topics.keys().next().value!)
+      }
+      topic.endOffset = Math.min(topic.endOffset, endOffset)
+      topic.offsets.set(partition, Math.min(offset, topic.offsets.get(partition) ?? offset))
+    }
+  }
+
+  /** For a topic without committed offsets: whether a recovery has removed them, rather than an operator or their expiry. */
+  isUndone(topicId: TopicId, now: CoordinatorPosition): boolean {
+    const topic = this.#topics.get(topicId)
+    // The start may be undone if the coordinator's log ended below the remembered `endOffset` after the recovery, or if there were several
+    // recoveries since. Without a remembered start, any recovery that the member has not dealt with counts.
+    if (topic !== undefined) return mayBeUndone(topic, now)
+    return this.#recoveryCount !== null && this.#recoveryCount < now.recoveryCount
+  }
+
+  offsetOf(topicId: TopicId, partition: PartitionIndex): Offset | undefined {
+    return this.#topics.get(topicId)?.offsets.get(partition)
+  }
 }

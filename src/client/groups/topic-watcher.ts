@@ -1,6 +1,5 @@
-// Tracks a consumer's topics in the metadata: which match its patterns, which are missing, and which partitions were created
-// after the consumer started. A named topic that does not exist is an error; a matched one just leaves the subscription.
-
+// Tracks a consumer's topics in the metadata: which match its patterns, which are missing, and which partitions were created after the
+// consumer started. A named topic that does not exist is an error; a matched one just leaves the subscription.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { describePermissions } from '../../formats/protocol/security/permissions.ts'
@@ -23,6 +22,23 @@ import type { StartPosition } from '../cluster/start-position.ts'
 import type { GroupContext } from './group-context.ts'
 import type { AssignedPartition } from './owned-partition.ts'
 
+/** The longest time between two listings. A listing carries every partition of the cluster, so it must not be frequent. */
+const POLL_INTERVAL_MAX_MS = 30_000
+
+/** The shortest time between two listings, so that a burst of new topics causes few of them. */
+const LISTING_PAUSE_MS = 250
+
+/** Timeout per broker before the next one is tried. */
+const ATTEMPT_TIMEOUT_MS = 5_000
+
+interface MatchedTopic {
+  readonly topicId: TopicId
+  readonly partitionsCount: number
+}
+
+/** The matching topics that the client may read, by name. */
+type TopicMatches = ReadonlyMap<string, MatchedTopic>
+
 interface TopicWatcherListener {
   /** Called when a topic appears, disappears or gains partitions. */
   onChanged(): void
@@ -42,28 +58,24 @@ export class TopicWatcher {
   /** Each topic as the consumer first saw it; null if it was missing, or began to match later. */
   readonly #initialStateByTopic = new Map<string, MatchedTopic | null>()
   #matches: TopicMatches | null = null
-  #topics: readonly string[]
+  /** The named topics, followed by the current matches. */
+  topics: readonly string[]
   #stopListening: (() => void) | null = null
 
   constructor(context: GroupContext, listener: TopicWatcherListener) {
-    const { client, options, fail } = context
+    const { client, options } = context
     this.#context = context
     this.#listener = listener
-    this.#topics = options.topics
+    this.topics = options.topics
     this.#namedTopics = new Set(options.topics)
     this.#matcher =
       options.topicPatterns.length === 0
         ? null
-        : new TopicMatcher(client, {
-            isMatch: (topic) => this.isMatch(topic),
-            onMatches: (matches) => this.#setMatches(matches),
-            onFatal: fail,
-          })
-  }
-
-  /** The named topics, followed by the current matches. */
-  get topics(): readonly string[] {
-    return this.#topics
+        : new TopicMatcher(
+            client,
+            (topic) => this.isMatch(topic),
+            (matches) => this.#setMatches(matches),
+          )
   }
 
   get matches(): TopicMatches {
@@ -77,7 +89,7 @@ export class TopicWatcher {
 
   get hasMetadataForAllTopics(): boolean {
     const knownCount = this.#existingTopics.size + this.#errorByMissingTopic.size
-    return this.isSubscriptionKnown && knownCount === this.#topics.length
+    return this.isSubscriptionKnown && knownCount === this.topics.length
   }
 
   get missingTopicError(): VltavaError | null {
@@ -143,7 +155,7 @@ export class TopicWatcher {
     const { client, options } = this.#context
     for (const topic of options.topics) client.metadata.retain(topic)
     this.#stopListening = client.metadata.onUpdate(() => this.#checkForTopicChanges())
-    this.#matcher?.start()
+    this.#matcher?.start(this.#context.fail)
     this.#checkForTopicChanges()
   }
 
@@ -152,7 +164,7 @@ export class TopicWatcher {
     this.#stopListening()
     this.#stopListening = null
     this.#matcher?.close()
-    for (const topic of this.#topics) this.#context.client.metadata.release(topic)
+    for (const topic of this.topics) this.#context.client.metadata.release(topic)
   }
 
   #setMatches(listed: TopicMatches): void {
@@ -170,7 +182,7 @@ export class TopicWatcher {
     const removed = [...(before?.keys() ?? [])].filter((name) => !matches.has(name))
     const added = [...matches].filter(([name]) => before?.has(name) !== true)
     this.#matches = matches
-    this.#topics = topics
+    this.topics = topics
     for (const name of removed) {
       metadata.release(name)
       this.#existingTopics.delete(name)
@@ -207,7 +219,7 @@ export class TopicWatcher {
       fail(failure)
       return
     }
-    const changed = this.#topics.filter((name) => this.#updateTopicState(name))
+    const changed = this.topics.filter((name) => this.#updateTopicState(name))
     if (changed.length === 0 && !hasSubscriptionChanged) return
     this.#listener.onChanged()
     changeNotifier.notify()
@@ -246,26 +258,6 @@ export class TopicWatcher {
   }
 }
 
-// Finds the topics that match a consumer's patterns, and keeps that list current. Brokers announce a new topic by its id alone,
-// so an unknown id makes the matcher list all topics again. It also polls, for changes that nobody announces, such as a new ACL.
-
-/** The longest time between two listings. A listing carries every partition of the cluster, so it must not be frequent. */
-const POLL_INTERVAL_MAX_MS = 30_000
-
-/** The shortest time between two listings, so that a burst of new topics causes few of them. */
-const LISTING_PAUSE_MS = 250
-
-/** Timeout per broker before the next one is tried. */
-const ATTEMPT_TIMEOUT_MS = 5_000
-
-interface MatchedTopic {
-  readonly topicId: TopicId
-  readonly partitionsCount: number
-}
-
-/** The matching topics that the client may read, by name. */
-type TopicMatches = ReadonlyMap<string, MatchedTopic>
-
 interface Listing {
   readonly connection: Connection
   readonly metadataOffset: MetadataOffset
@@ -276,16 +268,14 @@ interface Listing {
   readonly unreadable: ReadonlySet<string>
 }
 
-interface TopicMatcherOptions {
-  readonly isMatch: (topic: string) => boolean
-  /** Called after every listing, whether or not it changed anything. */
-  readonly onMatches: (matches: TopicMatches) => void
-  readonly onFatal: (error: unknown) => void
-}
-
+/**
+ * Finds the topics that match the patterns, and keeps that list current. Brokers announce a new topic by its id alone, so an unknown id
+ * makes the matcher list all topics again. It also polls, for changes that nobody announces, such as a new ACL.
+ */
 class TopicMatcher {
   readonly #client: ClientContext
-  readonly #options: TopicMatcherOptions
+  readonly #isMatch: (topic: string) => boolean
+  readonly #onMatches: (matches: TopicMatches) => void
   readonly #sleeper: InterruptibleSleep
   #latest: Listing | null = null
   #isListingDue = false
@@ -296,9 +286,15 @@ class TopicMatcher {
   #stopListening: (() => void) | null = null
   #stopWatchingConnection: (() => void) | null = null
 
-  constructor(client: ClientContext, options: TopicMatcherOptions) {
+  /** `onMatches` is called after every listing, whether or not it changed anything. */
+  constructor(
+    client: ClientContext,
+    isMatch: (topic: string) => boolean,
+    onMatches: (matches: TopicMatches) => void,
+  ) {
     this.#client = client
-    this.#options = options
+    this.#isMatch = isMatch
+    this.#onMatches = onMatches
     this.#sleeper = new InterruptibleSleep(client.environment.clock)
   }
 
@@ -308,9 +304,9 @@ class TopicMatcher {
     return this.#failure !== null && nowMs - this.#failure.sinceMs >= durationMs ? this.#failure.error : null
   }
 
-  start(): void {
+  start(onFatal: (error: unknown) => void): void {
     this.#stopListening = this.#client.metadata.onNotification((change) => this.#onNotification(change))
-    this.#run().catch(this.#options.onFatal)
+    this.#run().catch(onFatal)
   }
 
   requestListing(): void {
@@ -368,7 +364,7 @@ class TopicMatcher {
     metadata.view.applyResponse(response, environment.clock.monotonicMs(), () => false)
     const matches = new Map<string, MatchedTopic>()
     for (const { name, topicId, partitions } of response.topics)
-      if (topicId !== null && this.#options.isMatch(name))
+      if (topicId !== null && this.#isMatch(name))
         matches.set(name, { topicId, partitionsCount: partitions.length })
     const unreadable = await findUnreadable(connection, [...matches.keys()], timeoutMs)
     for (const name of unreadable) matches.delete(name)
@@ -388,7 +384,7 @@ class TopicMatcher {
       const detail = `The topic matches the consumer's pattern, but is left out: this client lacks the permission "read" on it. Add an ACL (vltava acl add), or narrow the pattern.`
       this.#client.environment.log.warn('topic-not-readable', { topic, detail })
     }
-    this.#options.onMatches(listing.matches)
+    this.#onMatches(listing.matches)
   }
 
   /** Returns the number of consecutive failures. Rethrows an error that retrying cannot fix. */

@@ -1,11 +1,12 @@
 // One delivery of a queue's record to this consumer, and the lock that it shares with the other records of its fetch. While the lock lasts,
 // no other member gets the record. The consumer renews the lock until it sends its verdict: `accept` (done), `release` (deliver it again),
-// `reject` (failed for good) or `return` (given back without counting as an attempt).
+// `reject` (failed for good) or `return` (given back without counting as an attempt). A delivery can also be cancelled, even before it has
+// arrived.
 import { QueueNode } from '../../base/linked-queue.ts'
-import type { RequestOf } from '../../formats/protocol/api.ts'
-import type { shareAcknowledge } from '../../formats/protocol/queues/share-fetch.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import type { LeaderEpoch } from '../../model/ids.ts'
+import { SHARE_LOCKS_MAX } from '../../model/limits.ts'
 import type { BackoffOverrides } from '../../model/queues/jobs.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { HandlerContext } from '../groups/run-options.ts'
@@ -113,65 +114,53 @@ export class Delivery implements Attempt, HandlerContext {
   }
 }
 
-/** Deliveries of one lock at consecutive offsets, which one entry of a request acknowledges or renews. */
-export interface DeliveryRange {
-  readonly lock: RecordLock
-  readonly firstOffset: Offset
-  lastOffset: Offset
-  readonly deliveries: Delivery[]
+/**
+ * Beyond this many cancellations, the oldest are dropped. A cancellation that arrives after its job has ended looks like an early one, and
+ * so stays until it is the oldest. If a dropped cancellation was still needed, the leader repeats it at the next renewal of the lock.
+ */
+const CANCELLATIONS_MAX = SHARE_LOCKS_MAX
+
+/**
+ * When a job is cancelled, the partition's leader notifies the worker that holds it. That notification can overtake the fetch response that
+ * delivers the job, so this class keeps it until the job arrives.
+ *
+ * It overtakes in two ways. The leader can send it while the response still waits for a write. And if both arrive in one read from the
+ * socket, the notification is handled at once, but the response only after its promise has resolved.
+ */
+export class EarlyCancellations {
+  /** By lock id, oldest first. Each broker numbers its own locks, so an id can stand for several. */
+  readonly #byLockId = new Map<number, readonly CancelledJobs[]>()
+  #count = 0
+
+  add(jobs: CancelledJobs): void {
+    this.#byLockId.set(jobs.lockId, [...(this.#byLockId.get(jobs.lockId) ?? []), jobs])
+    if (++this.#count <= CANCELLATIONS_MAX) return
+    const [lockId, oldest] = this.#byLockId.entries().next().value!
+    this.#byLockId.delete(lockId)
+    this.#count -= oldest.length
+  }
+
+  /** Call before any delivery of the lock can start. */
+  applyTo(lock: RecordLock): void {
+    const known = this.#byLockId.get(lock.lockId)
+    if (known === undefined) return
+    const others = known.filter((jobs) => !cancelDeliveries(lock, jobs))
+    this.#count -= known.length - others.length
+    if (others.length === 0) this.#byLockId.delete(lock.lockId)
+    else this.#byLockId.set(lock.lockId, others)
+  }
 }
 
-/** @param deliveries ascending within each lock. */
-export function toRanges(
-  deliveries: readonly Delivery[],
-  canShareRange: (a: Delivery, b: Delivery) => boolean,
-): DeliveryRange[] {
-  const ranges: DeliveryRange[] = []
-  for (const delivery of deliveries) {
-    const range = ranges.at(-1)
-    const { lock } = delivery
-    const { offset } = delivery.record
-    if (
-      range?.lock === lock &&
-      range.lastOffset + 1 === offset &&
-      canShareRange(range.deliveries[0]!, delivery)
-    ) {
-      range.lastOffset = offset
-      range.deliveries.push(delivery)
-    } else {
-      ranges.push({ lock, firstOffset: offset, lastOffset: offset, deliveries: [delivery] })
-    }
-  }
-  return ranges
-}
-
-export type WireAcknowledgement = RequestOf<typeof shareAcknowledge>['acknowledgements'][number]
-
-export function toWireAcknowledgement(
-  { lock, firstOffset, lastOffset }: DeliveryRange,
-  {
-    type,
-    error,
-    cause,
-    delayMs,
-    backoffMs,
-    backoffMaxMs,
-    retryAfterMs,
-  }: Pick<WireAcknowledgement, keyof Verdict>,
-): WireAcknowledgement {
-  const { topicId, partition } = lock.partition
-  return {
-    topicId,
-    partition,
-    lockId: lock.lockId,
-    firstOffset,
-    lastOffset,
-    type,
-    error,
-    cause,
-    delayMs,
-    backoffMs,
-    backoffMaxMs,
-    retryAfterMs,
-  }
+/** Returns whether the lock has any of the jobs. */
+export function cancelDeliveries(
+  { lockId, partition, deliveries }: RecordLock,
+  jobs: CancelledJobs,
+): boolean {
+  if (lockId !== jobs.lockId || partition.topicId !== jobs.topicId || partition.partition !== jobs.partition)
+    return false
+  const named = deliveries.filter(
+    ({ record: { offset } }) => jobs.firstOffset <= offset && offset <= jobs.lastOffset,
+  )
+  for (const delivery of named) delivery.cancel()
+  return named.length > 0
 }

@@ -12,15 +12,14 @@ import { LinkedQueue } from '../../base/linked-queue.ts'
 import { operand, shellQuote } from '../../base/printable.ts'
 import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { costsNoAttempt } from '../groups/codec-outage.ts'
-import { describeThrown, failureReason } from '../groups/failure-reason.ts'
-import type { RetryState } from '../groups/group-context.ts'
-import { isRetried } from '../groups/handler-invoker.ts'
+import type { RetryState } from '../cluster/retry.ts'
+import { describeThrown, failureReason } from '../groups/dead-letter-producer.ts'
+import { CODEC_PAUSE_MAX_MS, codecPauseMs, costsNoAttempt, nextCodecOutage } from '../groups/outages.ts'
 import { isPermanentFailure, PermanentError } from '../groups/permanent-error.ts'
+import { isRetried } from '../groups/run-options.ts'
 import { ACCEPT, type Delivery, RETURN } from './delivery.ts'
 import { retryOf } from './job-retry.ts'
-import { PostponedDeliveries } from './postponed-deliveries.ts'
-import type { FailureAction, QueueContext } from './queue-context.ts'
+import type { QueueContext } from './queue-context.ts'
 import { RetryLater, releaseDelayMs } from './retry-later.ts'
 
 /** After calling handlers for this long, the pool lets the event loop run, so that acknowledgements and renewals get through. */
@@ -36,18 +35,17 @@ export class HandlerPool {
   readonly #waiting = new LinkedQueue<Delivery>()
   /** In the order of their start. A delivery whose lock is lost keeps its slot until its handler ends. */
   readonly #running = new LinkedQueue<Delivery>()
-  /** The deliveries whose codec was unavailable. They are held for a pause, and then returned without counting an attempt. */
   readonly #postponed: PostponedDeliveries
-  #concurrency: number
-  #waitingCount = 0
-  #runningCount = 0
-  #startedCount = 0
+  concurrency: number
+  waitingCount = 0
+  runningCount = 0
+  startedCount = 0
   /** The number of waiting and running deliveries whose previous attempt may have crashed a worker (`mayBeAbandoned`). */
   #abandonedCount = 0
   #isPaused = false
   #isYielding = false
-  /** Whether a microtask is about to start the next handler. */
-  #isStarting = false
+  /** Whether a microtask is about to start the next handler. The pool wakes the loop when it has started the last. */
+  isStarting = false
   /** Set until the microtask after a batch of starts. The handlers that end meanwhile have never awaited, so their time is known. */
   #hasJustStarted = false
   #slice = { startMs: 0, startedBefore: 0, isQuick: false }
@@ -55,7 +53,7 @@ export class HandlerPool {
 
   constructor(context: QueueContext) {
     this.#context = context
-    this.#concurrency = context.options.concurrency
+    this.concurrency = context.options.concurrency
     this.#postponed = new PostponedDeliveries(context)
   }
 
@@ -63,56 +61,28 @@ export class HandlerPool {
     return this.#postponed.outage
   }
 
-  get concurrency(): number {
-    return this.#concurrency
-  }
-
-  get runningCount(): number {
-    return this.#runningCount
-  }
-
   get oldestStartedAtMs(): number | null {
     return this.#running.first?.value.startedAtMs ?? null
   }
 
-  get startedCount(): number {
-    return this.#startedCount
-  }
-
-  get waitingCount(): number {
-    return this.#waitingCount
-  }
-
   get isIdle(): boolean {
-    return this.#runningCount + this.#waitingCount === 0
+    return this.runningCount + this.waitingCount === 0
   }
 
   get hasAbandoned(): boolean {
     return this.#abandonedCount > 0
   }
 
-  /** Whether the pool is in the middle of starting handlers. It wakes the loop when it is done. */
-  get isStarting(): boolean {
-    return this.#isStarting
-  }
-
-  get isPaused(): boolean {
-    return this.#isPaused
-  }
-
   get hasReachedLimit(): boolean {
-    return this.#startedCount >= this.#context.options.limit && this.#runningCount === 0
+    return this.startedCount >= this.#context.options.limit && this.runningCount === 0
   }
 
   /** How many more deliveries could start now. */
   get freeSlots(): number {
     const { limit } = this.#context.options
     if (this.#isPaused) return 0
-    const usedSlots = this.#runningCount + this.#postponed.usedSlots
-    return Math.max(
-      0,
-      Math.min(this.#concurrency - usedSlots, limit - this.#startedCount) - this.#waitingCount,
-    )
+    const usedSlots = this.runningCount + this.#postponed.usedSlots
+    return Math.max(0, Math.min(this.concurrency - usedSlots, limit - this.startedCount) - this.waitingCount)
   }
 
   /** Takes as many admitted deliveries as it has free slots, and returns the others to the broker. */
@@ -121,7 +91,7 @@ export class HandlerPool {
     for (const delivery of deliveries) {
       if (admits(delivery) && freeSlots-- > 0) {
         this.#waiting.add(delivery.node)
-        this.#waitingCount++
+        this.waitingCount++
         if (delivery.mayBeAbandoned) this.#abandonedCount++
       } else {
         delivery.decide(RETURN)
@@ -138,8 +108,8 @@ export class HandlerPool {
 
   /** Running handlers go on. The deliveries that have not started go back if they no longer all have a slot. */
   setConcurrency(concurrency: number): void {
-    this.#concurrency = concurrency
-    if (this.#runningCount + this.#postponed.usedSlots + this.#waitingCount <= concurrency) return
+    this.concurrency = concurrency
+    if (this.runningCount + this.#postponed.usedSlots + this.waitingCount <= concurrency) return
     this.#postponed.returnAll()
     this.#returnWaiting()
   }
@@ -152,12 +122,12 @@ export class HandlerPool {
   run(startMs: number): void {
     const { options, wakeAt } = this.#context
     this.#postponed.run(startMs, this.#isDecoding)
-    if (!this.#isStarting && this.#waitingCount > 0) {
-      const endedCount = this.#startedCount - this.#slice.startedBefore - this.#runningCount
-      const isQuick = endedCount >= this.#waitingCount && startMs - this.#slice.startMs < QUICK_BATCH_MS
-      this.#slice = { startMs, startedBefore: this.#startedCount, isQuick }
+    if (!this.isStarting && this.waitingCount > 0) {
+      const endedCount = this.startedCount - this.#slice.startedBefore - this.runningCount
+      const isQuick = endedCount >= this.waitingCount && startMs - this.#slice.startMs < QUICK_BATCH_MS
+      this.#slice = { startMs, startedBefore: this.startedCount, isQuick }
       this.#startWaiting(startMs)
-      if (isQuick && this.#startedCount > this.#slice.startedBefore + 1) {
+      if (isQuick && this.startedCount > this.#slice.startedBefore + 1) {
         this.#hasJustStarted = true
         Promise.resolve().then(() => {
           this.#hasJustStarted = false
@@ -200,7 +170,7 @@ export class HandlerPool {
       next.decide(RETURN)
       if (next.mayBeAbandoned) this.#abandonedCount--
     }
-    this.#waitingCount = 0
+    this.waitingCount = 0
   }
 
   /**
@@ -209,7 +179,7 @@ export class HandlerPool {
    */
   #startWaiting(startMs: number): void {
     const { clock } = this.#context
-    for (let nowMs = startMs; !this.#isYielding && this.#waitingCount > 0; nowMs = clock.monotonicMs()) {
+    for (let nowMs = startMs; !this.#isYielding && this.waitingCount > 0; nowMs = clock.monotonicMs()) {
       if (nowMs - this.#slice.startMs >= START_SLICE_MS) {
         this.#isYielding = true
         this.#wakeAfterIo()
@@ -219,11 +189,11 @@ export class HandlerPool {
       // The lock may have expired, so start nothing until a renewal has settled that.
       if (delivery.lock.isInDoubt && delivery.status === 'open') return
       this.#waiting.delete(delivery.node)
-      this.#waitingCount--
+      this.waitingCount--
       if (delivery.status === 'open') this.#start(delivery, nowMs)
       else if (delivery.mayBeAbandoned) this.#abandonedCount--
-      if (!this.#slice.isQuick && delivery.node.isQueued && this.#waitingCount > 0) {
-        this.#isStarting = true
+      if (!this.#slice.isQuick && delivery.node.isQueued && this.waitingCount > 0) {
+        this.isStarting = true
         // Cheaper than Node's queueMicrotask, which creates an AsyncResource.
         Promise.resolve().then(this.#startNext, this.#context.fail)
         return
@@ -232,7 +202,7 @@ export class HandlerPool {
   }
 
   readonly #startNext = (): void => {
-    this.#isStarting = false
+    this.isStarting = false
     this.#startWaiting(this.#context.clock.monotonicMs())
     this.#wakeLoop()
   }
@@ -242,8 +212,8 @@ export class HandlerPool {
     const { handler } = options
     delivery.startedAtMs = nowMs
     this.#running.add(delivery.node)
-    this.#runningCount++
-    this.#startedCount++
+    this.runningCount++
+    this.startedCount++
     try {
       // The broker knows only the queue's limit of attempts, so the worker enforces the job's own limit.
       if (
@@ -312,7 +282,7 @@ export class HandlerPool {
   #postpone(delivery: Delivery, error: VltavaError): void {
     this.#freeSlot(delivery)
     delivery.startedAtMs = null
-    this.#startedCount--
+    this.startedCount--
     this.#postponed.add(delivery, error)
     if (this.#isPaused) this.#postponed.returnAll()
   }
@@ -357,8 +327,7 @@ export class HandlerPool {
       )
     this.#wakeAfterIo()
     const finalAction = lock.hasDeadLetterTopic ? 'dead-letter' : 'discard'
-    const action: FailureAction =
-      !isFinal && isRetried(thrown, attempt, lock.deliveryCountLimit) ? 'retry' : finalAction
+    const action = !isFinal && isRetried(thrown, attempt, lock.deliveryCountLimit) ? 'retry' : finalAction
     const { topic, partition, offset } = record
     const reason = describeThrown(thrown)
     const fields = { group: options.group, topic, partition, offset, attempt, action }
@@ -370,14 +339,14 @@ export class HandlerPool {
     if (!node.isQueued) return
     this.#running.delete(node)
     if (mayBeAbandoned) this.#abandonedCount--
-    this.#runningCount--
+    this.runningCount--
     this.#wakeLoop()
   }
 
   #wakeLoop(): void {
     // The loop runs after the last start.
-    if (this.#isStarting) return
-    if (this.#runningCount > 0) {
+    if (this.isStarting) return
+    if (this.runningCount > 0) {
       this.#wakeAfterIo()
       return
     }
@@ -395,4 +364,71 @@ export class HandlerPool {
       this.#context.wake()
     })
   }
+}
+
+/**
+ * Up to this many records wait without taking one of the worker's `concurrency` slots, which lets other records pass. The limit bounds the
+ * memory, and the calls to the failing service.
+ */
+const WITHOUT_SLOT_MAX = 32
+
+/**
+ * A codec can be unavailable for a while, for example if it depends on a schema registry. That is not the job's fault, so it must not cost
+ * an attempt. This class holds such records for a pause, and then returns them to the broker uncounted, so that any worker can try again.
+ * Returning them at once would spin, because the broker delivers a returned record first.
+ */
+class PostponedDeliveries {
+  readonly #context: QueueContext
+  readonly #deliveries: Delivery[] = []
+  outage: RetryState | null = null
+  /**
+   * The record that failed last. Its success ends the outage. That of another record does not, because its schema may just be cached. The
+   * outage also ends if no record fails for a while after the pause.
+   */
+  #lastFailed: string | null = null
+  #returnAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(context: QueueContext) {
+    this.#context = context
+  }
+
+  get usedSlots(): number {
+    return Math.max(0, this.#deliveries.length - WITHOUT_SLOT_MAX)
+  }
+
+  add(delivery: Delivery, error: VltavaError): void {
+    const nowMs = this.#context.clock.monotonicMs()
+    this.outage = nextCodecOutage(this.#context, this.outage, error)
+    this.#lastFailed = recordId(delivery)
+    if (this.#deliveries.push(delivery) === 1) this.#returnAtMs = nowMs + codecPauseMs(this.outage, nowMs)
+  }
+
+  onAccepted(delivery: Delivery): void {
+    if (this.outage === null || this.#deliveries.length > 0) return
+    if (recordId(delivery) === this.#lastFailed) this.outage = null
+  }
+
+  /** @param isDecoding whether the codec is running, and so may be about to fail again */
+  run(nowMs: number, isDecoding: () => boolean): void {
+    if (this.outage === null) return
+    const { wakeAt } = this.#context
+    if (nowMs < this.#returnAtMs) {
+      wakeAt(this.#returnAtMs)
+      return
+    }
+    this.returnAll()
+    // If the records do not fail here again, the codec works or another worker has them.
+    const endsAtMs = this.#returnAtMs + CODEC_PAUSE_MAX_MS
+    if (nowMs < endsAtMs) wakeAt(endsAtMs)
+    else if (isDecoding()) wakeAt(nowMs + CODEC_PAUSE_MAX_MS)
+    else this.outage = null
+  }
+
+  returnAll(): void {
+    for (const delivery of this.#deliveries.splice(0)) delivery.decide(RETURN)
+  }
+}
+
+function recordId({ record: { topic, partition, offset } }: Delivery): string {
+  return `${topic}/${partition}/${offset}`
 }

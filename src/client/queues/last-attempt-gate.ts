@@ -17,8 +17,9 @@ import type { QueueContext } from './queue-context.ts'
 /** The longest that each of steps 2 and 3 pauses the other records. */
 const PAUSE_MAX_MS = 10_000
 
-export interface GateMember extends Pick<QueueContext, 'wake' | 'wakeAt'> {
-  readonly pool: Pick<HandlerPool, 'isIdle' | 'hasAbandoned'>
+export interface GateMember {
+  readonly context: QueueContext
+  readonly pool: HandlerPool
 }
 
 interface Turn {
@@ -80,7 +81,7 @@ export class LastAttemptGate {
     }
     if (this.#waiting.size === 0) return false
     this.#advance(nowMs)
-    if (nowMs < this.#dueMs) member.wakeAt(this.#dueMs)
+    if (nowMs < this.#dueMs) member.context.wakeAt(this.#dueMs)
     return this.#turn?.owner === member && this.#turn.phase !== 'draining'
   }
 
@@ -104,6 +105,6 @@ export class LastAttemptGate {
 
   #schedule(dueMs: number): void {
     this.#dueMs = dueMs
-    for (const { wake } of this.#members) wake()
+    for (const { context } of this.#members) context.wake()
   }
 }

@@ -1,12 +1,12 @@
 // One member of a queue (a share group), which calls a handler for raw records. A leader *locks* each record for the member that fetches
-// it, until the member acknowledges it or the lock expires. This class owns the startup, the loop and the shutdown of:
+// it, until the member acknowledges it or the lock expires. This class owns the startup, the loop, the health and the shutdown of:
 // - QueueMembership: the heartbeats at the coordinator.
 // - QueuePartitions: which broker leads which partitions.
 // - ShareFetcher: the fetches, and a ShareSession at each leader, which renews locks and sends acknowledgements.
 // - HandlerPool: the running handlers.
+//
 // A record whose earlier worker was lost may have crashed that process. So a client's workers take turns, through the `LastAttemptGate`, to
 // acquire such records for their last attempt.
-
 import { ChangeNotifier } from '../../base/async/change-notifier.ts'
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
@@ -14,28 +14,44 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import { type SkipListener, timeSkipsOf } from '../../base/time-skips.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import type { RetryState } from '../cluster/retry.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { closedError } from '../common/options.ts'
-import { describeThrown } from '../groups/failure-reason.ts'
-import type { RetryState } from '../groups/group-context.ts'
-import { prepareWorker } from '../groups/worker-startup.ts'
+import { describeThrown } from '../groups/dead-letter-producer.ts'
+import type { Stall } from '../groups/group-options.ts'
+import { prepareWorker } from '../groups/outages.ts'
 import { HandlerPool } from './handler-pool.ts'
 import type { LastAttemptGate } from './last-attempt-gate.ts'
-import type { QueueConsumerOptions, QueueContext, QueueTerms } from './queue-context.ts'
-import {
-  isStall,
-  mainProblem,
-  type QueueProblem,
-  type QueueWorkerHealth,
-  STALLED_AFTER_MS,
-  toStall,
-} from './queue-health.ts'
+import type { QueueConsumerOptions, QueueContext, QueueProblem, QueueTerms, Wait } from './queue-context.ts'
 import { QueueMembership } from './queue-membership.ts'
 import { QueuePartitions } from './queue-partitions.ts'
 import { ShareFetcher } from './share-fetcher.ts'
 
 /** How long `close` waits for the confirmation of acknowledgements. */
 const CONFIRMATION_WAIT_MS = 10_000
+
+/** A problem that lasts this long is no ordinary failover. It is then reported at this interval. */
+const STALLED_AFTER_MS = 10_000
+
+/** A queue worker's status, for health checks and monitoring. */
+export interface QueueWorkerHealth {
+  /** The worker is open and has had no fatal error. */
+  readonly live: boolean
+  /** Live and not stalled. Stays true when there are no records, and while records only wait for running handlers. */
+  readonly progressing: boolean
+  /** What has been failing, or has kept waiting records from the worker, for 10 seconds; otherwise null. */
+  readonly stalled: Stall | null
+  /** The member id in the group. */
+  readonly memberId: string
+  /** The handlers that are running. */
+  readonly runningRecords: number
+  /** How long the oldest running handler has run; 0 if none is running. */
+  readonly longestRunningMs: number
+  /** Finished records whose acknowledgement the broker has not confirmed yet. */
+  readonly unconfirmedRecords: number
+  /** The worker's fatal error, or else the cause of its stall, or else an error that persists. */
+  readonly lastError: VltavaError | null
+}
 
 export class QueueConsumer {
   /** Resolves when the consumer has closed, with its fatal error if it had one. */
@@ -62,7 +78,7 @@ export class QueueConsumer {
   #stallCheckAtMs: number
 
   constructor(client: ClientContext, options: QueueConsumerOptions, gate: LastAttemptGate) {
-    const { clock, log, cpu } = client.environment
+    const { clock, log } = client.environment
     this.closed = this.#closed.promise
     this.#loop = new WorkLoop(client, {
       run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
@@ -73,7 +89,6 @@ export class QueueConsumer {
       options,
       clock,
       log,
-      cpu,
       wake: () => {
         // While the pool starts handlers, a run of the loop would split their acknowledgements and the next fetch into several requests.
         if (!this.#pool.isStarting) this.#loop.wake()
@@ -310,4 +325,29 @@ export class QueueConsumer {
       log.warn('on-stalled-failed', { group, error: describeThrown(thrown) }),
     )
   }
+}
+
+/**
+ * The problem to report: the failure that has lasted longest, unless that is no stall yet and one of the waits is.
+ * @param waits the most specific first
+ */
+function mainProblem(
+  failures: readonly QueueProblem[],
+  waits: readonly Wait[],
+  nowMs: number,
+): QueueProblem | null {
+  const [longest = null] = failures.toSorted((a, b) => a.firstFailureAtMs - b.firstFailureAtMs)
+  const wait = waits.find(({ sinceMs }) => nowMs - sinceMs >= STALLED_AFTER_MS)
+  if (wait === undefined || (longest !== null && isStall(longest, nowMs))) return longest
+  const detail = longest === null ? wait.detail : `${wait.detail} ${longest.error.message}`
+  const error = new VltavaError(longest?.error.code ?? 'REQUEST_TIMED_OUT', detail, { definite: true })
+  return { reason: wait.reason, firstFailureAtMs: wait.sinceMs, error }
+}
+
+function isStall({ firstFailureAtMs }: QueueProblem, nowMs: number): boolean {
+  return nowMs - firstFailureAtMs >= STALLED_AFTER_MS
+}
+
+function toStall({ reason, error }: QueueProblem): Stall {
+  return { reason, detail: error.message, record: null }
 }

@@ -1,10 +1,12 @@
 // What the parts of a queue consumer share, and what it reports to its owner.
+
+import type { Clock } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { QueueOptions, QueueStart, ResettableOption } from '../../model/queues/queue-policy.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { ClientEnvironment } from '../common/environment.ts'
+import type { RetryState } from '../cluster/retry.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { RetryState } from '../groups/group-context.ts'
 import type { Stall } from '../groups/group-options.ts'
 import type { RecordHandler, WorkerHandlerContext } from '../groups/run-options.ts'
 
@@ -65,8 +67,10 @@ export interface QueueConsumerOptions {
   readonly onAcknowledged: ((attempt: Attempt, result: AcknowledgementResult) => void) | null
 }
 
-export interface QueueContext extends Pick<ClientEnvironment, 'clock' | 'log' | 'cpu'> {
+export interface QueueContext {
   readonly client: ClientContext
+  readonly clock: Clock
+  readonly log: Log
   readonly options: QueueConsumerOptions
   /** Schedules a run of the consumer's loop. */
   readonly wake: () => void
@@ -82,4 +86,15 @@ export interface QueueContext extends Pick<ClientEnvironment, 'clock' | 'log' | 
 export interface QueueMember {
   readonly groupId: string
   readonly memberId: string
+}
+
+export interface QueueProblem extends Pick<RetryState, 'error' | 'firstFailureAtMs'> {
+  readonly reason: Stall['reason']
+}
+
+/** Something that keeps records from the worker although no request has failed. */
+export interface Wait {
+  readonly reason: Stall['reason']
+  readonly sinceMs: number
+  readonly detail: string
 }

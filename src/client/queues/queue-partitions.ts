@@ -11,10 +11,8 @@ import {
   UNKNOWN_TOPIC_WAIT_MS,
   unknownTopicError,
 } from '../cluster/cluster-view.ts'
-import { retryDelayMs } from '../cluster/retry.ts'
-import { nextRetryState, type RetryState } from '../groups/group-context.ts'
-import type { QueueContext, QueueSubscription } from './queue-context.ts'
-import type { QueueProblem } from './queue-health.ts'
+import { nextRetryState, type RetryState, retryDelayMs } from '../cluster/retry.ts'
+import type { QueueContext, QueueProblem, QueueSubscription } from './queue-context.ts'
 
 export interface QueuePartition {
   readonly topic: string
@@ -82,9 +80,11 @@ const RECOVERY_MS = 3_000
 export class QueuePartitions {
   readonly #context: QueueContext
   #topics: readonly SubscribedTopic[]
-  #targets: readonly FetchTarget[] = []
-  #hasSingleLeader = false
-  #epochChangeCount = 0
+  targets: readonly FetchTarget[] = []
+  /** Whether one target has every partition, and none is backing off. */
+  hasSingleLeader = false
+  /** Counts the new leader epochs of all partitions. */
+  epochChangeCount = 0
   /** When the targets must be computed again. */
   #outdatedAtMs = 0
 
@@ -97,20 +97,6 @@ export class QueuePartitions {
       partitions: [],
       missing: null,
     }))
-  }
-
-  get targets(): readonly FetchTarget[] {
-    return this.#targets
-  }
-
-  /** Whether one target has every partition, and none is backing off. */
-  get hasSingleLeader(): boolean {
-    return this.#hasSingleLeader
-  }
-
-  /** Counts the new leader epochs of all partitions. */
-  get epochChangeCount(): number {
-    return this.#epochChangeCount
   }
 
   get areAllKnown(): boolean {
@@ -250,7 +236,7 @@ export class QueuePartitions {
       } else if (leaderEpoch > known.leaderEpoch) {
         known.leader = leader
         known.leaderEpoch = leaderEpoch
-        known.lastEpochChange = ++this.#epochChangeCount
+        known.lastEpochChange = ++this.epochChangeCount
         known.notBeforeMs = 0
         // The backoff starts anew with a new leader.
         known.retryState &&= { ...known.retryState, failures: 0 }
@@ -281,7 +267,7 @@ export class QueuePartitions {
       }
       isComplete = false
     }
-    this.#targets = [...byLeader].flatMap(([broker, partitions]) =>
+    this.targets = [...byLeader].flatMap(([broker, partitions]) =>
       [...new Set(partitions.map(({ priority }) => priority))].map((priority) =>
         toTarget(
           broker,
@@ -290,7 +276,7 @@ export class QueuePartitions {
         ),
       ),
     )
-    this.#hasSingleLeader = isComplete && this.#targets.length === 1
+    this.hasSingleLeader = isComplete && this.targets.length === 1
   }
 }
 

@@ -30,19 +30,15 @@ import { shareFetch } from '../../formats/protocol/queues/share-fetch.ts'
 import type { ReceivedMessage } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { SHARE_FETCH_EXTRA_WAIT_MAX_MS } from '../../model/limits.ts'
+import { SHARE_FETCH_EXTRA_WAIT_MAX_MS, SHARE_PRIORITY_RATIO } from '../../model/limits.ts'
 import type { AbandonedFilter } from '../../model/queues/share-state.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 import { emptyResponsePauseMs } from '../consumer/fetch-rules.ts'
 import { describePartition } from '../groups/owned-partition.ts'
-import type { Delivery } from './delivery.ts'
-import { EarlyCancellations } from './early-cancellations.ts'
+import { type Delivery, EarlyCancellations } from './delivery.ts'
 import type { HandlerPool } from './handler-pool.ts'
 import type { GateMember, LastAttemptGate } from './last-attempt-gate.ts'
-import { LockLosses } from './lock-losses.ts'
-import { type PriorityTurn, PriorityTurns } from './priority-turns.ts'
-import type { QueueContext } from './queue-context.ts'
-import type { Wait } from './queue-health.ts'
+import type { QueueContext, Wait } from './queue-context.ts'
 import type { QueueMembership } from './queue-membership.ts'
 import {
   type FetchTarget,
@@ -50,7 +46,7 @@ import {
   type QueuePartition,
   type QueuePartitions,
 } from './queue-partitions.ts'
-import { ShareSession } from './share-session.ts'
+import { LockLosses, ShareSession } from './share-session.ts'
 
 const PARKED_WAIT_MS = 5_000
 /** A running record keeps its whole response in memory, so responses are smaller than a consumer's. */
@@ -112,7 +108,7 @@ interface Candidate {
   readonly target: FetchTarget
 }
 
-export interface ShareFetcherParts {
+interface ShareFetcherParts {
   readonly membership: QueueMembership
   readonly partitions: QueuePartitions
   readonly pool: HandlerPool
@@ -148,7 +144,7 @@ export class ShareFetcher {
     this.#priorities = context.options.topics.some(({ priority }) => priority > 0)
       ? new PriorityTurns()
       : null
-    this.#gateMember = { pool: parts.pool, wake: context.wake, wakeAt: context.wakeAt }
+    this.#gateMember = { context, pool: parts.pool }
     parts.gate.add(this.#gateMember)
   }
 
@@ -399,13 +395,11 @@ export class ShareFetcher {
       this.#parts.dial(broker)
       return null
     }
-    const { member } = this.#parts.membership
     const session = new ShareSession(this.#context, {
       brokerId,
       connection,
-      member,
+      member: this.#parts.membership.member,
       losses: this.#losses,
-      earlyCancellations: this.#earlyCancellations,
     })
     this.#sessions.set(brokerId, session)
     return session
@@ -592,14 +586,10 @@ export class ShareFetcher {
         // The client has learned of a new leader epoch since it sent this fetch, so the lock may already have ended. No handler starts on
         // its records until a renewal has succeeded.
         const isOvertaken = partition.lastEpochChange > fetch.epochChangeCount
-        const deliveries = session.hold(partition, result, {
-          batches,
-          sentAtMs,
-          nowMs,
-          isOvertaken,
-        })
-        recordCount += deliveries.length
-        this.#offer(fetch, deliveries)
+        const lock = session.hold(partition, result, { batches, sentAtMs, nowMs, isOvertaken })
+        this.#earlyCancellations.applyTo(lock)
+        recordCount += lock.deliveries.length
+        this.#offer(fetch, lock.deliveries)
       } catch (thrown) {
         if (!(thrown instanceof VltavaError)) throw thrown
         failed.add(partition)
@@ -657,4 +647,66 @@ function toWait(
   if (blockage === undefined || partition === undefined) return null
   const detail = `The worker gets none of the records that wait in ${describePartition(partition)}. ${blockage.detail}`
   return { reason: 'partition', sinceMs: nowMs - blockage.forMs, detail }
+}
+
+interface PriorityTurn {
+  /** 0 is the most urgent. */
+  readonly priority: number
+  readonly maxRecords: number
+  /** Call with the number of records that the turn's fetch has brought. */
+  readonly settle: (recordCount: number) => void
+}
+
+/**
+ * Decides which priority gets the worker's free handler slots: the most urgent one that has records. But every tenth slot goes to the other
+ * priorities in turn, so that they do not starve (JOB-23). A slot counts only once a fetch has filled it.
+ */
+class PriorityTurns {
+  /** How many urgent records went ahead of waiting ones. For every SHARE_PRIORITY_RATIO of them, the other priorities are owed one slot. */
+  #overtakenCount = 0
+  /** The less urgent priority that got the last owed slots. */
+  #lastOther = 0
+
+  /** Call while only one priority has records, so that an old debt does not delay the next urgent ones. */
+  reset(): void {
+    this.#overtakenCount = 0
+  }
+
+  /**
+   * Chooses the priority of the next fetch. The slots that are owed go first, to the less urgent priorities in turn. Otherwise the most
+   * urgent priority gets all free slots. If that one is `busy` and not `ready`, the result is null, and the slots wait for it.
+   * `settle` keeps the account. Owed slots that their fetch did not fill are owed again. Urgent records add to the debt if others were
+   * waiting. But records pay the debt off if they were fetched while a more urgent priority was `held`.
+   * @param ready the priorities that have records and can be fetched now
+   * @param busy the most urgent priority that can be fetched again after a response; Infinity if there is none
+   * @param held the priorities whose records wait for the queue's concurrency limit or rate limit
+   */
+  next(
+    ready: readonly number[],
+    busy: number,
+    freeSlots: number,
+    held: readonly number[],
+  ): PriorityTurn | null {
+    const first = Math.min(busy, ...ready)
+    const others = ready.filter((priority) => priority > first).sort((a, b) => a - b)
+    const owedSlots = Math.min(freeSlots, Math.floor(this.#overtakenCount / SHARE_PRIORITY_RATIO))
+    if (owedSlots > 0 && others.length > 0) {
+      this.#lastOther = others.find((priority) => priority > this.#lastOther) ?? others[0]!
+      this.#overtakenCount -= owedSlots * SHARE_PRIORITY_RATIO
+      const settle = (recordCount: number): void => {
+        this.#overtakenCount += (owedSlots - recordCount) * SHARE_PRIORITY_RATIO
+      }
+      return { priority: this.#lastOther, maxRecords: owedSlots, settle }
+    }
+    if (!ready.includes(first)) return null
+    const settle = (recordCount: number): void => {
+      if (held.some((priority) => priority < first))
+        this.#overtakenCount = Math.max(0, this.#overtakenCount - recordCount * SHARE_PRIORITY_RATIO)
+      else if (others.length > 0) this.#overtakenCount += recordCount
+      // The other priorities wait for a limit of the queue, which the coordinator divides. One owed slot is enough to get them in line.
+      else if (held.some((priority) => priority > first) && this.#overtakenCount < SHARE_PRIORITY_RATIO)
+        this.#overtakenCount += recordCount
+    }
+    return { priority: first, maxRecords: freeSlots, settle }
+  }
 }

@@ -1,5 +1,5 @@
 // Writes dead letters as a failed consumer does, and reads what a replay has written.
-import { deadLetterHeaders } from '../../../src/client/groups/failure-reason.ts'
+import { deadLetterHeaders } from '../../../src/client/groups/dead-letter-producer.ts'
 import type { Client, ConsumerRecord, ProducerHeader, ProducerRecord } from '../../../src/index.ts'
 import type { DeadLetterInfo } from '../../../src/model/queues/dead-letter-format.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deadLetterHeaders } from '../../../src/client/groups/failure-reason.ts'
+import { deadLetterHeaders } from '../../../src/client/groups/dead-letter-producer.ts'
 import {
   deadLetterTopicName,
   parseDeadLetter,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { StartMemory } from '../../../src/client/groups/start-memory.ts'
+import { StartMemory } from '../../../src/client/groups/start-offset-resolver.ts'
 
 const at = (recoveryCount: number, endOffset: number, endOffsetAtRecovery = 0) => ({
   recoveryCount,

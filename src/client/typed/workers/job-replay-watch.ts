@@ -5,7 +5,7 @@
 import type { Timer } from '../../../base/clock.ts'
 import { retryDelayMs } from '../../cluster/retry.ts'
 import type { Delivery } from '../../queues/delivery.ts'
-import { RENEWALS_PER_LOCK } from '../../queues/lock-keeper.ts'
+import { RENEWALS_PER_LOCK } from '../../queues/share-session.ts'
 import { type ErasureScope, isErased } from './replay-check.ts'
 import type { WorkerHandler } from './worker-handler.ts'
 

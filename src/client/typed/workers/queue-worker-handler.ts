@@ -3,7 +3,7 @@
 // that was sent back for another try. Then `source` describes the original.
 import { isPromiseLike } from '../../../base/async/maybe-async.ts'
 import type { Log } from '../../../base/log.ts'
-import { describeThrown } from '../../groups/failure-reason.ts'
+import { describeThrown } from '../../groups/dead-letter-producer.ts'
 import type { Delivery } from '../../queues/delivery.ts'
 import type { QueueConsumerOptions } from '../../queues/queue-context.ts'
 import { ReplayWatch } from './job-replay-watch.ts'

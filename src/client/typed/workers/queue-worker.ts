@@ -3,8 +3,7 @@ import { type AbortOptions, CallAbort, resolveSignal, type SharedAbortListeners 
 import { isPlainObject, type Option, type OptionsInput, resolveOptions } from '../../common/options.ts'
 import { durationOption, toMs } from '../../common/unit-options.ts'
 import { RUN_OPTIONS } from '../../groups/run-options.ts'
-import type { QueueConsumer } from '../../queues/queue-consumer.ts'
-import type { QueueWorkerHealth } from '../../queues/queue-health.ts'
+import type { QueueConsumer, QueueWorkerHealth } from '../../queues/queue-consumer.ts'
 
 const CLOSE_OPTIONS = {
   /** How long to wait for running handlers. It can also cut short an earlier `close()`. At most `'1h'`. Default: `shutdownTimeout`. */

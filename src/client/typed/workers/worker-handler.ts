@@ -10,11 +10,15 @@ import { parseReplayedRecord, withoutDeadLetterHeaders } from '../../../model/qu
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { showValue } from '../../common/options.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
-import { costsNoAttempt } from '../../groups/codec-outage.ts'
-import { describeThrown } from '../../groups/failure-reason.ts'
-import { stepAfterFailure } from '../../groups/handler-invoker.ts'
+import { describeThrown } from '../../groups/dead-letter-producer.ts'
+import { costsNoAttempt } from '../../groups/outages.ts'
 import { PermanentError } from '../../groups/permanent-error.ts'
-import type { HandlerContext, RecordHandler, WorkerHandlerContext } from '../../groups/run-options.ts'
+import {
+  type HandlerContext,
+  type RecordHandler,
+  stepAfterFailure,
+  type WorkerHandlerContext,
+} from '../../groups/run-options.ts'
 import type { Delivery as QueueDelivery } from '../../queues/delivery.ts'
 import type { WorkerTransaction } from '../../transactions/transaction.ts'
 import type { RecordDecoder } from '../codecs/record-decoder.ts'
@@ -229,7 +233,7 @@ function actionAfter(
   { attempts, failureTopics }: ResolvedWorkerOptions,
 ): FailedBatchAttempt['action'] {
   if (signal.aborted) return 'retry'
-  const step = isFinal ? 'give-up' : stepAfterFailure(thrown, { attempt, batch: batch ?? null }, attempts)
+  const step = isFinal ? 'give-up' : stepAfterFailure(thrown, attempt, batch ?? null, attempts)
   if (step !== 'give-up') return step
   return failureTopics === null ? 'stop' : 'dead-letter'
 }

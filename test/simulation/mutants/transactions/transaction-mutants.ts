@@ -29,7 +29,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'the output of a record commits before earlier records are finished',
     item: 'EXACTLY-ONCE',
     edit: {
-      file: 'src/client/groups/output-queue.ts',
+      file: 'src/client/groups/exactly-once-committer.ts',
       text: 'owned.setOutput(pending, records.length === 0 ? null : { bytes, enqueue })',
       replacement: 'enqueue()',
     },
@@ -73,7 +73,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'a worker commits its output with the offset before its position',
     item: 'EXACTLY-ONCE',
     edit: {
-      file: 'src/client/groups/transactional-offsets.ts',
+      file: 'src/client/groups/offset-committer.ts',
       text: '...position, rewind:',
       replacement: '...position, offset: Math.max(0, position.offset - 1), rewind:',
     },
@@ -84,7 +84,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'a new owner does not wait for the pending offsets of its partitions',
     item: 'TXN-11',
     edit: {
-      file: 'src/client/groups/rebalancer.ts',
+      file: 'src/client/groups/consumer-coordinator.ts',
       text: 'resolve(partitions, true)',
       replacement: 'resolve(partitions, false)',
     },
@@ -100,9 +100,9 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'offsets in a transaction do not name their member',
     item: 'TXN-11',
     edit: {
-      file: 'src/client/groups/transactional-offsets.ts',
-      text: 'member: { memberId, memberEpoch }',
-      replacement: 'member: null',
+      file: 'src/client/groups/offset-committer.ts',
+      text: 'member: { memberId, memberEpoch }, positions: entries',
+      replacement: 'member: null, positions: entries',
     },
     killer: {
       kind: 'tests',
