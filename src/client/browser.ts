@@ -271,10 +271,9 @@ export type { BlockedPartition } from './reads/transaction-wait.ts'
 export type { ReadResult } from './session/one-shot-reader.ts'
 export type { ReadOptions } from './session/read-options.ts'
 export type { Session, SessionOptions } from './session/session.ts'
-export type { Table } from './table/table.ts'
+export type { Table, TableSnapshot } from './table/table.ts'
 export type { TableCallOptions, TableOptions } from './table/table-options.ts'
 export type { TableChange } from './table/table-rows.ts'
-export type { TableSnapshot } from './table/table-snapshot.ts'
 export type {
   AnyTransaction,
   OffsetToCommit,

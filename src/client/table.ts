@@ -7,10 +7,9 @@ import type { TableOptions } from './table/table-options.ts'
 
 // Sharing all of the reader's modules keeps the package from splitting them into more chunks (ADR 83).
 export { createReader } from './reader.ts'
-export type { Table } from './table/table.ts'
+export type { Table, TableSnapshot } from './table/table.ts'
 export type { TableCallOptions, TableOptions } from './table/table-options.ts'
 export type { TableChange } from './table/table-rows.ts'
-export type { TableSnapshot } from './table/table-snapshot.ts'
 
 /** A `Table` without `set` and `delete`, from `openTable()`. */
 export type ReadonlyTable<Value, Key = string> = Omit<Table<Value, Key>, 'set' | 'delete'>

@@ -7,8 +7,7 @@ import { TopicWarnings } from '../cluster/topic-warnings.ts'
 import { SharedAbortListeners } from '../common/abort.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
 import type { ClientEnvironment } from '../common/environment.ts'
-import type { ReaderConnection } from './reader-connection.ts'
-import { ReaderConnections } from './reader-connections.ts'
+import { type ReaderConnection, ReaderConnections } from './reader-connections.ts'
 
 export interface ReaderInit extends ClientInit {
   /** Makes `environment.cpu.codec(name)` available. Returns null if it already is. */

@@ -10,9 +10,8 @@ import { tableCodecs } from '../typed/codecs/table-codecs.ts'
 import type { TopicFormat } from '../typed/codecs/topic-codecs.ts'
 import { ReaderConsumer } from './reader-consumer.ts'
 import type { ReaderContext } from './reader-context.ts'
-import { ReaderFetcher } from './reader-fetcher.ts'
+import { ReaderFetcher, TopicMetadata } from './reader-fetcher.ts'
 import { resolveReaderConsumerOptions } from './reader-options.ts'
-import { TopicMetadata } from './topic-metadata.ts'
 
 export function readerTableSource(format: TopicFormat, context: ReaderContext): TableSource {
   return {

@@ -1,3 +1,4 @@
+// The options of a table and of its calls.
 import type { VltavaError } from '../../model/errors.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import type { Option, OptionsInput, ResolvedOptions } from '../common/options.ts'

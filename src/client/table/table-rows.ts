@@ -1,11 +1,14 @@
-// The rows of a table: the latest record of each key, as one read of the topic from its beginning has found them. No I/O.
-import { VltavaError } from '../../model/errors.ts'
+// The rows of a table: the latest record of each key, as one read of the topic from its beginning has found them.
+import { toByteString } from '../../base/byte-string.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { find, itemsOf, type SortedMap, withItem, without } from './sorted-map.ts'
+import type { ResolvedTableOptions } from './table-options.ts'
+import type { Decoded, TableSource } from './table-source.ts'
 
 /** A row, its node in the tree and its id take about this much of the heap. */
-export const ROW_OVERHEAD_BYTES = 200
+const ROW_OVERHEAD_BYTES = 200
 
 export interface Row extends Pick<ConsumerRecord, 'partition' | 'offset' | 'leaderEpoch' | 'timestampMs'> {
   /** The key's bytes, one in each character. As for compaction, keys are equal if their bytes are. */
@@ -104,4 +107,46 @@ export class TableRows {
 
 function isLater(a: Row, b: Row): boolean {
   return (a.timestampMs - b.timestampMs || a.partition - b.partition) > 0
+}
+
+/**
+ * Decodes records into the rows of a table, and leaves out records without a key. A tombstone is not decoded, so it can delete a key that
+ * the codec refuses.
+ */
+export async function decodeRows(
+  records: readonly ConsumerRecord[],
+  source: TableSource,
+  { onDecodeError }: ResolvedTableOptions,
+): Promise<Row[]> {
+  const rows: Row[] = []
+  for (const record of records) {
+    const { key, value, partition, offset, leaderEpoch, timestampMs } = record
+    if (key === null) continue
+    let decoded: Decoded | null = null
+    let error: VltavaError | null = null
+    try {
+      // A codec may return a view of its input, which would keep the whole fetch response in memory.
+      const decoding =
+        value && source.decode({ ...record, key: new Uint8Array(key), value: new Uint8Array(value) })
+      decoded = decoding !== null && 'then' in decoding ? await decoding : decoding
+    } catch (thrown) {
+      const failure = toVltavaError(thrown)
+      if (failure.code !== 'DECODE_FAILED') throw failure
+      if (onDecodeError === null) error = failure
+      else await onDecodeError(failure, record)
+    }
+    const sizeBytes = ROW_OVERHEAD_BYTES + key.length + (value?.length ?? 0)
+    rows.push({
+      id: toByteString(key),
+      key: decoded?.key,
+      value: decoded?.value ?? undefined,
+      partition,
+      offset,
+      leaderEpoch,
+      timestampMs,
+      sizeBytes,
+      error,
+    })
+  }
+  return rows
 }

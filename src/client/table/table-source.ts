@@ -11,13 +11,9 @@ import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import type { OwnTransactions, PartitionEnd } from '../reads/transaction-wait.ts'
 
-export interface PartitionBounds extends PartitionEnd {
-  readonly logStartOffset: Offset
-}
-
 export interface TopicBounds {
   readonly topic: TopicView
-  readonly partitions: ReadonlyMap<PartitionIndex, PartitionBounds>
+  readonly partitions: ReadonlyMap<PartitionIndex, PartitionEnd & { readonly logStartOffset: Offset }>
 }
 
 export type TableBatch = Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'leaderEpoch' | 'cursor'>

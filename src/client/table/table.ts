@@ -1,33 +1,54 @@
-// The public methods of a table. A `TableFeed` reads the topic in the background and keeps the rows, and this class reads and waits for
-// them.
+// The public side of a table: `Table`, its snapshots, and the waits until it has applied a part of the log. A `TableFeed` reads the topic
+// in the background, and keeps the rows.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { toByteString } from '../../base/byte-string.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
+import { isUint8Array } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { CallAbort } from '../common/abort.ts'
 import { resolveOptions, showValue } from '../common/options.ts'
-import type { Receipt } from '../common/records.ts'
+import { describeBlockingTransaction, type Receipt } from '../common/records.ts'
+import { hashTopicName, parseToken } from '../common/token.ts'
 import { toMs } from '../common/unit-options.ts'
-import { TableFeed } from './table-feed.ts'
+import { find, itemsOf, type SortedMap } from './sorted-map.ts'
+import { type PartitionPosition, TableFeed } from './table-feed.ts'
 import {
   TABLE_CALL_OPTIONS,
   TABLE_OPTIONS,
   type TableCallOptions,
   type TableOptions,
 } from './table-options.ts'
-import type { AnyChange, TableChange } from './table-rows.ts'
-import { encodeRowId, TableSnapshot } from './table-snapshot.ts'
+import type { AnyChange, Row, TableChange } from './table-rows.ts'
 import type { TableSource } from './table-source.ts'
-import { currentEnds, type TableWait, tokenPositions, waitUntilApplied } from './table-waits.ts'
 
-export type TableWriter = (write: {
+type TableWriter = (write: {
   readonly key: unknown
   readonly value: unknown
   readonly signal: TableCallOptions['signal']
   /** Whether to write with `append`. A login token that is limited to single keys allows `append`, but not `send`. */
   readonly usesAppend: boolean
 }) => Promise<Receipt>
+
+export async function loadTable<Value, Key, ValueInput, KeyInput>(
+  source: TableSource,
+  given: TableOptions<KeyInput>,
+  writer: TableWriter,
+): Promise<Table<Value, Key, ValueInput, KeyInput>> {
+  const options = resolveOptions(TABLE_OPTIONS, given, 'table')
+  const abort = new CallAbort(source.abortListeners, options.signal, 'table')
+  abort.throwIfAborted()
+  const feed = new TableFeed(source, options)
+  try {
+    await waitUntilApplied(feed, { call: 'table', abort, timeoutMs: toMs(options.timeout) }, () =>
+      Promise.resolve([]),
+    )
+  } catch (thrown) {
+    feed.stop()
+    throw thrown
+  }
+  return new Table(feed, writer)
+}
 
 /**
  * The latest committed value of each key of a topic, in memory and kept up to date. Created by `topic.table()`.
@@ -213,22 +234,143 @@ export class Table<Value, Key = string, ValueInput = Value, KeyInput = Key>
   }
 }
 
-export async function loadTable<Value, Key, ValueInput, KeyInput>(
-  source: TableSource,
-  given: TableOptions<KeyInput>,
-  writer: TableWriter,
-): Promise<Table<Value, Key, ValueInput, KeyInput>> {
-  const options = resolveOptions(TABLE_OPTIONS, given, 'table')
-  const abort = new CallAbort(source.abortListeners, options.signal, 'table')
-  abort.throwIfAborted()
-  const feed = new TableFeed(source, options)
-  try {
-    await waitUntilApplied(feed, { call: 'table', abort, timeoutMs: toMs(options.timeout) }, () =>
-      Promise.resolve([]),
-    )
-  } catch (thrown) {
-    feed.stop()
-    throw thrown
+/**
+ * The contents of a table at one moment, from `table.snapshot()`. It never changes.
+ * @example
+ * ```ts
+ * import { createClient, text } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * await using table = await client.topic('names', { value: text() }).table()
+ * const before = table.snapshot()
+ * await table.set('ada', 'Ada Lovelace')
+ * console.log(before.get('ada'), table.get('ada'))
+ * ```
+ */
+export class TableSnapshot<Value, Key = string, KeyInput = Key> implements Iterable<[Key, Value]> {
+  readonly #rows: SortedMap<Row>
+  readonly #source: TableSource
+
+  /** Internal; use `table.snapshot()`. */
+  constructor(rows: SortedMap<Row>, source: TableSource) {
+    this.#rows = rows
+    this.#source = source
   }
-  return new Table(feed, writer)
+
+  /** The number of keys. */
+  get size(): number {
+    return this.#rows?.size ?? 0
+  }
+
+  /** The value of the key; undefined if it is absent. Do not modify it. */
+  get(key: KeyInput): Value | undefined {
+    return find(this.#rows, encodeRowId(this.#source, key))?.value as Value | undefined
+  }
+
+  /** Whether the key has a value. */
+  has(key: KeyInput): boolean {
+    return this.get(key) !== undefined
+  }
+
+  /** The keys, in the order of their encoded bytes. */
+  *keys(): IterableIterator<Key> {
+    for (const { key } of itemsOf(this.#rows)) yield key as Key
+  }
+
+  /** The values, in the order of `keys`. */
+  *values(): IterableIterator<Value> {
+    for (const { value } of itemsOf(this.#rows)) yield value as Value
+  }
+
+  /** The keys with their values, in the order of `keys`. */
+  *entries(): IterableIterator<[Key, Value]> {
+    for (const { key, value } of itemsOf(this.#rows)) yield [key as Key, value as Value]
+  }
+
+  /** The same as `entries`. */
+  [Symbol.iterator](): IterableIterator<[Key, Value]> {
+    return this.entries()
+  }
+}
+
+/** @throws VltavaError INVALID_VALUE; INVALID_ARGUMENT if the key codec is async */
+function encodeRowId(source: TableSource, key: unknown): string {
+  const encoded = source.encodeKey(key)
+  if (typeof encoded === 'string')
+    return /^[ -~]*$/.test(encoded) ? encoded : toByteString(source.environment.cpu.encodeUtf8(encoded))
+  if (isUint8Array(encoded)) return toByteString(encoded)
+  encoded.then(undefined, () => {})
+  throw new VltavaError(
+    'INVALID_ARGUMENT',
+    `Topic "${source.topic}" has an async key codec, so its table cannot look up a key. Iterate over the table, or use a synchronous key codec.`,
+  )
+}
+
+interface TableWait {
+  readonly call: string
+  readonly abort: CallAbort
+  readonly timeoutMs: number
+}
+
+/** Waits until the table has applied the positions that `findPositions` returns. The timeout covers finding them too. */
+async function waitUntilApplied(
+  feed: TableFeed,
+  { call, abort, timeoutMs }: TableWait,
+  findPositions: () => Promise<readonly PartitionPosition[]>,
+): Promise<void> {
+  const { notifier } = feed
+  let found: readonly PartitionPosition[] | VltavaError | null = null
+  const isApplied = (): boolean => {
+    abort.throwIfAborted()
+    feed.throwIfStopped()
+    if (found instanceof VltavaError) throw found
+    return found !== null && feed.hasApplied(found)
+  }
+  const onFound = (result: readonly PartitionPosition[] | VltavaError): void => {
+    found = result
+    notifier.notify()
+  }
+  const wait = (): Promise<boolean> => {
+    findPositions().then(onFound, (thrown: unknown) => onFound(toVltavaError(thrown)))
+    return notifier.until(isApplied, timeoutMs)
+  }
+  if (await abort.step(wait, () => notifier.notify())) return
+  const detail = `${call}: the table of "${feed.source.topic}" has not caught up within ${timeoutMs} ms. ${likelyCause(feed)}`
+  throw new VltavaError('REQUEST_TIMED_OUT', detail)
+}
+
+/** The current end of each partition. It is the high watermark, because an open transaction can hold back acknowledged records. */
+async function currentEnds(feed: TableFeed): Promise<PartitionPosition[]> {
+  const { partitions } = await feed.check()
+  return [...partitions].map(([partition, { highWatermark }]) => ({
+    partition,
+    offset: highWatermark,
+    leaderEpoch: -1,
+  }))
+}
+
+/** The positions of a token in the partitions that the table reads. A session's token may name other topics too. */
+async function tokenPositions(feed: TableFeed, token: string): Promise<PartitionPosition[]> {
+  const nameHash = hashTopicName(feed.source.topic)
+  const positions = parseToken(token).filter(({ topic }) => topic.nameHash === nameHash)
+  const fits = (): boolean => {
+    const { topicId, partitions } = feed.lastLookup!.topic
+    return positions.every(
+      ({ topic, partition }) => topic.topicId === topicId && partition < partitions.length,
+    )
+  }
+  if (!fits()) await feed.check()
+  if (fits()) return positions.filter(({ partition }) => feed.lastLookup!.partitions.has(partition))
+  throw new VltavaError(
+    'INVALID_TOKEN',
+    `The token belongs to a deleted topic "${feed.source.topic}", or to another cluster. Go on without it.`,
+  )
+}
+
+function likelyCause({ lastError, lastLookup }: TableFeed): string {
+  if (lastError !== null) return lastError.message
+  for (const [partition, { openTransaction }] of lastLookup?.partitions ?? [])
+    if (openTransaction)
+      return `Partition ${partition} was blocked by ${describeBlockingTransaction({ transactionalId: null, ...openTransaction })}.`
+  return 'Look for an open transaction or an unavailable partition, or raise the timeout.'
 }
