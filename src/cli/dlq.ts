@@ -3,12 +3,15 @@
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
-import { hasDeadLetterPrefix } from '../client/dead-letters/dead-letter-names.ts'
 import type { DeadLetterPosition } from '../client/dead-letters/dead-letter-options.ts'
 import type { DeadLetterTopicListing } from '../client/dead-letters/dead-letters.ts'
 import type { DeadLetter } from '../client/dead-letters/letter-scan.ts'
 import { describeExpired, describeHeldBack, describeReplay } from '../client/dead-letters/replay-result.ts'
-import { type DeadLetterInfo, deadLetterTopicName } from '../model/queues/dead-letter-format.ts'
+import {
+  type DeadLetterInfo,
+  deadLetterTopicName,
+  hasDeadLetterPrefix,
+} from '../model/queues/dead-letter-format.ts'
 import { encodeBytes, recordToJson } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'

@@ -2,8 +2,8 @@
 // would use, with that command's credentials, and changes nothing there.
 import { statSync } from 'node:fs'
 import type { Admin } from '../../client/admin/admin.ts'
-import { hasDeadLetterPrefix } from '../../client/dead-letters/dead-letter-names.ts'
 import { createClient } from '../../client/node.ts'
+import { hasDeadLetterPrefix } from '../../model/queues/dead-letter-format.ts'
 import { type CommonOptions, connectionTo, resolveTarget } from '../terminal/client-options.ts'
 import { PATH_FIELDS } from '../terminal/profiles.ts'
 import { expandHome } from '../terminal/secret-file.ts'

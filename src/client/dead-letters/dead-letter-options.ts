@@ -1,3 +1,4 @@
+// The options of the calls of `client.deadLetters`.
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -82,11 +83,7 @@ export const REPLAY_OPTIONS = {
   /** Sends `letter` even if it was already replayed or skipped, so that it may be processed twice. Default false. */
   again: booleanOption(false),
   /** Called after each transaction with the number of letters that the call has replayed so far. */
-  onProgress: customOption<((progress: { readonly count: number }) => void) | null>({
-    fallback: null,
-    allowed: 'a function or null',
-    check: (value) => value === null || typeof value === 'function',
-  }),
+  onProgress: callbackOption<(progress: { readonly count: number }) => void>(),
 } as const
 
 /** Options of `deadLetters.describe()`. Give `deadLetterTopic`, or both `topic` and `group`. */

@@ -1,15 +1,18 @@
+// The public API of dead letters. It lists and counts them with a `LetterScan`, and replays or skips them with a `ReplayRun`. A letter is
+// *pending* until it is replayed or skipped, and then *done*. Its *source* is the topic and group that it failed in. A *mark* records a
+// letter that is done out of order.
 import { recordSizeBytes } from '../../formats/record/batch-builder.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { isProgressGroup } from '../../model/group-names.ts'
+import type { Offset } from '../../model/ids.ts'
 import { DEAD_LETTER_LIST_MAX_BYTES } from '../../model/limits.ts'
-import { deadLetterTopicName } from '../../model/queues/dead-letter-format.ts'
+import { deadLetterTopicName, hasDeadLetterPrefix } from '../../model/queues/dead-letter-format.ts'
 import { topicProgressGroup } from '../../model/queues/progress-groups.ts'
 import type { CountsByTopic, PendingLettersQuery } from '../admin/queues/queue-description.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { type AbortOptions, CallAbort, SIGNAL_OPTION } from '../common/abort.ts'
 import { resolveOptions } from '../common/options.ts'
 import { TRANSACTION_WAIT_MS } from '../reads/transaction-wait.ts'
-import { hasDeadLetterPrefix } from './dead-letter-names.ts'
 import {
   type DescribeDeadLettersOptions,
   LIST_OPTIONS,
@@ -24,9 +27,8 @@ import {
   type SkipDeadLettersOptions,
   type StreamDeadLettersOptions,
 } from './dead-letter-options.ts'
-import { countLetters, countPending, countPendingBySource } from './letter-count.ts'
-import { countUnmarked } from './letter-marks.ts'
 import {
+  countUnmarked,
   type DeadLetter,
   type DeadLetterCall,
   type DeadLetterHost,
@@ -34,10 +36,16 @@ import {
   isSelected,
   type LetterScan,
   type MaybeHeldBack,
+  marksEndOffset,
+  type ScannedPartition,
   startScan,
 } from './letter-scan.ts'
 import { type ReplayResult, requireAllLetters } from './replay-result.ts'
 import { type ReplayPlan, ReplayRun } from './replay-run.ts'
+
+const COUNTED_PAGES_MAX = 20
+/** The pages that one count by source reads, besides the first of each partition. The console repeats it every few seconds. */
+const SOURCE_COUNT_PAGES_MAX = 40
 
 /** The counts of a whole dead-letter topic. */
 export interface DeadLetterTopicDescription extends MaybeHeldBack {
@@ -232,38 +240,6 @@ async function listProgressGroups({ admin, abort }: DeadLetterCall): Promise<rea
   return (await abort.step(() => admin.groups.list())).map(({ group }) => group).filter(isProgressGroup)
 }
 
-/**
- * Letters before the committed offset of the topic's progress group are done. A later letter is pending, unless the progress group of its
- * source has passed it, or it has a mark, which records a single letter that was done out of order.
- */
-async function describeTopic(
-  call: DeadLetterCall,
-  name: string,
-  progressGroups: readonly string[],
-): Promise<DeadLetterTopicDescription> {
-  const scan = await startScan(call, await findDeadLetterTopic(call, name))
-  const sourcePrefix = `${topicProgressGroup(name)}/`
-  const hasSourceProgress = progressGroups.some((group) => group.startsWith(sourcePrefix))
-  const counts = { pending: 0, total: 0, expired: 0 }
-  let isExact = true
-  for (const scanned of scan.partitions) {
-    const { logStartOffset, committedOffset, endOffset } = scanned
-    const from = Math.max(logStartOffset, committedOffset)
-    const done = await countLetters(scan, scanned, {
-      from: logStartOffset,
-      to: Math.min(from, endOffset),
-      readsAll: false,
-    })
-    const rest = await countLetters(scan, scanned, { from, to: endOffset, readsAll: hasSourceProgress })
-    isExact &&= done.isExact && rest.isExact
-    counts.total += done.total + rest.total
-    // If the log starts after the committed offset, the letters in between were deleted while pending, except those with a mark.
-    counts.expired += countUnmarked(scanned.marks, committedOffset, from)
-    counts.pending += rest.total - rest.done
-  }
-  return { name, ...counts, ...scan.heldBack, ...(!isExact && { isUpperBound: true }) }
-}
-
 async function startListing(call: DeadLetterCall, { deadLetterTopic }: Selection): Promise<LetterScan> {
   return await startScan(call, await findDeadLetterTopic(call, deadLetterTopic), TRANSACTION_WAIT_MS)
 }
@@ -296,4 +272,102 @@ function withOwnBytes(letter: DeadLetter): DeadLetter {
   const copy = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
   const headers = letter.headers.map(({ key, value }) => ({ key, value: copy(value) }))
   return { ...letter, key: copy(letter.key), value: copy(letter.value), headers }
+}
+
+/**
+ * Letters before the committed offset of the topic's progress group are done. A later letter is pending, unless the progress group of its
+ * source has passed it, or it has a mark, which records a single letter that was done out of order.
+ */
+async function describeTopic(
+  call: DeadLetterCall,
+  name: string,
+  progressGroups: readonly string[],
+): Promise<DeadLetterTopicDescription> {
+  const scan = await startScan(call, await findDeadLetterTopic(call, name))
+  const sourcePrefix = `${topicProgressGroup(name)}/`
+  const hasSourceProgress = progressGroups.some((group) => group.startsWith(sourcePrefix))
+  const counts = { pending: 0, total: 0, expired: 0 }
+  let isExact = true
+  for (const scanned of scan.partitions) {
+    const { logStartOffset, committedOffset, endOffset } = scanned
+    const from = Math.max(logStartOffset, committedOffset)
+    const done = await countLetters(scan, scanned, {
+      from: logStartOffset,
+      to: Math.min(from, endOffset),
+      readsAll: false,
+    })
+    const rest = await countLetters(scan, scanned, { from, to: endOffset, readsAll: hasSourceProgress })
+    isExact &&= done.isExact && rest.isExact
+    counts.total += done.total + rest.total
+    // If the log starts after the committed offset, the letters in between were deleted while pending, except those with a mark.
+    counts.expired += countUnmarked(scanned.marks, committedOffset, from)
+    counts.pending += rest.total - rest.done
+  }
+  return { name, ...counts, ...scan.heldBack, ...(!isExact && { isUpperBound: true }) }
+}
+
+/**
+ * Counts the letters in a range of offsets without reading all of them. A difference of offsets alone would also count transaction markers,
+ * and aborted or erased letters. So it reads pages until offsets look like an exact count: the last page had a letter at every offset, no
+ * mark follows, and no letter can be erased. It also stops after COUNTED_PAGES_MAX pages. It counts the rest by offsets, so it never counts
+ * too few.
+ * @param range `readsAll`: read every page, because sources have their own progress, and only a letter itself shows whether it is done
+ * @returns `done`: how many of the letters that were read are not pending
+ */
+async function countLetters(
+  scan: LetterScan,
+  scanned: ScannedPartition,
+  range: { readonly from: Offset; readonly to: Offset; readonly readsAll: boolean },
+): Promise<{ readonly total: number; readonly done: number; readonly isExact: boolean }> {
+  let [offset, total, done, pages] = [range.from, 0, 0, 0]
+  for await (const { letters, nextOffset } of scan.pages(scanned, range)) {
+    const hasGaps = letters.length < nextOffset - offset || scan.hasIndexedTopic
+    offset = nextOffset
+    total += letters.length
+    done += letters.filter(({ isPending }) => !isPending).length
+    const isMarkAhead = offset > scanned.committedOffset && offset < marksEndOffset(scanned.marks)
+    if (!range.readsAll && (!(hasGaps || isMarkAhead) || ++pages === COUNTED_PAGES_MAX)) break
+  }
+  return { total: total + Math.max(0, range.to - offset), done, isExact: offset >= range.to }
+}
+
+/** Counts the pending letters of a topic with a single source, which has no progress of its own. */
+async function countPending(scan: LetterScan): Promise<number> {
+  let pending = 0
+  for (const scanned of scan.partitions) {
+    const from = Math.max(scanned.logStartOffset, scanned.committedOffset)
+    const { total, done } = await countLetters(scan, scanned, {
+      from,
+      to: scanned.endOffset,
+      readsAll: false,
+    })
+    pending += total - done
+  }
+  return pending
+}
+
+/**
+ * Counts a group's pending letters in a topic that it may share with others. That takes reading every one of them.
+ * @throws VltavaError POLICY_VIOLATION if there are too many
+ */
+async function countPendingBySource(
+  scan: LetterScan,
+  { group, topics }: { readonly group: string; readonly topics: readonly string[] },
+): Promise<ReadonlyMap<string, number>> {
+  const counts = new Map<string, number>()
+  let pagesLeft = SOURCE_COUNT_PAGES_MAX + scan.partitions.length
+  for (const scanned of scan.partitions) {
+    const from = Math.max(scanned.logStartOffset, scanned.committedOffset)
+    for await (const { letters } of scan.pages(scanned, { from, to: scanned.endOffset })) {
+      if (pagesLeft-- === 0) {
+        const detail =
+          'Too many are pending to tell the groups apart; "vltava dlq list" counts the whole topic.'
+        throw new VltavaError('POLICY_VIOLATION', detail)
+      }
+      for (const { source, isPending } of letters)
+        if (isPending && source?.group === group && topics.includes(source.topic))
+          counts.set(source.topic, (counts.get(source.topic) ?? 0) + 1)
+    }
+  }
+  return counts
 }

@@ -9,7 +9,8 @@
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { fetchPositions } from '../../formats/protocol/groups/positions.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
+import { hasKeyIndex, isErasure } from '../../model/keys.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
 import { type DeadLetterInfo, parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
 import { sourceProgressGroup, topicProgressGroup } from '../../model/queues/progress-groups.ts'
@@ -21,17 +22,18 @@ import { Coordinator } from '../cluster/coordinator.ts'
 import { fetchOffsets, type PartitionOffsets } from '../cluster/partition-offsets.ts'
 import type { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import { cachingTopicLookup, findErasedCopies, type TopicLookup } from '../keys/erasures.ts'
 import { type BlockedPartition, findBlockedPartitions } from '../reads/transaction-wait.ts'
 import type { ReadResult } from '../session/one-shot-reader.ts'
 import type { ReadOptions } from '../session/read-options.ts'
 import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
-import { ErasedLetters } from './erased-letters.ts'
-import { countUnmarked, decodeMarks, type LetterMarks } from './letter-marks.ts'
 
 /** A replay commits one transaction for each page. */
 const PAGE_RECORDS = 500
 /** The least that a read can ask for. It returns its first batch whatever the size. */
 const ONE_LETTER_READ_BYTES = 1024
+
+const MARKS_PREFIX = 'done:'
 
 /** A record of a dead-letter topic. Its `topic`, `partition`, `offset` and `timestampMs` are those in that topic. */
 export interface DeadLetter extends ConsumerRecord {
@@ -51,6 +53,12 @@ export interface DeadLetterHost {
 export interface DeadLetterCall extends DeadLetterHost {
   readonly abort: CallAbort
 }
+
+/**
+ * The marks of one partition, with the leader epoch of each letter. An operator can replay or skip a single letter while an earlier one of
+ * the same source is still pending, and no committed offset can express that.
+ */
+type LetterMarks = ReadonlyMap<Offset, LeaderEpoch>
 
 export interface ScannedPartition {
   readonly partition: PartitionIndex
@@ -84,20 +92,35 @@ export interface ProgressOffset {
   readonly metadata?: string | undefined
 }
 
-/** A record that is no dead letter is in every selection, so that no filter hides it. */
-export function isSelected({ source }: Pick<DeadLetter, 'source'>, { topic, group }: Selection): boolean {
-  return (
-    source === null || ((topic ?? source.topic) === source.topic && (group ?? source.group) === source.group)
-  )
-}
-
-export async function findTopic({ context, abort }: DeadLetterCall, name: string): Promise<TopicView> {
-  return (await fetchTopic(new Call(context, undefined, abort), name)).topic
+/**
+ * Begins a scan. It fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end.
+ * A replay commits its progress in transactions, and this function does not wait for the offsets of a transaction that is still open. A new
+ * replay misses no progress by that. All replays of a topic share one transactional id, and each but a dry run takes that id before it
+ * scans, which completes the previous replay's last transaction in every partition.
+ * @param waitMs how long to wait for open transactions that hide letters in the dead-letter topic
+ */
+export async function startScan(call: DeadLetterCall, topic: TopicView, waitMs = 0): Promise<LetterScan> {
+  const group = topicProgressGroup(topic.name)
+  const committed = await fetchCommittedOffsets(call, topic, group)
+  const { logs, blocked } = await fetchStableOffsets(call, topic, waitMs)
+  const heldBack = new Set(blocked.map(({ partition }) => partition))
+  const partitions = topic.partitions.map(({ partition }): ScannedPartition => {
+    const { logStartOffset, lastStableOffset: endOffset, logEndOffset } = logs.get(partition)!
+    const { offset: committedOffset = 0, metadata } = committed.get(partition) ?? {}
+    const progress = { committedOffset, marks: decodeMarks(metadata) }
+    if (committedOffset <= logEndOffset)
+      return { partition, logStartOffset, ...progress, endOffset, isHeldBack: heldBack.has(partition) }
+    const detail = `Replay has reached offset ${committedOffset} in partition ${partition} of "${topic.name}", but the log lost records and ends at ${logEndOffset}. Choose where to continue: vltava group reset ${group} --topic ${topic.name}/${partition} --to beginning`
+    throw new VltavaError('LOG_TRUNCATED', detail)
+  })
+  return new LetterScan(call, topic, partitions)
 }
 
 export class LetterScan {
   readonly partitions: readonly ScannedPartition[]
-  readonly erased: ErasedLetters
+  /** Whether the dead-letter topic, or the source topic of a letter so far, has a key index. If so, unread letters may be erased too. */
+  hasIndexedTopic = false
+  readonly #lookUp: TopicLookup
   readonly #call: DeadLetterCall
   readonly #topic: TopicView
   readonly #sourceOffsets = new Map<string, CommittedOffsets>()
@@ -106,7 +129,7 @@ export class LetterScan {
     this.#call = call
     this.#topic = topic
     this.partitions = partitions
-    this.erased = new ErasedLetters(call, topic)
+    this.#lookUp = cachingTopicLookup(topic)
   }
 
   get heldBack(): MaybeHeldBack {
@@ -147,12 +170,28 @@ export class LetterScan {
       const records = page.records.filter((record) => record.offset < to)
       const isWanted = (record: ConsumerRecord): boolean =>
         selection === undefined || isSelected({ source: parseDeadLetter(record) }, selection)
-      for (const record of await this.erased.without(records, isWanted))
-        letters.push(await this.#toLetter(record, scanned))
+      const erased = await this.findErased(records.filter(isWanted))
+      // The topic's own erasure markers are left out too. But if a handler has failed on a marker, the dead letter of that is kept.
+      for (const record of records)
+        if (!erased.has(record) && !(isErasure(record) && parseDeadLetter(record) === null))
+          letters.push(await this.#toLetter(record, scanned))
       // This may pass `to`, so that the progress does not stop before the marker of the last letter's transaction.
       offset = page.records[records.length]?.offset ?? page.nextOffset
       yield { letters, nextOffset: offset, expired: 0 }
     }
+  }
+
+  /**
+   * Returns the records whose key was erased. Erasing a key appends a marker to its topic, but the brokers remove the copies in dead-letter
+   * topics only later. Without those, a scan already sees the topic as it will be then.
+   * @throws VltavaError if a source topic with a key index is unavailable
+   */
+  findErased(records: readonly ConsumerRecord[]): Promise<ReadonlySet<ConsumerRecord>> {
+    return findErasedCopies(clusterCall(this.#call), records, async (...query) => {
+      const topic = await this.#lookUp(...query)
+      this.hasIndexedTopic ||= topic !== null && hasKeyIndex(topic.allConfigs)
+      return topic
+    })
   }
 
   /** Returns a page that makes progress, or the new log start offset if retention has deleted `from`. */
@@ -196,28 +235,20 @@ export class LetterScan {
   }
 }
 
-/**
- * Begins a scan. It fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end.
- * A replay commits its progress in transactions, and this function does not wait for the offsets of a transaction that is still open. A new
- * replay misses no progress by that. All replays of a topic share one transactional id, and each but a dry run takes that id before it
- * scans, which completes the previous replay's last transaction in every partition.
- * @param waitMs how long to wait for open transactions that hide letters in the dead-letter topic
- */
-export async function startScan(call: DeadLetterCall, topic: TopicView, waitMs = 0): Promise<LetterScan> {
-  const group = topicProgressGroup(topic.name)
-  const committed = await fetchCommittedOffsets(call, topic, group)
-  const { logs, blocked } = await fetchStableOffsets(call, topic, waitMs)
-  const heldBack = new Set(blocked.map(({ partition }) => partition))
-  const partitions = topic.partitions.map(({ partition }): ScannedPartition => {
-    const { logStartOffset, lastStableOffset: endOffset, logEndOffset } = logs.get(partition)!
-    const { offset: committedOffset = 0, metadata } = committed.get(partition) ?? {}
-    const progress = { committedOffset, marks: decodeMarks(metadata) }
-    if (committedOffset <= logEndOffset)
-      return { partition, logStartOffset, ...progress, endOffset, isHeldBack: heldBack.has(partition) }
-    const detail = `Replay has reached offset ${committedOffset} in partition ${partition} of "${topic.name}", but the log lost records and ends at ${logEndOffset}. Choose where to continue: vltava group reset ${group} --topic ${topic.name}/${partition} --to beginning`
-    throw new VltavaError('LOG_TRUNCATED', detail)
-  })
-  return new LetterScan(call, topic, partitions)
+/** A record that is no dead letter is in every selection, so that no filter hides it. */
+export function isSelected({ source }: Pick<DeadLetter, 'source'>, { topic, group }: Selection): boolean {
+  return (
+    source === null || ((topic ?? source.topic) === source.topic && (group ?? source.group) === source.group)
+  )
+}
+
+/** Begins one step of the call, with the client's default timeout. */
+export function clusterCall({ context, abort }: DeadLetterCall): Call {
+  return new Call(context, undefined, abort)
+}
+
+export async function findTopic(call: DeadLetterCall, name: string): Promise<TopicView> {
+  return (await fetchTopic(clusterCall(call), name)).topic
 }
 
 /** Waits for the transactions that are open now. `blocked` has the partitions in which one stays open. */
@@ -245,18 +276,18 @@ export async function fetchStableOffsets(
 }
 
 function fetchLogOffsets(
-  { context, abort }: DeadLetterCall,
+  call: DeadLetterCall,
   { name, partitions }: TopicView,
 ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
   const queries = new Map(partitions.map(({ partition }) => [partition, { type: 'latest' } as const]))
-  return fetchOffsets(new Call(context, undefined, abort), name, {
+  return fetchOffsets(clusterCall(call), name, {
     queriesFor: () => queries,
     isolation: 'read_uncommitted',
   })
 }
 
 async function fetchCommittedOffsets(
-  { context, abort }: DeadLetterCall,
+  call: DeadLetterCall,
   { topicId, partitions }: TopicView,
   groupId: string,
 ): Promise<CommittedOffsets> {
@@ -265,9 +296,9 @@ async function fetchCommittedOffsets(
     topics: [{ topicId, partitions: partitions.map(({ partition }) => partition) }],
     requireStable: false,
   }
-  const coordinator = new Coordinator(context, groupId, { create: false })
+  const coordinator = new Coordinator(call.context, groupId, { create: false })
   try {
-    const body = await new Call(context, undefined, abort).send(fetchPositions, request, coordinator)
+    const body = await clusterCall(call).send(fetchPositions, request, coordinator)
     return new Map(body.positions.map((one) => [one.partition, one]))
   } catch (thrown) {
     if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND') return new Map()
@@ -275,4 +306,38 @@ async function fetchCommittedOffsets(
   } finally {
     coordinator.close()
   }
+}
+
+/** Writes each mark as the distance from the previous one: "done:17@2,1,5" marks the offsets 17, 18 and 23 of leader epoch 2. */
+export function encodeMarks(marks: LetterMarks): string | undefined {
+  const sorted = [...marks].sort(([a], [b]) => a - b)
+  const entries = sorted.map(([offset, epoch], i) => {
+    const [previousOffset = 0, previousEpoch] = sorted[i - 1] ?? []
+    return `${offset - previousOffset}${epoch === previousEpoch ? '' : `@${epoch}`}`
+  })
+  return entries.length === 0 ? undefined : MARKS_PREFIX + entries.join(',')
+}
+
+/** Other metadata, as from a Kafka tool that has reset the group, marks nothing. */
+export function decodeMarks(metadata: string | undefined): LetterMarks {
+  const marks = new Map<Offset, LeaderEpoch>()
+  if (!metadata?.startsWith(MARKS_PREFIX)) return marks
+  let [offset, epoch] = [0, -1]
+  for (const entry of metadata.slice(MARKS_PREFIX.length).split(',')) {
+    const match = /^(\d+)(?:@(-?\d+))?$/.exec(entry)
+    if (match === null) return new Map()
+    offset += Number(match[1])
+    epoch = Number(match[2] ?? epoch)
+    marks.set(offset, epoch)
+  }
+  return marks
+}
+
+/** The offset after the last mark; 0 if there is none. */
+export function marksEndOffset(marks: LetterMarks): Offset {
+  return Math.max(-1, ...marks.keys()) + 1
+}
+
+export function countUnmarked(marks: LetterMarks, from: Offset, to: Offset): number {
+  return Math.max(0, to - from) - [...marks.keys()].filter((offset) => offset >= from && offset < to).length
 }

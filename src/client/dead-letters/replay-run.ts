@@ -1,14 +1,12 @@
 // One call of `deadLetters.replay()` or `skip()`. A replay copies pending dead letters to a retry topic or to their source topic; a skip
-// moves the progress past them without a copy. The *progress* is the committed offsets that record which letters are done
-// (partition-progress.ts).
+// moves the progress past them without a copy. The *progress* is the committed offsets that record which letters are done.
 //
 // The run takes the topic's lock, and scans each partition in pages from the progress to the end. The copies of a page and the progress
 // past it commit in one transaction, so no failure copies a letter twice or out of order.
-
 import { operand, withOptions } from '../../base/printable.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { REPLAY_REPORTED_RECORDS_MAX } from '../../model/limits.ts'
+import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
+import { OFFSET_METADATA_MAX_CHARACTERS, REPLAY_REPORTED_RECORDS_MAX } from '../../model/limits.ts'
 import { sourceProgressGroup, topicProgressGroup } from '../../model/queues/progress-groups.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
@@ -16,17 +14,18 @@ import type { ConsumerRecord, ProducerRecord } from '../common/records.ts'
 import { TRANSACTION_WAIT_MS } from '../reads/transaction-wait.ts'
 import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
 import { LetterCopier } from './letter-copier.ts'
-import { marksEndOffset } from './letter-marks.ts'
 import {
   type DeadLetter,
   type DeadLetterCall,
+  encodeMarks,
   isSelected,
   type LetterScan,
   type MaybeHeldBack,
+  marksEndOffset,
+  type ProgressOffset,
   type ScannedPartition,
   startScan,
 } from './letter-scan.ts'
-import { PartitionProgress } from './partition-progress.ts'
 import { describeHeldBack, describeReplay, type ReplayResult, STAYS_PENDING_REASON } from './replay-result.ts'
 import { ReplayWriter } from './replay-writer.ts'
 
@@ -216,7 +215,7 @@ export class ReplayRun {
     // An erasure's marker hides only the records before it, so it would miss a copy that lands after it in the source topic. So check for
     // erasures again once the copies are stored: every later marker then covers them.
     const confirmNotErased = async (): Promise<VltavaError | null> => {
-      erased = await scan.erased.among(steps.flatMap(({ letter, copy }) => (copy === null ? [] : [letter])))
+      erased = await scan.findErased(steps.flatMap(({ letter, copy }) => (copy === null ? [] : [letter])))
       return erased.size === 0
         ? null
         : new VltavaError('TRANSACTION_ABORTED', 'A letter was erased during its replay.')
@@ -256,8 +255,7 @@ export class ReplayRun {
 }
 
 /**
- * Applies the steps to the progress. It has one offset for the whole topic, and one for each source: the topic and group that a letter
- * failed in. A letter that is done while an earlier one of its source is pending gets a mark instead.
+ * Applies the steps to the progress.
  * @returns whether a wanted letter stays pending, because its mark cannot be stored
  */
 function advance(progress: PartitionProgress, steps: readonly Step[], nextOffset: Offset): boolean {
@@ -292,4 +290,76 @@ function letterError({ topic, partition, offset }: DeadLetter, cause: VltavaErro
   const skip = withOptions(`dlq skip ${operand(topic)}`, ` --letter ${partition}/${offset}`)
   const detail = `The dead letter at offset ${offset} of partition ${partition} in "${topic}" was not replayed, and stays pending. ${cause.message} To give it up: "vltava ${skip}".`
   return new VltavaError(cause.code, detail, { cause, definite: true })
+}
+
+/**
+ * Works out which offsets a replay may commit in one partition, from the outcomes of the letters in offset order. A replay can select
+ * letters, so done and pending ones can alternate. The progress therefore has three levels:
+ * - The offset of the topic's progress group stops at the first pending letter.
+ * - Beyond that, each *source* (the topic and group that a letter failed in) has its own group, which stops at its first pending letter.
+ * - A letter that is done even after that gets a *mark*: its offset is listed in the metadata string of the topic group's commit.
+ */
+export class PartitionProgress {
+  #topicOffset: Offset
+  #hasPendingRecord = false
+  readonly #sourcesWithPendingLetter = new Set<string>()
+  /** The offsets of sources' groups that have moved since this object was made. */
+  readonly sourceOffsets = new Map<string, Offset>()
+  readonly #marks: Map<Offset, LeaderEpoch>
+
+  constructor({ committedOffset, marks }: Pick<ScannedPartition, 'committedOffset' | 'marks'>) {
+    this.#marks = new Map(marks)
+    this.#topicOffset = committedOffset
+  }
+
+  /** The offset for the topic's progress group: no record before it is pending. */
+  get topicOffset(): ProgressOffset {
+    const ahead = [...this.#marks].filter(([offset]) => offset >= this.#topicOffset)
+    return { offset: this.#topicOffset, metadata: encodeMarks(new Map(ahead)) }
+  }
+
+  /** Notes that the scan has seen everything before this offset. */
+  reach(offset: Offset): void {
+    if (!this.#hasPendingRecord) this.#topicOffset = Math.max(this.#topicOffset, offset)
+  }
+
+  leavePending(sourceGroup: string): void {
+    this.#hasPendingRecord = true
+    this.#sourcesWithPendingLetter.add(sourceGroup)
+  }
+
+  /** Notes that a letter is done. Returns false if no offset can say so, because an earlier letter of its source is pending. */
+  finish(sourceGroup: string, offset: Offset): boolean {
+    if (this.#sourcesWithPendingLetter.has(sourceGroup)) return false
+    if (this.#hasPendingRecord) this.sourceOffsets.set(sourceGroup, offset + 1)
+    else this.reach(offset + 1)
+    this.#marks.delete(offset)
+    return true
+  }
+
+  /** Notes that a letter is done, where `finish` cannot. Returns false if the mark cannot be stored. */
+  mark({ offset, leaderEpoch }: Pick<DeadLetter, 'offset' | 'leaderEpoch'>): boolean {
+    this.#marks.set(offset, leaderEpoch)
+    if (this.topicOffset.metadata!.length <= OFFSET_METADATA_MAX_CHARACTERS) return true
+    this.#marks.delete(offset)
+    return false
+  }
+
+  /**
+   * Notes a letter that an earlier replay has done. If it has a mark, and no earlier letter of its source is pending any more, a committed
+   * offset can move past it, and the mark is dropped.
+   */
+  pass(sourceGroup: string, offset: Offset): void {
+    if (this.#marks.has(offset)) this.finish(sourceGroup, offset)
+  }
+
+  /** A draft for the next transaction, which may abort. */
+  copy(): PartitionProgress {
+    const copy = new PartitionProgress({
+      committedOffset: this.#topicOffset,
+      marks: this.#marks,
+    })
+    for (const sourceGroup of this.#sourcesWithPendingLetter) copy.leavePending(sourceGroup)
+    return copy
+  }
 }

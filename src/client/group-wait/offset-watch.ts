@@ -14,7 +14,6 @@ import { ANY_BROKER, Call, fetchTopic } from '../cluster/call.ts'
 import { type ClientContext, CommitTimes } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
 import type { PartitionPosition } from './wait-arguments.ts'
-import { deletedTopicError } from './wait-targets.ts'
 
 /** How long the coordinator holds a poll. It must be well below COORDINATOR_TIMEOUT_MS, which includes this wait. */
 const POLL_WAIT_MS = 2_000
@@ -64,7 +63,8 @@ export class OffsetWatch {
   /** Consecutive polls that call for a backoff. */
   #backoffSteps = 0
   #isCheckingLag = false
-  #lastError: VltavaError | null = null
+  /** The error of the latest poll. */
+  lastError: VltavaError | null = null
 
   constructor(context: ClientContext, watched: WatchedGroup) {
     const { clock } = context.environment
@@ -81,24 +81,19 @@ export class OffsetWatch {
     return this.#waiters.size === 0 && this.#pollsInFlight === 0
   }
 
-  /** The error of the latest poll. */
-  get lastError(): VltavaError | null {
-    return this.#lastError
-  }
-
   add(waiter: Waiter): void {
     const { targets, isForEnd } = waiter
     const nowMs = this.#clock.monotonicMs()
     // With nothing to wait for, one response still shows that the caller has access and that the group is not a queue.
     const dueMs = nowMs + (targets.length === 0 ? 0 : isForEnd ? LAG_CHECK_MIN_MS : Infinity)
-    if (this.isIdle) this.#lastError = null
+    if (this.isIdle) this.lastError = null
     this.#waiters.set(waiter, { addedAtMs: nowMs, dueMs })
     const poll = this.#coveringPoll
     const isCovered = ({ partition, offset }: PartitionPosition): boolean =>
       (poll?.offsets.get(partition) ?? Infinity) <= offset
     if (poll !== null && poll.endMs <= dueMs && targets.every(isCovered)) return
     this.#coveringPoll = null
-    if (this.#lastError === null) this.#backoffSteps = Math.min(this.#backoffSteps, 1)
+    if (this.lastError === null) this.#backoffSteps = Math.min(this.#backoffSteps, 1)
     this.#schedulePoll()
   }
 
@@ -152,7 +147,7 @@ export class OffsetWatch {
     const offsets = Array.from(poll.offsets, ([partition, offset]) => ({ partition, offset }))
     // After a failure, an immediate response clears the error, so that a timeout is not blamed on it.
     const maxWaitMs =
-      this.#lastError === null ? Math.max(0, Math.ceil(poll.endMs - this.#clock.monotonicMs())) : 0
+      this.lastError === null ? Math.max(0, Math.ceil(poll.endMs - this.#clock.monotonicMs())) : 0
     const { body } = await this.#context.connections.longPolls.send(connection, {
       lane: 'group-wait',
       maxWaitMs,
@@ -168,15 +163,15 @@ export class OffsetWatch {
       hasPassed(committed.get(target.partition), target),
     )
     const wasHeld = poll !== this.#coveringPoll || this.#clock.monotonicMs() >= poll.endMs
-    if (hasProgress || this.#lastError !== null) this.#backoffSteps = 0
+    if (hasProgress || this.lastError !== null) this.#backoffSteps = 0
     this.#backoffSteps = hasProgress || wasHeld ? 0 : this.#backoffSteps + 1
-    this.#lastError = null
+    this.lastError = null
     this.#checkLagIfDue(poll, committed)
   }
 
   async #handleFailure(error: VltavaError): Promise<void> {
-    this.#backoffSteps = this.#lastError === null ? 1 : this.#backoffSteps + 1
-    this.#lastError = error
+    this.#backoffSteps = this.lastError === null ? 1 : this.#backoffSteps + 1
+    this.lastError = error
     if (error.code === 'INCONSISTENT_GROUP_PROTOCOL') this.#failAll(queueError(this.#watched.group))
     else if (!error.retriable) this.#failAll(error)
     else if (error.code === 'UNKNOWN_TOPIC_ID' && (await this.#isTopicDeleted()))
@@ -258,4 +253,9 @@ function hasPassed(committed: PartitionPosition | undefined, target: PartitionPo
 function queueError(group: string): VltavaError {
   const detail = `waitForGroup: "${group}" is a queue, which finishes records in any order and commits no offsets. Name a group of consume(), or see the queue's progress with admin.queues.describe().`
   return new VltavaError('INCONSISTENT_GROUP_PROTOCOL', detail)
+}
+
+export function deletedTopicError(name: string): VltavaError {
+  const detail = `waitForGroup: the records belong to a topic "${name}" that has been deleted, or is in another cluster, so the group will never read them.`
+  return new VltavaError('UNKNOWN_TOPIC_ID', detail, { retriable: false })
 }

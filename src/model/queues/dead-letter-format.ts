@@ -70,6 +70,11 @@ export function deadLetterTopicName(topic: string, group: string): string {
   return derivedTopicName('dlq', { topic, group, isPlain: /^[\w.-]+$/.test(group) })
 }
 
+/** Recognizes a dead-letter topic by its name. */
+export function hasDeadLetterPrefix(topic: string): boolean {
+  return topic.startsWith('dlq.')
+}
+
 /**
  * The topic through which one group gets replayed records. It must differ for every pair of topic and group, and a dot in the group
  * would make `a.b` + `c` equal `a` + `b.c`.

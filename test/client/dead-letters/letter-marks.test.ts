@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { decodeMarks, encodeMarks } from '../../../src/client/dead-letters/letter-marks.ts'
-import { PartitionProgress } from '../../../src/client/dead-letters/partition-progress.ts'
+import { decodeMarks, encodeMarks } from '../../../src/client/dead-letters/letter-scan.ts'
+import { PartitionProgress } from '../../../src/client/dead-letters/replay-run.ts'
 
 it('any marks -> decoded as they were', () => {
   fc.assert(
