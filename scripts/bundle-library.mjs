@@ -41,11 +41,7 @@ const SEPARATE_CHUNKS = {
   bytes: ['base/bytes', 'base/codec'],
   errors: ['model/errors'],
   'permanent-error': ['client/groups/permanent-error'],
-  codecs: [
-    'client/typed/codecs/codec',
-    'client/typed/codecs/contextual-codec',
-    'client/typed/codecs/text-codecs',
-  ],
+  codecs: ['client/typed/codecs/codec', 'client/typed/codecs/schema-codecs'],
 }
 
 /** Stack traces show the names of chunks. Each of these is named after a module that it contains. */

@@ -1,7 +1,7 @@
 // `vltava timer schedule` creates a schedule: a timer that publishes the same record again and again, by a cron pattern or at an interval.
 import type { Command } from 'commander'
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
-import { text } from '../client/typed/codecs/text-codecs.ts'
+import { text } from '../client/typed/codecs/schema-codecs.ts'
 import { toVltavaError } from '../model/errors.ts'
 import { TIMER_DELAY_MAX_MS } from '../model/limits.ts'
 import { SCHEDULE_DURATION_MIN_MS } from '../model/timers/schedule.ts'

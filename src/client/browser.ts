@@ -282,33 +282,43 @@ export type {
   TransactionOptions,
   WorkerTransaction,
 } from './transactions/transaction.ts'
-export { bytes, type Codec } from './typed/codecs/codec.ts'
 export {
+  bytes,
+  type Codec,
   type ContextualCodecFunctions,
   contextualCodec,
   type DecodeContext,
   type EncodeContext,
-} from './typed/codecs/contextual-codec.ts'
+} from './typed/codecs/codec.ts'
 export { msgpack } from './typed/codecs/msgpack-codec.ts'
 export type { TypedRecord } from './typed/codecs/record-decoder.ts'
 export type { OutgoingRecord, SendAllOptions, SendOptions } from './typed/codecs/record-encoder.ts'
-export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/codecs/standard-schema.ts'
-export { json, text } from './typed/codecs/text-codecs.ts'
+export {
+  json,
+  type SchemaIssue,
+  type StandardSchema,
+  text,
+  ValidationError,
+} from './typed/codecs/schema-codecs.ts'
 export type { RecordStream, RecordsOptions } from './typed/common/record-stream.ts'
-export { UNCHANGED, type Unchanged, type UnchangedResult } from './typed/common/unchanged.ts'
 export type { TopicCreateOptions } from './typed/create-options.ts'
 export type { Job, JobCallOptions, JobOptions } from './typed/jobs/job.ts'
 export type { FollowJobsOptions, JobUpdate } from './typed/jobs/job-follower.ts'
 export type { ResultsTopic } from './typed/jobs/job-result-format.ts'
-export type { DelayedJob, ResultKeyOptions, ResultOptions } from './typed/jobs/job-result-options.ts'
+export type { DelayedJob, ResultKeyOptions, ResultOptions } from './typed/jobs/job-result-wait.ts'
 export type { JobStatus } from './typed/jobs/job-status.ts'
-export type { EraseOptions, ErasureStatusOptions } from './typed/keys/key-erasure.ts'
-export type { AppendOptions, GetOptions, SendWithIdOptions, UpdateOptions } from './typed/keys/key-options.ts'
+export type {
+  AppendOptions,
+  EraseOptions,
+  ErasureStatusOptions,
+  GetOptions,
+  SendWithIdOptions,
+  UpdateOptions,
+} from './typed/keys/key-options.ts'
 export type { UpdateReceipt } from './typed/keys/key-update.ts'
+export { UNCHANGED, type Unchanged, type UnchangedResult } from './typed/keys/key-update.ts'
 export type { VersionedRecord } from './typed/keys/topic-keys.ts'
-export type { RecordVersions } from './typed/keys/versioned-stream.ts'
 export type { TopicsHandler } from './typed/queue-worker-types.ts'
-export type { ScheduleOptions } from './typed/schedule-record.ts'
 export type {
   SendAllArgument,
   SendAllRecord,
@@ -318,12 +328,14 @@ export type {
   TimerCallOptions,
 } from './typed/send-types.ts'
 export type {
+  RecordVersions,
   Topic,
   TopicKey,
   TopicOptions,
   TopicValue,
   WorkerArgument,
 } from './typed/topic.ts'
+export type { ScheduleOptions } from './typed/topic-sender.ts'
 export type { TopicTableOptions } from './typed/topic-table.ts'
 export type {
   BatchContext,
@@ -331,11 +343,6 @@ export type {
   ExactlyOnceBatchContext,
   ExactlyOnceBatchHandler,
 } from './typed/workers/batch-handler.ts'
-export type {
-  BatchWorkerOptions,
-  ExactlyOnceBatchWorkerOptions,
-  FailedBatchAttempt,
-} from './typed/workers/batch-options.ts'
 export type { QueueWorker, QueueWorkerCloseOptions } from './typed/workers/queue-worker.ts'
 export type {
   QueueHandler,
@@ -343,10 +350,10 @@ export type {
   ResultHandler,
   ResultRecord,
 } from './typed/workers/queue-worker-handler.ts'
-export type { QueueRateLimitOptions } from './typed/workers/queue-worker-limits.ts'
 export type {
   FailedQueueAttempt,
   QueueAcknowledgement,
+  QueueRateLimitOptions,
   QueueRetryOptions,
   QueueWorkerOptions,
 } from './typed/workers/queue-worker-options.ts'
@@ -355,15 +362,18 @@ export type {
   ExactlyOnceHandler,
   ExactlyOnceRecord,
   WorkerHandler,
+  WorkerRecord,
 } from './typed/workers/worker-handler.ts'
 export type {
+  BatchWorkerOptions,
+  ExactlyOnceBatchWorkerOptions,
   ExactlyOnceOptions,
   ExactlyOnceWorkerOptions,
   FailedAttempt,
+  FailedBatchAttempt,
   WorkerOptions,
   WorkerRetryOptions,
 } from './typed/workers/worker-options.ts'
-export type { WorkerRecord } from './typed/workers/worker-record.ts'
 
 // The browser's global, declared here because the package is compiled with Node's types.
 declare const WebSocket: BrowserWebSocketConstructor

@@ -32,13 +32,12 @@ import { Session, type SessionOptions } from './session/session.ts'
 import type { TransactionCallback, TransactionOptions } from './transactions/transaction.ts'
 import { TransactionPool } from './transactions/transaction-pool.ts'
 import type { WithTombstones } from './typed/codecs/topic-codecs.ts'
+import { JobCallLanes, type TopicClient } from './typed/common/topic-client.ts'
 import { Tracing, type TracingOptions } from './typed/common/tracing.ts'
-import { JobCallLanes } from './typed/jobs/job-call-lanes.ts'
 import type { TopicsHandler } from './typed/queue-worker-types.ts'
-import { Topic, type TopicClient, type TopicKey, type TopicOptions, type TopicValue } from './typed/topic.ts'
-import type { QueueWorker } from './typed/workers/queue-worker.ts'
+import { Topic, type TopicKey, type TopicOptions, type TopicValue } from './typed/topic.ts'
+import { type QueueWorker, startQueueWorker } from './typed/workers/queue-worker.ts'
 import type { QueueWorkerOptions } from './typed/workers/queue-worker-options.ts'
-import { startQueueWorker } from './typed/workers/queue-worker-start.ts'
 
 /**
  * A client for one cluster, created by `createClient()`. It connects on first use, and its producers, consumers and admin calls

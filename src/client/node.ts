@@ -21,12 +21,10 @@ export { VltavaError } from '../model/errors.ts'
 export type * from './browser.ts'
 export { PermanentError } from './groups/permanent-error.ts'
 export { RetryLater } from './queues/retry-later.ts'
-export { bytes } from './typed/codecs/codec.ts'
-export { contextualCodec } from './typed/codecs/contextual-codec.ts'
+export { bytes, contextualCodec } from './typed/codecs/codec.ts'
 export { msgpack } from './typed/codecs/msgpack-codec.ts'
-export { ValidationError } from './typed/codecs/standard-schema.ts'
-export { json, text } from './typed/codecs/text-codecs.ts'
-export { UNCHANGED } from './typed/common/unchanged.ts'
+export { json, text, ValidationError } from './typed/codecs/schema-codecs.ts'
+export { UNCHANGED } from './typed/keys/key-update.ts'
 
 /**
  * Creates a client, which connects on first use. A few `bootstrap` brokers are enough; the others are discovered.

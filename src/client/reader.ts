@@ -27,17 +27,23 @@ export type { ConsumerRecord } from './common/records.ts'
 export type { ConsumerProblem } from './consumer/basic-consumer-options.ts'
 export type { Reader, ReaderRecordsOptions, ReaderTopic } from './reader/reader.ts'
 export type { CreateReaderOptions, ReaderConsumerOptions } from './reader/reader-options.ts'
-export { bytes, type Codec } from './typed/codecs/codec.ts'
 export {
+  bytes,
+  type Codec,
   type ContextualCodecFunctions,
   contextualCodec,
   type DecodeContext,
   type EncodeContext,
-} from './typed/codecs/contextual-codec.ts'
+} from './typed/codecs/codec.ts'
 export { msgpack } from './typed/codecs/msgpack-codec.ts'
 export type { TypedRecord } from './typed/codecs/record-decoder.ts'
-export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/codecs/standard-schema.ts'
-export { readerJson as json, text } from './typed/codecs/text-codecs.ts'
+export {
+  readerJson as json,
+  type SchemaIssue,
+  type StandardSchema,
+  text,
+  ValidationError,
+} from './typed/codecs/schema-codecs.ts'
 export type { TopicCodecs } from './typed/codecs/topic-codecs.ts'
 export type { RecordStream } from './typed/common/record-stream.ts'
 

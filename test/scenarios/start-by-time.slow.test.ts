@@ -1,7 +1,7 @@
 // A start by time while an open transaction holds back the records around that time.
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
-import { text } from '../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../src/client/typed/codecs/schema-codecs.ts'
 import { startCluster } from '../../src/testing/index.ts'
 import { createTopic } from '../testing/time/topics.ts'
 

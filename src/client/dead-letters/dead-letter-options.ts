@@ -16,6 +16,7 @@ import {
   type ResolvedOptions,
   resolveOptions,
 } from '../common/options.ts'
+import { callbackOption } from '../consumer/basic-consumer-options.ts'
 
 /** Where a dead letter is in its dead-letter topic. */
 export interface DeadLetterPosition {

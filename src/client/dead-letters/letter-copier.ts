@@ -25,7 +25,7 @@ import { ANY_BROKER, fetchMetadata } from '../cluster/call.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import type { Selection } from './dead-letter-options.ts'
-import { type DeadLetter, type DeadLetterCall, findTopic } from './letter-scan.ts'
+import { clusterCall, type DeadLetter, type DeadLetterCall, findTopic } from './letter-scan.ts'
 
 const TO_SOURCE_ADVICE =
   'Replay with --to-source (toSource: true) to write it to its source topic, for every group.'

@@ -16,7 +16,7 @@ import { CallAbort } from '../common/abort.ts'
 import { requireOwnRequest } from '../common/environment.ts'
 import { closedError } from '../common/options.ts'
 import { describeBlockingTransaction } from '../common/records.ts'
-import { OffsetWatch, type Waiter, type WatchedGroup } from './offset-watch.ts'
+import { deletedTopicError, OffsetWatch, type Waiter, type WatchedGroup } from './offset-watch.ts'
 import { invalidArgument, type PartitionPosition, type WaitArguments } from './wait-arguments.ts'
 
 /** The most calls in progress at once. Each takes about 2 KB. */

@@ -1,9 +1,8 @@
-// The sends and timers of a typed topic. This class encodes their records, and passes them to a producer or a transaction through the
-// topic's WriteLine, which keeps them in the order of the calls even if a codec is async.
+// The sends and timers of a typed topic. `TopicSender` encodes their records (codecs/record-encoder.ts), and passes them to a producer or a
+// transaction through the topic's WriteLine, which keeps them in the order of the calls even if a codec is async.
 //
 // A write's `engine` names the path that it takes after the line. The line is *clear* for an engine if a write may go straight to it. A
 // `Schedule` is the timer id and the due time of one delayed send; the method `schedule` creates a recurring timer.
-
 import {
   allMaybeAsync,
   isPromiseLike,
@@ -11,11 +10,15 @@ import {
   mayBeUnawaited,
 } from '../../base/async/maybe-async.ts'
 import { isDate } from '../../base/type-checks.ts'
+import { DURATION_FORMS, type Duration } from '../../base/units.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
+import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
+import { SCHEDULE_DURATION_MIN_MS } from '../../model/timers/schedule.ts'
+import { TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
 import { type AbortOptions, abortedError, CallAbort, signalOf } from '../common/abort.ts'
-import { requireObject, showValue } from '../common/options.ts'
-import type { ProducerRecord, Receipt } from '../common/records.ts'
+import { checkOptionName, requireObject, showValue } from '../common/options.ts'
+import type { ProducerHeader, ProducerRecord, Receipt } from '../common/records.ts'
+import { toMs } from '../common/unit-options.ts'
 import {
   type DelayOptions,
   hasDelayOptions,
@@ -32,51 +35,48 @@ import {
   toTimerRecord,
 } from '../producer/timer-record.ts'
 import { trackIn } from '../transactions/pending-writes.ts'
+import type { AnyTransaction } from '../transactions/transaction.ts'
 import {
   encodeRecord,
+  hasId,
   type OutgoingRecord,
+  type RecordOptions,
   type SendAllOptions,
   type SendOptions,
 } from './codecs/record-encoder.ts'
 import type { TopicFormat } from './codecs/topic-codecs.ts'
-import { BulkDelivery } from './common/bulk-delivery.ts'
-import { type Bulk, StreamDelivery, type StreamPart } from './common/stream-delivery.ts'
-import type { SendSpan, Tracing } from './common/tracing.ts'
+import {
+  type Bulk,
+  BulkDelivery,
+  StreamDelivery,
+  type StreamPart,
+  withDefaultRetry,
+} from './common/bulk-delivery.ts'
+import type { TopicClient } from './common/topic-client.ts'
+import type { SendSpan } from './common/tracing.ts'
 import type { Write, WriteLine } from './common/write-line.ts'
-import { withDefaultRetry } from './default-retry.ts'
-import { hasId } from './keys/key-options.ts'
+import { CALL_OPTIONS, checkOptions } from './keys/key-options.ts'
 import type { TopicKeys } from './keys/topic-keys.ts'
-import { type ScheduleOptions, toScheduleError, toScheduleRecord } from './schedule-record.ts'
-import { withSendTimeout } from './send-timeout.ts'
 
-export interface TopicSenderOptions {
-  readonly format: TopicFormat
-  readonly line: WriteLine
-  /** Sends the records that have an id, which the key index deduplicates. */
-  readonly keys: () => TopicKeys
-  readonly context: ClientContext
-  readonly tracing: Tracing
+/** The options of `topic.schedule()`. Give either `cron` or `every`. */
+export interface ScheduleOptions<Key = string>
+  extends Pick<RecordOptions<Key>, 'key' | 'headers' | 'partition' | 'retry'>,
+    AbortOptions {
+  /** A cron pattern of five fields, such as `'0 9 * * 1-5'`, or of six with the second first. */
+  readonly cron?: string | undefined
+  /** The IANA time zone of `cron`, such as `'Europe/Prague'`. Default: `'UTC'`. */
+  readonly timeZone?: string | undefined
+  /** An interval from `'1s'` to `'366d'`. It counts from 1970, so `'1h'` runs at each full hour of UTC. */
+  readonly every?: Duration | undefined
+  /** Skips a run that would be published later than this, as after an outage. `'1s'` to `'366d'`. Default: no limit. */
+  readonly skipIfLate?: Duration | undefined
+  /** Skips a run while a queue has yet to finish the last one. It needs the key index. Default false. */
+  readonly skipIfUnfinished?: boolean | undefined
+  /** The transaction, or the output of an `exactlyOnce` handler, with which the call takes effect. Default: none. */
+  readonly tx?: AnyTransaction | undefined
 }
 
 type PlainSendOptions = Omit<SendOptions<unknown>, 'tx'> & DelayOptions
-
-const SEND_ALL_NAMES = writeNames(
-  ['signal', 'tx', 'delay', 'at', 'retry'],
-  [
-    [
-      ['key', 'headers', 'partition', 'timestamp', 'dependsOn', 'timerId', 'id', 'unique'],
-      'Give it to each record instead.',
-    ],
-    [['timeout'], 'Only records with an "id" take it. Pass { signal: AbortSignal.timeout(ms) } instead.'],
-  ],
-)
-
-const SOME_MAY_BE_STORED = 'some of the records may be stored'
-
-const CANCEL_TIMER_NAMES = writeNames(
-  ['signal', 'tx'],
-  [[['timeout'], 'Pass { signal: AbortSignal.timeout(ms) } instead.']],
-)
 
 type Given = OutgoingRecord<unknown, unknown>
 type BulkResult = Receipt[] | string[] | undefined
@@ -90,11 +90,55 @@ interface Encoded {
   readonly span: SendSpan | null
 }
 
-export class TopicSender {
-  readonly #options: TopicSenderOptions
+const SEND_ALL_NAMES = writeNames(
+  ['signal', 'tx', 'delay', 'at', 'retry'],
+  [
+    [
+      ['key', 'headers', 'partition', 'timestamp', 'dependsOn', 'timerId', 'id', 'unique'],
+      'Give it to each record instead.',
+    ],
+    [['timeout'], 'Only records with an "id" take it. Pass { signal: AbortSignal.timeout(ms) } instead.'],
+  ],
+)
 
-  constructor(options: TopicSenderOptions) {
-    this.#options = options
+const SCHEDULE_NAMES = writeNames(
+  [
+    'cron',
+    'timeZone',
+    'every',
+    'skipIfLate',
+    'skipIfUnfinished',
+    'retry',
+    'key',
+    'headers',
+    'partition',
+    'tx',
+    'signal',
+  ],
+  [[['id', 'timerId'], 'The first argument is the id of the schedule.']],
+)
+
+const CANCEL_TIMER_NAMES = writeNames(
+  ['signal', 'tx'],
+  [[['timeout'], 'Pass { signal: AbortSignal.timeout(ms) } instead.']],
+)
+
+const SOME_MAY_BE_STORED = 'some of the records may be stored'
+
+const TIMED_OUT = Symbol('timed out')
+
+export class TopicSender {
+  readonly #client: TopicClient
+  readonly #format: TopicFormat
+  readonly #line: WriteLine
+  /** Sends the records that have an id, which the key index deduplicates. */
+  readonly #keys: TopicKeys
+
+  constructor(client: TopicClient, format: TopicFormat, line: WriteLine, keys: TopicKeys) {
+    this.#client = client
+    this.#format = format
+    this.#line = line
+    this.#keys = keys
   }
 
   /**
@@ -102,23 +146,72 @@ export class TopicSender {
    * promise for each record would cost a tenth of the throughput.
    */
   send(value: unknown, options: PlainSendOptions): Promise<Receipt | string> {
-    const { format, tracing, line } = this.#options
-    if (hasId(options)) return this.#options.keys().send(value, options)
+    if (hasId(options)) return this.#keys.send(value, options)
     try {
-      const isClear = line.isClearFor('producer')
-      const record = encodeRecord(format, value, options, null, !isClear)
-      const span = tracing.startSend(format.topic, null)
+      const isClear = this.#line.isClearFor('producer')
+      const record = encodeRecord(this.#format, value, options, null, !isClear)
+      const span = this.#client.tracing.startSend(this.#format.topic, null)
       if (isClear && span === null && options.timeout === undefined && !isPromiseLike(record)) {
         const { signal, delay, at, timerId } = options
         return signal === undefined && !hasDelayOptions(options)
-          ? line.producer.send(record)
-          : line.producer.send(record, { signal, delay, at, timerId } as AbortOptions)
+          ? this.#line.producer.send(record)
+          : this.#line.producer.send(record, { signal, delay, at, timerId } as AbortOptions)
       }
       const sending = this.#sendInOrder(record, options, span)
       return span === null ? sending : span.endAfter(sending)
     } catch (thrown) {
       return Promise.reject(toVltavaError(thrown))
     }
+  }
+
+  async #sendInOrder(
+    encoding: MaybeAsync<ProducerRecord>,
+    options: PlainSendOptions,
+    span: SendSpan | null,
+  ): Promise<Receipt | string> {
+    const { delay, at, timerId } = options
+    const engine = hasDelayOptions(options) ? 'timers' : 'producer'
+    return await this.#withTimeout(options, (signal) => {
+      // The caller may reuse its options while the record waits.
+      const copy = { signal, delay, at: isDate(at) ? new Date(at) : at, timerId }
+      return this.#line.write(
+        { engine, encoding, limits: limitsOf(signal, 'send') },
+        (record): Promise<Receipt | string> => this.#line.producer.send(span?.inject(record) ?? record, copy),
+      )
+    })
+  }
+
+  /**
+   * Calls `send` with a signal that aborts at the option `timeout`, or with the caller's signal. A signal serves for the timeout because a
+   * producer can already withdraw an aborted record.
+   * @throws VltavaError INVALID_ARGUMENT
+   */
+  #withTimeout<T>(options: PlainSendOptions, send: (signal: AbortSignal | null) => Promise<T>): Promise<T> {
+    const { timeout } = options
+    const signal = signalOf(options, 'send')
+    if (timeout === undefined || signal?.aborted) return send(signal)
+    checkOptions(CALL_OPTIONS, { timeout }, 'send')
+    const { context } = this.#client
+    const controller = new AbortController()
+    const sending = send(controller.signal)
+    const timer = context.environment.clock.setTimer(toMs(timeout), () => controller.abort(TIMED_OUT))
+    const stopListening = signal && context.abortListeners.add(signal, () => controller.abort(signal.reason))
+    return sending
+      .catch((thrown: unknown) => {
+        if (!(thrown instanceof VltavaError) || thrown.cause !== TIMED_OUT) throw thrown
+        const { definite } = thrown
+        const cause = context.metadata.lastFailure ?? undefined
+        const outcome = definite
+          ? 'It had no effect.'
+          : 'The outcome is unknown: the record may still be stored.'
+        const reason = cause === undefined ? '' : ` The last error: ${cause.message}`
+        const detail = `send: no acknowledgement on topic "${this.#format.topic}" within ${toMs(timeout)} ms (timeout). ${outcome}${reason}`
+        throw new VltavaError('REQUEST_TIMED_OUT', detail, { definite, cause })
+      })
+      .finally(() => {
+        timer.cancel()
+        stopListening?.()
+      })
   }
 
   sendAll(
@@ -129,10 +222,7 @@ export class TopicSender {
       // An empty list may stand for records with ids, which take a timeout.
       if (hasId(first) || (first === undefined && Object(options).timeout !== undefined)) {
         const { retry, ...others } = Object(options) as SendAllOptions
-        return withDefaultRetry(
-          this.#options.keys().bulk('retry' in Object(options) ? others : options),
-          retry,
-        )
+        return withDefaultRetry(this.#keys.bulk('retry' in Object(options) ? others : options), retry)
       }
       const signal = resolveWriteSignal(options, 'sendAll', SEND_ALL_NAMES)
       return this.#bulk(options, (encoded, part) => this.#deliver(encoded, signal, part))
@@ -153,7 +243,7 @@ export class TopicSender {
       }
       return await (bulk ?? bulkFor(undefined)).send()
     }
-    const { abortListeners, environment } = this.#options.context
+    const { abortListeners, environment } = this.#client.context
     const signal = signalOf(options, 'sendAll')
     if (signal?.aborted) throw abortedError(signal, { call: 'sendAll' })
     const abort = new CallAbort(abortListeners, signal, 'sendAll', SOME_MAY_BE_STORED)
@@ -165,15 +255,14 @@ export class TopicSender {
     signal: AbortSignal | null,
     part?: StreamPart,
   ): Promise<Receipt[]> {
-    const { line, context } = this.#options
-    const abort = new CallAbort(context.abortListeners, signal, 'sendAll')
+    const abort = new CallAbort(this.#client.context.abortListeners, signal, 'sendAll')
     const delivery = new BulkDelivery(abort, part?.firstIndex)
     const engine = schedules === null ? 'producer' : 'timers'
     return abort
       .step(() =>
-        line
+        this.#line
           .enqueue({ engine, encoding: records, count, limits: limitsOf(signal, 'sendAll') }, (encoded) =>
-            delivery.enqueue(line.producer, toOutgoing(encoded, span, schedules)),
+            delivery.enqueue(this.#line.producer, toOutgoing(encoded, span, schedules)),
           )
           .then(() => delivery.receipts()),
       )
@@ -185,9 +274,13 @@ export class TopicSender {
 
   /** Unlike a send, a schedule carries no trace context, because that would put all of its runs into the trace of this call. */
   schedule(id: string, value: unknown, options: ScheduleOptions<unknown>): Promise<void> {
-    const { format, context } = this.#options
     const writing = this.#writeTimer('schedule', options, () =>
-      toScheduleRecord(format, requireTimerId(id, context.environment, 'schedule'), value, options),
+      toScheduleRecord(
+        this.#format,
+        requireTimerId(id, this.#client.context.environment, 'schedule'),
+        value,
+        options,
+      ),
     ).catch((thrown: unknown) => {
       throw toScheduleError(thrown, id)
     })
@@ -196,10 +289,9 @@ export class TopicSender {
   }
 
   cancelTimer(timerId: string, options: AbortOptions & { readonly tx?: unknown }): Promise<void> {
-    const { format, context } = this.#options
     return this.#writeTimer('cancelTimer', options, () => {
       resolveWriteSignal(options, 'cancelTimer', CANCEL_TIMER_NAMES)
-      return toCancellationRecord({ topic: format.topic, timerId }, context.environment)
+      return toCancellationRecord({ topic: this.#format.topic, timerId }, this.#client.context.environment)
     })
   }
 
@@ -210,11 +302,10 @@ export class TopicSender {
     toRecord: () => MaybeAsync<ProducerRecord>,
   ): Promise<void> {
     const send = async (): Promise<void> => {
-      const { line } = this.#options
       const encoding = toRecord()
       const signal = signalOf(options, call)
-      await line.write({ engine: 'timers', encoding, limits: limitsOf(signal, call) }, (record) =>
-        line.producer.send(record, { signal }),
+      await this.#line.write({ engine: 'timers', encoding, limits: limitsOf(signal, call) }, (record) =>
+        this.#line.producer.send(record, { signal }),
       )
     }
     if (options?.tx === undefined) return send()
@@ -233,18 +324,19 @@ export class TopicSender {
     value: unknown,
     options: PlainSendOptions,
   ): Promise<Receipt | string | undefined> {
-    const { format, tracing, line, context } = this.#options
     return trackIn(tx, 'send', (writer) => {
-      const record = encodeRecord(format, value, options, null, !line.isClearFor('transaction'))
-      const schedule = hasDelayOptions(options) ? resolveSchedule(options, context.environment, 'send') : null
-      const span = tracing.startSend(format.topic, null)
+      const record = encodeRecord(this.#format, value, options, null, !this.#line.isClearFor('transaction'))
+      const schedule = hasDelayOptions(options)
+        ? resolveSchedule(options, this.#client.context.environment, 'send')
+        : null
+      const span = this.#client.tracing.startSend(this.#format.topic, null)
       const write = (encoded: ProducerRecord): Promise<Receipt | string | undefined> => {
         const traced = span?.inject(encoded) ?? encoded
         return schedule === null
           ? writer.write(traced)
           : sendDelayed(traced, schedule, (timer) => writer.write(timer))
       }
-      const sending = withSendTimeout({ context, topic: format.topic }, options, (signal) =>
+      const sending = this.#withTimeout(options, (signal) =>
         this.#writeInTransaction({ encoding: record, limits: limitsOf(signal, 'send') }, write),
       )
       return span === null ? sending : span.endAfter(sending)
@@ -271,13 +363,12 @@ export class TopicSender {
     { encoding, limits, count = 1 }: Omit<Write<T>, 'engine'>,
     submit: (encoded: T) => Promise<Result>,
   ): Promise<Result> {
-    const { line, context } = this.#options
-    if (limits.signal === null && line.isClearFor('transaction') && !isPromiseLike(encoding))
+    if (limits.signal === null && this.#line.isClearFor('transaction') && !isPromiseLike(encoding))
       return await submit(encoding)
     // The transaction's own writes take no signal, so the abort is handled here. It fails the whole transaction, so no record can be
     // committed, and the error is `definite` even if the record was sent.
-    return await new CallAbort(context.abortListeners, limits.signal, limits.method).step(() =>
-      line.write({ engine: 'transaction', encoding, limits, count }, submit),
+    return await new CallAbort(this.#client.context.abortListeners, limits.signal, limits.method).step(() =>
+      this.#line.write({ engine: 'transaction', encoding, limits, count }, submit),
     )
   }
 
@@ -286,14 +377,19 @@ export class TopicSender {
     options: unknown,
     deliver: (encoded: Encoded, part?: StreamPart) => Promise<Receipt[] | undefined>,
   ): Bulk<BulkResult> {
-    const { format, context, tracing } = this.#options
     const defaults = hasDelayOptions(options) ? options : null
     const encodings: MaybeAsync<ProducerRecord>[] = []
     const schedules: Schedule[] = []
     let index = 0
     let isDelayed = false
     const add = (one: Given): MaybeAsync<ProducerRecord> => {
-      const encoding = encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index, true)
+      const encoding = encodeRecord(
+        this.#format,
+        requireObject(one, 'sendAll: a record').value,
+        one,
+        index,
+        true,
+      )
       const hasDelay = defaults !== null || hasDelayOptions(one)
       if (index === 0) isDelayed = hasDelay
       if (hasDelay !== isDelayed)
@@ -304,7 +400,11 @@ export class TopicSender {
       if (hasDelay) {
         const call = `sendAll: the record at index ${index}`
         schedules.push(
-          resolveSchedule(withDefaultDelay(one as DelayOptions, defaults), context.environment, call),
+          resolveSchedule(
+            withDefaultDelay(one as DelayOptions, defaults),
+            this.#client.context.environment,
+            call,
+          ),
         )
       }
       index++
@@ -314,7 +414,7 @@ export class TopicSender {
     const send = async (part?: StreamPart): Promise<BulkResult> => {
       const count = part?.count ?? encodings.length
       const timers = isDelayed ? schedules.splice(0, count) : null
-      const span = tracing.startSend(format.topic, count)
+      const span = this.#client.tracing.startSend(this.#format.topic, count)
       const sending = deliver(
         { records: allMaybeAsync(encodings.splice(0, count)), count, schedules: timers, span },
         part,
@@ -323,24 +423,6 @@ export class TopicSender {
       return timers === null ? receipts : timers.map(({ timerId }) => timerId)
     }
     return withDefaultRetry({ add, send }, Object(options).retry)
-  }
-
-  async #sendInOrder(
-    encoding: MaybeAsync<ProducerRecord>,
-    options: PlainSendOptions,
-    span: SendSpan | null,
-  ): Promise<Receipt | string> {
-    const { line, context, format } = this.#options
-    const { delay, at, timerId } = options
-    const engine = hasDelayOptions(options) ? 'timers' : 'producer'
-    return await withSendTimeout({ context, topic: format.topic }, options, (signal) => {
-      // The caller may reuse its options while the record waits.
-      const copy = { signal, delay, at: isDate(at) ? new Date(at) : at, timerId }
-      return line.write(
-        { engine, encoding, limits: limitsOf(signal, 'send') },
-        (record): Promise<Receipt | string> => line.producer.send(span?.inject(record) ?? record, copy),
-      )
-    })
   }
 }
 
@@ -370,4 +452,68 @@ function toOutgoing(
 ): ProducerRecord[] {
   const traced = span === null ? encoded : encoded.map(span.inject)
   return schedules === null ? traced : traced.map((record, i) => toTimerRecord(record, schedules[i]!))
+}
+
+/**
+ * Turns the arguments of `schedule` into a record of the timer topic. The broker checks the pattern and the zone.
+ * @throws VltavaError INVALID_ARGUMENT, INVALID_VALUE
+ */
+function toScheduleRecord(
+  format: TopicFormat,
+  timerId: string,
+  value: unknown,
+  options: ScheduleOptions<unknown>,
+): MaybeAsync<ProducerRecord> {
+  for (const name in requireObject(options, 'schedule'))
+    checkOptionName(options, name, SCHEDULE_NAMES, 'schedule')
+  const dueHeaders = toDueHeaders(options)
+  const { key, headers, partition, retry } = options
+  const encoding = encodeRecord(format, value, { key, headers, partition, retry }, null, true)
+  const toTimer = (record: ProducerRecord): ProducerRecord => toTimerRecord(record, { timerId, dueHeaders })
+  return isPromiseLike(encoding) ? mayBeUnawaited(Promise.resolve(encoding).then(toTimer)) : toTimer(encoding)
+}
+
+function toDueHeaders(options: ScheduleOptions<unknown>): ProducerHeader[] {
+  if ((options.cron === undefined) === (options.every === undefined))
+    throw invalidScheduleError('give either "cron", such as "0 9 * * 1-5", or "every", such as "5m"')
+  if (options.every !== undefined && options.timeZone !== undefined)
+    throw invalidScheduleError('"timeZone" needs "cron", because an interval is the same in every zone')
+  const headers: ProducerHeader[] = []
+  for (const name of ['cron', 'timeZone'] as const) {
+    const value = options[name]
+    if (value === undefined) continue
+    if (typeof value !== 'string')
+      throw invalidScheduleError(`"${name}" must be text, got ${showValue(value)}`)
+    headers.push({ key: TIMER_HEADERS[name], value })
+  }
+  for (const name of ['every', 'skipIfLate'] as const) {
+    const given = options[name]
+    if (given === undefined) continue
+    const ms = toMs(given)
+    if (!Number.isInteger(ms) || ms < SCHEDULE_DURATION_MIN_MS || ms > TIMER_DELAY_MAX_MS)
+      throw invalidScheduleError(
+        `"${name}" must be from 1 s to 366 d, as whole milliseconds or ${DURATION_FORMS}, got ${showValue(given)}`,
+      )
+    headers.push({ key: TIMER_HEADERS[name], value: `${ms}ms` })
+  }
+  const { skipIfUnfinished = false } = options
+  if (typeof skipIfUnfinished !== 'boolean')
+    throw invalidScheduleError(`"skipIfUnfinished" must be true or false, got ${showValue(skipIfUnfinished)}`)
+  if (skipIfUnfinished) headers.push({ key: TIMER_HEADERS.unique, value: 'until-finished' })
+  return headers
+}
+
+function invalidScheduleError(problem: string): VltavaError {
+  return new VltavaError('INVALID_ARGUMENT', `schedule: ${problem}.`)
+}
+
+/** Names the schedule in the broker's refusal, which speaks of a batch that the caller never saw. */
+function toScheduleError(thrown: unknown, id: string): VltavaError {
+  const cause = toVltavaError(thrown)
+  const problem = /Record \d+ of the batch (.*)/s.exec(cause.message)?.[1]
+  if (problem === undefined) return cause
+  return new VltavaError(cause.code, `The schedule ${showValue(id)} ${problem}`, {
+    cause,
+    definite: cause.definite,
+  })
 }

@@ -1,17 +1,16 @@
 // Gives `topic.table()` what a table needs to load a topic: its codecs, a consumer, and a lookup of its end offsets. This is the version
 // for the full client; the browser's reader has a smaller one.
 import { Call } from '../cluster/call.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { fetchOffsets } from '../cluster/partition-offsets.ts'
 import { resolveOptions } from '../common/options.ts'
-import type { ConsumerOptions } from '../consumer/consumer-options.ts'
 import { ownTransactions } from '../reads/open-transactions.ts'
 import { type ReadFrom, readFromOption } from '../reads/replica-choice.ts'
 import type { TableOptions } from '../table/table-options.ts'
-import type { TableConsumer, TableSource } from '../table/table-source.ts'
-import { tableCodecs } from './codecs/table-codecs.ts'
+import type { TableSource } from '../table/table-source.ts'
+import { tableCodecs } from './codecs/record-decoder.ts'
 import type { TopicFormat } from './codecs/topic-codecs.ts'
+import type { TopicClient } from './common/topic-client.ts'
 
 /** The options of `topic.table()`. All are optional. */
 export interface TopicTableOptions<Key = string> extends TableOptions<Key> {
@@ -21,13 +20,7 @@ export interface TopicTableOptions<Key = string> extends TableOptions<Key> {
 
 export function clientTableSource(
   format: TopicFormat,
-  {
-    context,
-    createConsumer,
-  }: {
-    readonly context: ClientContext
-    readonly createConsumer: (options: ConsumerOptions) => TableConsumer
-  },
+  { context, createConsumer }: TopicClient,
   given: Pick<TopicTableOptions, 'readFrom'>,
 ): TableSource {
   const { readFrom } = resolveOptions({ readFrom: readFromOption() }, given, 'table')

@@ -1,9 +1,9 @@
 // The public API of a typed topic, which is a topic together with the codecs of its keys and values. The class is a facade: sends are in
 // topic-sender.ts, `records()` in common/record-stream.ts, and most other methods in the folders keys/, jobs/ and workers/. The types
 // before the class let the compiler infer a call's result, or its handler's argument, from its options.
+
 import type { Duration } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Admin } from '../admin/admin.ts'
 import type { CreatedTopic } from '../admin/create-topic.ts'
 import type { JobAddress } from '../admin/queues/job-calls.ts'
 import { LIST_TIMERS_OPTIONS, type ListTimersOptions, type TimerList } from '../admin/timer-admin.ts'
@@ -20,15 +20,12 @@ import {
 import { resolveWithDurations } from '../common/unit-options.ts'
 import { ONE_OPTIONS_OBJECT } from '../common/write-options.ts'
 import type { Consumer } from '../consumer/consumer.ts'
-import { CONSUMER_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
-import type { GroupWaits } from '../group-wait/group-waits.ts'
+import { CONSUMER_OPTIONS } from '../consumer/consumer-options.ts'
 import {
   type AwaitedRecord,
   resolveWaitArguments,
   type WaitForGroupOptions,
 } from '../group-wait/wait-arguments.ts'
-import type { GroupConsumer } from '../groups/group-consumer.ts'
-import type { ResolvedGroupOptions } from '../groups/group-options.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
 import type { ErasureStatus } from '../keys/erasures.ts'
 import { Producer } from '../producer/producer.ts'
@@ -39,30 +36,27 @@ import type { OutgoingRecord, SendOptions } from './codecs/record-encoder.ts'
 import { withStoredForm } from './codecs/stored-form.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './codecs/topic-codecs.ts'
 import { RecordStream, type RecordsOptions } from './common/record-stream.ts'
-import type { Unchanged, UnchangedResult } from './common/unchanged.ts'
+import type { TopicClient } from './common/topic-client.ts'
 import { WriteLine } from './common/write-line.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { Job, type JobOptions } from './jobs/job.ts'
 import { type FollowJobsOptions, followJobs, type JobUpdate } from './jobs/job-follower.ts'
-import type { DelayedJob, ResultKeyOptions, ResultOptions } from './jobs/job-result-options.ts'
-import { findResultKey, waitForResult } from './jobs/job-result-wait.ts'
-import type { JobClient } from './jobs/job-tracker.ts'
 import {
-  type EraseOptions,
-  type ErasureStatusOptions,
-  eraseKey,
-  erasureStatusOf,
-} from './keys/key-erasure.ts'
-import type { AppendOptions, GetOptions, UpdateOptions } from './keys/key-options.ts'
-import { KeyUpdate, type UpdateReceipt } from './keys/key-update.ts'
-import {
-  type LatestRecord,
-  TopicKeys,
-  type TopicKeysClient,
-  type VersionedRecord,
-} from './keys/topic-keys.ts'
-import { type RecordVersions, withVersions } from './keys/versioned-stream.ts'
-import type { ScheduleOptions } from './schedule-record.ts'
+  type DelayedJob,
+  findResultKey,
+  type ResultKeyOptions,
+  type ResultOptions,
+  waitForResult,
+} from './jobs/job-result-wait.ts'
+import type {
+  AppendOptions,
+  EraseOptions,
+  ErasureStatusOptions,
+  GetOptions,
+  UpdateOptions,
+} from './keys/key-options.ts'
+import { KeyUpdate, type Unchanged, type UnchangedResult, type UpdateReceipt } from './keys/key-update.ts'
+import { type LatestRecord, TopicKeys, type VersionedRecord } from './keys/topic-keys.ts'
 import type {
   SendAllArgument,
   SendAllRecord,
@@ -71,7 +65,7 @@ import type {
   SendResult,
   TimerCallOptions,
 } from './send-types.ts'
-import { TopicSender } from './topic-sender.ts'
+import { type ScheduleOptions, TopicSender } from './topic-sender.ts'
 import { clientTableSource, type TopicTableOptions } from './topic-table.ts'
 import {
   type BatchContext,
@@ -79,29 +73,26 @@ import {
   type ExactlyOnceBatchContext,
   type ExactlyOnceBatchHandler,
 } from './workers/batch-handler.ts'
-import { type BatchWorkerOptions, resolveBatchOptions } from './workers/batch-options.ts'
-import { createFailureTopics } from './workers/failure-topics.ts'
-import type { QueueWorker } from './workers/queue-worker.ts'
+import { type QueueWorker, startQueueWorker } from './workers/queue-worker.ts'
 import type { QueueHandler, ResultHandler } from './workers/queue-worker-handler.ts'
 import type { QueueWorkerOptions } from './workers/queue-worker-options.ts'
-import { type QueueWorkerClient, startQueueWorker } from './workers/queue-worker-start.ts'
 import { Worker } from './workers/worker.ts'
 import {
   createDeliver,
-  type Deliver,
   type ExactlyOnceHandler,
   type ExactlyOnceRecord,
   requireHandler,
-  toRecordHandler,
-  type WorkerHandlerParts,
+  type WorkerContext,
+  type WorkerRecord,
 } from './workers/worker-handler.ts'
 import {
+  type BatchWorkerOptions,
   type ResolvedWorkerOptions,
   requireGroupName,
+  resolveBatchOptions,
   resolveWorkerOptions,
   type WorkerOptions,
 } from './workers/worker-options.ts'
-import type { WorkerRecord } from './workers/worker-record.ts'
 
 /** The options of `client.topic()`. Only `value` is required. */
 export interface TopicOptions<
@@ -131,6 +122,12 @@ interface TopicListTimersOptions extends Omit<ListTimersOptions, 'topic'> {
   readonly timeoutMs?: number | undefined
 }
 
+/** What `topic.records()` of a client adds to a `RecordStream`. */
+export interface RecordVersions {
+  /** The `ifVersion` that holds while this record of the stream is its key's latest: null for a tombstone. It also works after the loop. */
+  readonly versionOf: (record: TypedRecord<unknown, unknown>) => string | null
+}
+
 /** The type of the values that the consumers of a topic get. */
 export type TopicValue<T> = T extends Topic<infer Value, unknown, never, never> ? Value : never
 
@@ -142,8 +139,6 @@ export type TopicKey<T> = T extends Topic<unknown, infer Key, never, never> ? Ke
 export type WorkerArgument<Options, Once, Given> = [Once] extends [unknown]
   ? Options
   : Options & Given & { readonly exactlyOnce: Once }
-
-// The following types stay in this file and unexported. The compiler then writes them out in the declarations of a user's library.
 
 /**
  * The type of an argument, from which a send's result type is chosen. It is normally `Given`, the argument's own type. But the compiler
@@ -234,15 +229,6 @@ type ReceiptsOrOptions<Fields> = [Fields] extends [unknown]
     : Receipts
   : Receipts & { [Name in keyof Fields]: Fields[Name] }
 
-/** What a topic needs of its client. */
-export interface TopicClient extends QueueWorkerClient, TopicKeysClient, JobClient {
-  readonly admin: Admin
-  readonly sharedProducer: () => Producer
-  readonly createConsumer: (options: ConsumerOptions) => Consumer
-  readonly createGroupConsumer: (options: ResolvedGroupOptions, onClosed: () => void) => GroupConsumer
-  readonly groupWaits: GroupWaits
-}
-
 /**
  * A topic with typed keys and values, created by `client.topic()`. It holds no connection and needs no closing.
  *
@@ -267,9 +253,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   readonly name: string
   readonly #client: TopicClient
   readonly #format: TopicFormat
-  readonly #line: WriteLine
+  readonly #keys: TopicKeys
   readonly #sender: TopicSender
-  #lazyKeys: TopicKeys | null = null
 
   /** Internal; use `client.topic()`. */
   constructor(client: TopicClient, name: string, options: object) {
@@ -280,16 +265,10 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     )
     this.name = name
     this.#client = client
-    const { context, keys, tracing, sharedProducer } = client
-    this.#format = withStoredForm(topicFormat(name, codecs), context.environment.clock)
-    const line = new WriteLine({ topic: name, context, keys, producer: () => producer ?? sharedProducer() })
-    this.#line = line
-    this.#sender = new TopicSender({ format: this.#format, line, keys: () => this.#keys, context, tracing })
-  }
-
-  get #keys(): TopicKeys {
-    this.#lazyKeys ??= new TopicKeys(this.#client, this.#format, this.#line)
-    return this.#lazyKeys
+    this.#format = withStoredForm(topicFormat(name, codecs), client.context.environment.clock)
+    const line = new WriteLine(client, name, producer)
+    this.#keys = new TopicKeys(client, this.#format, line)
+    this.#sender = new TopicSender(client, this.#format, line, this.#keys)
   }
 
   /**
@@ -383,7 +362,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * INVALID_ARGUMENT, BUFFER_FULL, ABORTED, CLOSED, or the last error after `timeout`
    */
   erase(key: KeyInput, options: EraseOptions = {}): Promise<AppendReceipt> {
-    return eraseKey(this.#keys, key, options)
+    return this.#keys.erase(key, options)
   }
 
   /**
@@ -393,7 +372,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * the last error after `timeout`
    */
   erasureStatus(key: KeyInput, options: ErasureStatusOptions = {}): Promise<ErasureStatus | null> {
-    return erasureStatusOf(this.#keys, key, options)
+    return this.#keys.erasureStatus(key, options)
   }
 
   /**
@@ -486,9 +465,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     handler: ExactlyOnceHandler<Value, Key>,
     options: WorkerOptions<Value, Key> = {},
   ): Worker {
-    const resolved = resolveWorkerOptions(this.name, group, options as WorkerOptions)
-    const checked = requireHandler(handler, 'consume')
-    return this.#startWorker(resolved, (parts) => createDeliver({ ...parts, handler: checked }))
+    const worker = this.#workerContext(resolveWorkerOptions(this.name, group, options as WorkerOptions))
+    return new Worker(worker, createDeliver(worker, requireHandler(handler, 'consume')))
   }
 
   /**
@@ -507,25 +485,12 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     handler: ExactlyOnceBatchHandler<Value, Key>,
     options: BatchWorkerOptions<Value, Key> = {},
   ): Worker {
-    const resolved = resolveBatchOptions(this.name, group, options)
-    const checked = requireHandler(handler, 'consumeBatches')
-    return this.#startWorker(resolved, (parts) => createBatchDeliver({ ...parts, handler: checked }))
+    const worker = this.#workerContext(resolveBatchOptions(this.name, group, options))
+    return new Worker(worker, createBatchDeliver(worker, requireHandler(handler, 'consumeBatches')))
   }
 
-  #startWorker(resolved: ResolvedWorkerOptions, toDeliver: (parts: WorkerHandlerParts) => Deliver): Worker {
-    const client = this.#client
-    const { context, tracing } = client
-    const decoder = new RecordDecoder(this.#format)
-    const parts = { context, options: resolved, decoder, tracing, log: context.environment.log }
-    const { requestTimeoutMs, waitForTopics } = resolved.consumer
-    return new Worker({
-      createConsumer: (onClosed) => client.createGroupConsumer(resolved.consumer, onClosed),
-      createTopics: (signal) =>
-        createFailureTopics(context, resolved.failureTopics, { signal, requestTimeoutMs, waitForTopics }),
-      handler: toRecordHandler(parts, toDeliver(parts)),
-      runOptions: resolved.run,
-      abortListeners: context.abortListeners,
-    })
+  #workerContext(options: ResolvedWorkerOptions): WorkerContext {
+    return { client: this.#client, options, decoder: new RecordDecoder(this.#format) }
   }
 
   /**
@@ -587,7 +552,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   job(options: JobOptions<KeyInput>): Job
   job(options: JobOptions<KeyInput>, extra?: unknown): Job {
     if (extra !== undefined) refuseOptions(extra, 'job', 'Put all options into the first argument.')
-    return new Job(this.#client, this.#keys, options)
+    return new Job(this.#keys, options)
   }
 
   /**
@@ -655,7 +620,14 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
       })
       return consumer
     })
-    return withVersions(stream, () => consumer!)
+    // `versionOf` is no part of RecordStream, because the browser's reader cannot append, and need not carry the code for versions. A
+    // version includes the topic's id. That is taken from the stream's latest consumer, because the client's metadata may already describe
+    // a new topic of the same name (KEY-07).
+    const versionOf: RecordVersions['versionOf'] = (record) => {
+      const raw = requireObject(record?.raw, { call: 'versionOf', required: ['raw'] })
+      return raw.value === null ? null : consumer!.tokenOf(raw)
+    }
+    return Object.assign(stream, { versionOf })
   }
 }
 

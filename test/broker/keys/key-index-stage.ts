@@ -1,6 +1,6 @@
 // A cluster with the indexed topic `t`. The smallest budget for the index makes the brokers write and merge its files.
 import { expect, onTestFinished } from 'vitest'
-import { json } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { json } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'

@@ -1,7 +1,7 @@
 // The key index in a whole cluster. The smallest budget makes the brokers write and merge runs.
 import { describe, expect, it } from 'vitest'
 import { handleAppend } from '../../../src/broker/keys/append-flow.ts'
-import { json } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { json } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
 import { start } from './key-index-stage.ts'

@@ -1,6 +1,6 @@
 // A partition with a key index, and a way to corrupt its records on disk.
 import { expect, onTestFinished } from 'vitest'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { batchSizeOf, nextOffsetOf } from '../../../src/formats/record/batch-format.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'

@@ -1,7 +1,7 @@
 // Every public method that changes something, with arguments that the cluster accepts. The rows run in order on one cluster, and
 // build on what the earlier ones have changed.
 
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { Client, Topic } from '../../../src/index.ts'
 import type { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'

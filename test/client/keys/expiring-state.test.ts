@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { TopicCreateOptions } from '../../../src/client/typed/create-options.ts'
 import type { Topic } from '../../../src/client/typed/topic.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'

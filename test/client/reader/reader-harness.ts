@@ -1,7 +1,7 @@
 import { seededRandom } from '../../../src/base/random.ts'
 import { Reader, type ReaderRecordsOptions } from '../../../src/client/reader/reader.ts'
 import type { ReaderInit } from '../../../src/client/reader/reader-context.ts'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { RecordStream } from '../../../src/client/typed/common/record-stream.ts'
 import { createWebCpu } from '../../../src/io/platform/web/web-cpu.ts'
 import { type ClientSettings, resolveClientSettings } from '../client-settings.ts'

@@ -9,7 +9,7 @@ import {
   type TableOptions,
 } from '../../../src/client/table.ts'
 import type { Codec } from '../../../src/client/typed/codecs/codec.ts'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { TopicCreateOptions } from '../../../src/client/typed/create-options.ts'
 import { createWebCpu } from '../../../src/io/platform/web/web-cpu.ts'
 import { RecordingLog } from '../../../src/testing/index.ts'

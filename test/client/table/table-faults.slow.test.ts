@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { topicNamed } from '../../../src/core/metadata/cluster-image.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { toArray } from '../typed/stage.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { contentsOf, failure, KINDS, startStage } from './stage.ts'
 
 describe('a table of some keys', () => {

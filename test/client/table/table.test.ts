@@ -1,7 +1,7 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { bytes } from '../../../src/client/typed/codecs/codec.ts'
-import { json, text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { json, text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { contentsOf, failure, KINDS, startStage } from './stage.ts'
 
 describe.each(KINDS)('a table of the %s', (kind) => {

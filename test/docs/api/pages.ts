@@ -56,7 +56,7 @@ export const PAGES: readonly Page[] = [
     title: 'Codecs',
     purpose: 'Encode values as JSON, text, bytes, MessagePack or a format of your own.',
     intro: `A codec converts the keys or values of [a typed topic](topic.md) to bytes and back. For a walkthrough, see ${guide('Serialization', 'serialization')}.`,
-    sources: /^src\/client\/typed\/codecs\/(?:codec|\w+-codecs?|standard-schema)\.ts$/,
+    sources: /^src\/client\/typed\/codecs\/(?:codec|\w+-codecs?)\.ts$/,
     main: ['json', 'text', 'bytes', 'msgpack', 'Codec'],
   },
   {

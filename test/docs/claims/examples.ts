@@ -184,8 +184,7 @@ const CLIENT: Examples = {
       await sample.printed('true')
     }),
   ),
-  'table/table-snapshot': given('names', ['Ada'], prints('Ada Ada Lovelace')),
-  'table/table': prints('true'),
+  'table/table': [prints('true'), given('names', ['Ada'], prints('Ada Ada Lovelace'))],
   'transactions/transaction': given(
     'orders',
     [],
@@ -207,15 +206,15 @@ const CLIENT: Examples = {
       expect(await toArray(numbers.records({ follow: false }))).toMatchObject([{ value: 2n ** 70n }])
     },
     stores('thumbnails', '\x89PNG'),
+    given('notes', [], async ({ run, client }) => {
+      const notes = client.topic('notes', { value: (await run()).exports['anyCharset'] as Codec<string> })
+      await notes.send('é')
+      await client
+        .topic('notes', { value: bytes() })
+        .send(Uint8Array.of(0xe9, 0), { headers: { charset: 'utf-16le' } })
+      expect(await toArray(notes.records({ follow: false }))).toMatchObject([{ value: 'é' }, { value: 'é' }])
+    }),
   ],
-  'typed/codecs/contextual-codec': given('notes', [], async ({ run, client }) => {
-    const notes = client.topic('notes', { value: (await run()).exports['anyCharset'] as Codec<string> })
-    await notes.send('é')
-    await client
-      .topic('notes', { value: bytes() })
-      .send(Uint8Array.of(0xe9, 0), { headers: { charset: 'utf-16le' } })
-    expect(await toArray(notes.records({ follow: false }))).toMatchObject([{ value: 'é' }, { value: 'é' }])
-  }),
   'typed/codecs/msgpack-codec': given('readings', [], async ({ run, client }) => {
     await run()
     const records = await toArray(client.topic('readings', { value: msgpack() }).records({ follow: false }))
@@ -223,7 +222,7 @@ const CLIENT: Examples = {
   }),
   'typed/workers/queue-worker': queued('emails', ['{"to":"ada"}'], worksUntilSignal('ada')),
   'typed/common/record-stream': given('orders', ['{"cents":5}'], prints('0 5')),
-  'typed/codecs/text-codecs': [
+  'typed/codecs/schema-codecs': [
     stores('orders', '{"customer":"ada","cents":1250}'),
     stores('greetings', 'hello'),
   ],

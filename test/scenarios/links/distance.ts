@@ -1,5 +1,5 @@
 // Three brokers on virtual time, with a round trip either between them or between them and the client.
-import { json } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { json } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { REMOTE, Stage } from './stage.ts'
 
 export type Far = 'brokers' | 'client'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { countersOf, filteredReadsOf, follow, history, typed } from './key-stage.ts'
 import { failureOf, play, topic, valuesOf } from './stage.ts'
 

@@ -1,7 +1,7 @@
 import type { TopicCounters } from '../../../src/broker/common/broker-counters.ts'
 import type { FilteredReads } from '../../../src/broker/fetch/filtered-reads.ts'
 import type { Client } from '../../../src/client/client.ts'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { RecordsOptions } from '../../../src/client/typed/common/record-stream.ts'
 import type { Topic } from '../../../src/client/typed/topic.ts'
 import { failureOf, type Stage, topic } from './stage.ts'

@@ -1,6 +1,6 @@
 // The survivor of a lost majority: its coordinators, and a damaged journal.
 import { describe, expect, it } from 'vitest'
-import { json } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { json } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { outcomesOf, Stage } from './stage.ts'
 
 describe('the survivor of a lost majority', () => {

@@ -2,7 +2,7 @@
 import type { Random } from '../../../src/base/random.ts'
 import { parseToken } from '../../../src/client/common/token.ts'
 import type { Producer } from '../../../src/client/producer/producer.ts'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { Topic } from '../../../src/client/typed/topic.ts'
 import type { TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
 import { randomChance, randomExponential } from '../../../src/testing/process/random-choices.ts'

@@ -1,7 +1,7 @@
 // POSITION: a group or a queue gets every record that was written after its position was stored, whatever the log has lost in
 // between. After a clean election it gets no earlier one.
 import type { Client } from '../../../src/client/client.ts'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { randomChance, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import { demand } from '../invariants/violation.ts'
 import { describeRefusal, LIMIT, type OperationsContext, settle } from './operations-context.ts'

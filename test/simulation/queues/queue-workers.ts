@@ -2,7 +2,7 @@
 import type { Random } from '../../../src/base/random.ts'
 import { PermanentError } from '../../../src/client/groups/permanent-error.ts'
 import { RetryLater } from '../../../src/client/queues/retry-later.ts'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { QueueWorkerOptions as WorkOptions } from '../../../src/client/typed/workers/queue-worker-options.ts'
 import {
   randomChance,

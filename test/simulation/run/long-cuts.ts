@@ -1,7 +1,7 @@
 // Cuts between nodes that outlast a leader's lease, while clients reach every node.
 
 import type { Random } from '../../../src/base/random.ts'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import {
   type ClusterImage,
   hasVote,

@@ -2,7 +2,7 @@
 import type { Random } from '../../../src/base/random.ts'
 import type { ProducerRecord } from '../../../src/client/common/records.ts'
 import type { Producer } from '../../../src/client/producer/producer.ts'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { isInternalTopicName } from '../../../src/model/topic-name.ts'
 import {

@@ -1,6 +1,6 @@
 // An `exactlyOnce` worker. Its handler sends outputs, takes time, stalls and throws.
 import type { Random } from '../../../src/base/random.ts'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import {
   randomChance,
   randomElement,

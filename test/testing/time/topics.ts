@@ -1,5 +1,5 @@
 import type { Client } from '../../../src/client/client.ts'
-import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { TopicCreateOptions } from '../../../src/client/typed/create-options.ts'
 import type { Topic } from '../../../src/client/typed/topic.ts'
 

@@ -1,10 +1,18 @@
 // Finds the fields of a value that its schema hides from readers. A field that the output lacks counts as hidden, unless it is proven
 // that a transform passes it on: one to one, into a place of the output that no other field affects.
-import { changedPlaces, type Effect, fieldsOf, findEffects, type Places, placesOf } from './field-effects.ts'
-import { valueAt } from './loss-probe.ts'
+
 import { identityOf, isDigest, isMasked, isParsed } from './masking.ts'
-import { readStored, type Trials } from './schema-trial.ts'
-import type { Format } from './value-check.ts'
+import type { Format } from './schema-codecs.ts'
+import {
+  changedPlaces,
+  type Effect,
+  fieldsOf,
+  findEffects,
+  type Places,
+  placesOf,
+  readStored,
+  type Trials,
+} from './schema-trial.ts'
 import {
   differences,
   isRecord,
@@ -13,6 +21,8 @@ import {
   type Leaf,
   leavesOf,
   type Path,
+  valueAt,
+  without,
   withValues,
 } from './value-paths.ts'
 
@@ -110,11 +120,6 @@ export function* findHiddenFields<Encoded>(
     for (const path of paths) (isNeedless ? needless : required).push(path)
   }
   return { needless, required }
-}
-
-export function without(value: unknown, paths: readonly Path[]): unknown {
-  const absent = paths.map((path) => ({ path, value: undefined }))
-  return withValues(value, absent)
 }
 
 /** Puts a getter on the field, which need not exist. */

@@ -1,8 +1,8 @@
 // Programs in other languages write data that JavaScript values cannot hold exactly, such as 64-bit integers in JSON. Code that parses such
 // bytes and encodes them again must not change that data unnoticed.
 import { equalBytes } from '../../../base/bytes.ts'
+import type { CodecDefinition } from './schema-codecs.ts'
 import { trySerialize } from './schema-trial.ts'
-import type { CodecDefinition } from './standard-schema.ts'
 import { leavesOf } from './value-paths.ts'
 
 /** Matches the numbers that a double may not hold: those with about 16 digits or more. */

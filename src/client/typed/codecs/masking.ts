@@ -3,8 +3,7 @@
 import { toBase64 } from '../../../base/bytes.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { isDate, isUint8Array } from '../../../base/type-checks.ts'
-import type { Places } from './field-effects.ts'
-import { timeMsOf } from './schema-trial.ts'
+import { type Places, timeMsOf } from './schema-trial.ts'
 
 /** A flag or a code such as 'yes', 'CZ' or 404 is too short to be a secret, and often becomes a label. A hash or stars show otherwise. */
 const SHORT_CODE = /^(?:[a-z]{0,3}|\d)$/i

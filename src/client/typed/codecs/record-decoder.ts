@@ -7,6 +7,7 @@ import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { isErasure } from '../../../model/keys.ts'
 import { stripPeriod } from '../../common/options.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
+import type { TableSource } from '../../table/table-source.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 
 /** A record of a typed topic. */
@@ -29,7 +30,7 @@ export interface TypedRecord<Value, Key = string> {
   readonly raw: ConsumerRecord
 }
 
-export type RecordClass<Result, Extra> = new (
+type RecordClass<Result, Extra> = new (
   raw: ConsumerRecord,
   key: unknown,
   value: unknown,
@@ -193,4 +194,27 @@ function decodeError(
 ): VltavaError {
   const detail = `Topic "${topic}", partition ${partition}, offset ${offset}: cannot decode the ${part}: ${stripPeriod(reason)}.`
   return new VltavaError(isCodecUnavailable(cause) ? cause.code : 'DECODE_FAILED', detail, { cause })
+}
+
+/** The functions with which a table decodes the records of a typed topic, and encodes a key to look it up. */
+export function tableCodecs(format: TopicFormat): Pick<TableSource, 'topic' | 'encodeKey' | 'decode'> {
+  const { topic, key: codec } = format
+  const decoder = new RecordDecoder(format)
+  return {
+    topic,
+    decode: (record) => decoder.decode(record),
+    encodeKey: (key) => {
+      try {
+        return codec['~contextual']
+          ? codec.encode(key, { topic, part: 'key', headers: {} })
+          : codec.encode(key)
+      } catch (cause) {
+        throw new VltavaError(
+          'INVALID_VALUE',
+          `Topic "${topic}": invalid key: ${stripPeriod(messageWithCauses(cause))}.`,
+          { cause },
+        )
+      }
+    },
+  }
 }

@@ -293,3 +293,7 @@ function callName(caller: Caller): string {
 function invalidOptionError(caller: Caller, problem: string): VltavaError {
   return new VltavaError('INVALID_ARGUMENT', `${callName(caller)}: ${problem}.`)
 }
+
+export function hasId(options: unknown): options is { readonly id: string } {
+  return typeof options === 'object' && options !== null && 'id' in options && options.id !== undefined
+}

@@ -1,8 +1,7 @@
 // The options that define what a typed topic holds.
 import { booleanOption, type Option, type ResolvedOptions } from '../../common/options.ts'
-import type { Codec } from './codec.ts'
-import type { AnyCodec } from './contextual-codec.ts'
-import { text } from './text-codecs.ts'
+import type { AnyCodec, Codec } from './codec.ts'
+import { text } from './schema-codecs.ts'
 
 /** The codecs of a typed topic. They determine the types of its keys and values. */
 export interface TopicCodecs<Value, Key, ValueInput, KeyInput, Tombstones extends boolean> {

@@ -33,6 +33,11 @@ export function ownValue(container: unknown, key: string | number): unknown {
   return isPresent ? (container as Record<string, unknown>)[key] : undefined
 }
 
+/** Follows only own properties, so that a key such as `__proto__` cannot lead to a prototype. */
+export function valueAt(value: unknown, path: Path): unknown {
+  return path.reduce((parent, key) => Object.getOwnPropertyDescriptor(parent ?? {}, key)?.value, value)
+}
+
 /** The smallest parts in which two values differ. The order of fields does not count. */
 export function differences(first: unknown, second: unknown): Difference[] {
   const found: Difference[] = []
@@ -113,6 +118,11 @@ export function withValues(value: unknown, leaves: readonly Leaf[]): unknown {
     setValue(parent, key, leaf.value)
   }
   return root.value
+}
+
+export function without(value: unknown, paths: readonly Path[]): unknown {
+  const absent = paths.map((path) => ({ path, value: undefined }))
+  return withValues(value, absent)
 }
 
 /** The texts of a path and of all paths that lead to it, the path's own last. Sets of them tell quickly which paths contain others. */

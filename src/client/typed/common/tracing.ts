@@ -7,7 +7,6 @@ import type { OpenTelemetryApi, Span, SpanAttributes, Tracer } from '../../commo
 import { showValue } from '../../common/options.ts'
 import type { ConsumerRecord, ProducerRecord, Receipt } from '../../common/records.ts'
 import { RetryLater } from '../../queues/retry-later.ts'
-import type { UnchangedResult } from './unchanged.ts'
 
 const SPAN_KIND_PRODUCER = 3
 const SPAN_KIND_CONSUMER = 4
@@ -33,11 +32,8 @@ export interface TracingOptions {
 export interface SendSpan {
   /** Adds the span's context to the record's headers. */
   readonly inject: (record: ProducerRecord) => ProducerRecord
-  readonly endAfter: <
-    T extends Receipt | Receipt[] | string | string[] | UnchangedResult<unknown> | undefined,
-  >(
-    sending: Promise<T>,
-  ) => Promise<T>
+  /** Ends the span with the outcome of the send, which adds a receipt's position or a timer's id to it. */
+  readonly endAfter: <T extends object | string | undefined>(sending: Promise<T>) => Promise<T>
 }
 
 export class Tracing {
@@ -136,7 +132,8 @@ export class Tracing {
         endAfter(span, async () => {
           const result = await sending
           if (typeof result === 'string') span.setAttributes({ 'messaging.vltava.timer.id': result })
-          else if (result !== undefined && 'offset' in result) span.setAttributes(locationAttributes(result))
+          else if (result !== undefined && 'offset' in result)
+            span.setAttributes(locationAttributes(result as Receipt))
           return result
         }),
     }

@@ -6,20 +6,27 @@ import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { type DeadLetterInfo, retryTopicName } from '../../../model/queues/dead-letter-format.ts'
 import type { JobAddress } from '../../admin/queues/job-calls.ts'
 import { jobName } from '../../admin/queues/queue-text.ts'
-import { Call, toLeader } from '../../cluster/call.ts'
+import { toLeader } from '../../cluster/call.ts'
 import { CallAbort } from '../../common/abort.ts'
 import {
+  clusterCall,
   type DeadLetter,
   type DeadLetterCall,
+  type DeadLetterHost,
   fetchStableOffsets,
   findTopic,
   startScan,
 } from '../../dead-letters/letter-scan.ts'
 import { requireAllLetters } from '../../dead-letters/replay-result.ts'
 import { requireComplete, TRANSACTION_WAIT_MS } from '../../reads/transaction-wait.ts'
-import type { JobSearch } from './job-scan.ts'
 
 export type TimedAddress = JobAddress & { readonly timestampMs: number }
+
+export interface JobSearch {
+  readonly client: DeadLetterHost
+  readonly queue: string
+  readonly signal: AbortSignal
+}
 
 interface SearchedRange {
   readonly topic: string
@@ -81,7 +88,7 @@ export async function findReplays(search: JobSearch, job: TimedAddress): Promise
 }
 
 async function fetchCopies(
-  { context, abort }: DeadLetterCall,
+  call: DeadLetterCall,
   groupId: string,
   job: TimedAddress,
   { topic, partition, from, to }: SearchedRange,
@@ -89,7 +96,7 @@ async function fetchCopies(
   const copies: TimedAddress[] = []
   for (let fromOffset = from; fromOffset < to; ) {
     const request = { groupId, partition, job, fromOffset, endOffset: to }
-    const page = await new Call(context, undefined, abort).exchange(
+    const page = await clusterCall(call).exchange(
       toLeader(topic, partition),
       ({ send, target: { topicId } }) => send(findJobCopies, { ...request, topicId }),
     )

@@ -14,8 +14,7 @@ import { isOutage } from '../../groups/outages.ts'
 import type { TypedRecord } from '../codecs/record-decoder.ts'
 import type { RecordStream, RecordsOptions } from '../common/record-stream.ts'
 import type { TopicKeys } from '../keys/topic-keys.ts'
-import { QUEUE_OPTION } from './job-result-options.ts'
-import { fetchStatuses, type JobStatus } from './job-status.ts'
+import { fetchStatuses, type JobStatus, QUEUE_OPTION } from './job-status.ts'
 
 const POLL_INTERVAL_MS = 1_000
 /** The most unfinished jobs that one call polls. It reads later jobs only once some of them have ended. */

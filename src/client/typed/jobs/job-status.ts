@@ -1,7 +1,10 @@
 // Finds the status of a job, which it asks of the leader of the job's partition.
+//
 // A job that has failed for good becomes a dead letter. Replaying that letter copies it into the queue's retry topic, where the copy, a
-// "replay", runs as a job of its own. So for a failed job, this file also looks for its replays and its dead letter, and reports what
+// *replay*, runs as a job of its own. So for a failed job, this file also looks for its replays and its dead letter, and reports what
 // became of those.
+
+import { fromByteString } from '../../../base/byte-string.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
 import { findJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
@@ -10,20 +13,30 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { JOB_PAGE_MAX } from '../../../model/limits.ts'
 import { retryTopicName } from '../../../model/queues/dead-letter-format.ts'
-import { isUnfinished, type JobStatusState } from '../../../model/queues/jobs.ts'
+import { isUnfinished, type JobStatusState, SEND_ID_MAX_BYTES } from '../../../model/queues/jobs.ts'
 import { attemptWithin } from '../../admin/admin-call.ts'
 import { atJobLeader, type JobAddress, topicIdOf } from '../../admin/queues/job-calls.ts'
 import { fetchQueue } from '../../admin/queues/queue-description.ts'
 import { type Call, fetchMetadata, fetchTopic } from '../../cluster/call.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import { isNonNegativeInteger, type Option } from '../../common/options.ts'
 import type { TopicPartition } from '../../common/records.ts'
+import type { AppendReceipt } from '../../keys/append-api.ts'
+import { toIdBytes } from '../../keys/append-item.ts'
+import type { TopicClient } from '../common/topic-client.ts'
+import { ID_OPTION } from '../keys/key-options.ts'
 import { findLetter, findReplays } from './job-copies.ts'
-import type { JobClient } from './job-tracker.ts'
 
 /**
  * The time limit of the search for a job's dead letter. It only adds details to a status, and can be slow, because a leader's first search
  * reads all pending letters.
  */
 const LETTER_SEARCH_MAX_MS = 5_000
+
+export const QUEUE_OPTION: Option<string> = {
+  allowed: 'the name of the queue, as given to work()',
+  check: (value) => typeof value === 'string',
+}
 
 /** What a queue knows about a job. */
 export interface JobStatus {
@@ -50,7 +63,7 @@ export interface JobId {
 }
 
 export interface JobQuery {
-  readonly client: JobClient
+  readonly client: TopicClient
   readonly queue: string
   readonly job: JobId | JobAddress
 }
@@ -70,6 +83,12 @@ interface ReplayState {
   readonly address: JobAddress
   readonly state: JobStatusState
 }
+
+/**
+ * The field `delayed` of a receipt. A delayed job is not in the log yet, so its receipt has no offset. This has the job's id and key
+ * instead, with which the key index finds it, and what identifies this send of the id.
+ */
+type DelayedPart = Partial<NonNullable<AppendReceipt['delayed']>> & { readonly id: string }
 
 const UNKNOWN: JobStatus = {
   state: 'unknown',
@@ -244,5 +263,26 @@ function toStatus(
     dueMs,
     id: id && context.environment.cpu.decodeUtf8(id),
     receipt: record && { topic, partition, ...record },
+  }
+}
+
+export function isDelayedPart(delayed: unknown): delayed is DelayedPart {
+  const { id, dueMs = 0, sendId = '' } = Object(delayed)
+  const isSendId = typeof sendId === 'string' && sendId.length <= SEND_ID_MAX_BYTES
+  return ID_OPTION.check(id) && isNonNegativeInteger(dueMs) && isSendId
+}
+
+/** Without `dueMs`, the result names the latest job with the id. */
+export function toJobId(
+  { environment }: ClientContext,
+  topic: string,
+  { id, key = null, dueMs, sendId }: DelayedPart,
+  method: string,
+): JobId {
+  return {
+    topic,
+    id: toIdBytes(id, environment, method),
+    key: key === null ? null : fromByteString(key),
+    send: dueMs === undefined ? undefined : { dueMs, sendId: sendId ? fromByteString(sendId) : null },
   }
 }

@@ -1,4 +1,4 @@
-// The options of `append`, `get`, `update` and of a send with an id.
+// The options of `append`, `get`, `update` and `erase`, and of a send with an id.
 import { isWellFormed } from '../../../base/unicode.ts'
 import type { Duration } from '../../../base/units.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -88,6 +88,28 @@ export interface GetOptions {
   readonly signal?: AbortSignal | null | undefined
 }
 
+interface ErasureCallOptions {
+  /** How long the call may take, retries included; at most 5 minutes. Default 30 seconds. */
+  readonly timeout?: Duration | undefined
+  /** Ends the call with ABORTED. Default: none. */
+  readonly signal?: AbortSignal | null | undefined
+}
+
+/** The options of `topic.erase()`. */
+export interface EraseOptions extends ErasureCallOptions {
+  /**
+   * While the log has an erasure with this key and id, the call returns its receipt and erases nothing. So a repeat spares what was
+   * written since the first call. 1 to 1,024 bytes. Default: random.
+   */
+  readonly id?: string | undefined
+}
+
+/** The options of `topic.erasureStatus()`. */
+export interface ErasureStatusOptions extends ErasureCallOptions {
+  /** The offset in the receipt of `erase`. It is needed once retention or compaction has removed the marker. Default: none. */
+  readonly offset?: Offset | undefined
+}
+
 export const TIMEOUT_DEFAULT_MS = 30_000
 export const UPDATE_ATTEMPTS_DEFAULT = 100
 
@@ -158,6 +180,13 @@ export const GET_OPTIONS: OptionTable = {
   ...CALL_OPTIONS,
 }
 
+export const ERASE_OPTIONS: OptionTable = { id: ID_OPTION, ...CALL_OPTIONS }
+
+export const ERASURE_STATUS_OPTIONS: OptionTable = {
+  ...CALL_OPTIONS,
+  offset: integerOption({ min: 0, max: Number.MAX_SAFE_INTEGER, fallback: 0 }),
+}
+
 /** Why these options of a plain send cannot go with an id or a condition. */
 const PLAIN_SEND_OPTIONS: ReadonlyMap<string, string> = new Map([
   ['tx', 'a transaction takes no ids or conditions'],
@@ -189,15 +218,12 @@ function checkOption(table: OptionTable, options: object, name: string, method: 
     throw invalidArgument(method, `option "${name}" must be ${allowed}, got ${showValue(value)}`)
   }
   const reason = table === GET_OPTIONS ? undefined : PLAIN_SEND_OPTIONS.get(name)
-  if (reason !== undefined && value !== undefined)
+  if (reason !== undefined) {
+    if (value === undefined) return
     throw invalidArgument(method, `leave out "${name}": ${reason}`)
-  if (value === undefined && reason !== undefined) return
+  }
   const known = Object.keys(table)
   checkOptionName(options, name, 'headers' in table ? writeNames(known) : { known }, method)
-}
-
-export function hasId(options: unknown): options is { readonly id: string } {
-  return typeof options === 'object' && options !== null && 'id' in options && options.id !== undefined
 }
 
 export function toCondition({ ifVersion, ifEndOffset }: AppendOptions): Condition {

@@ -19,7 +19,6 @@ import { type AppendItem, type ItemOptions, orderKeyOf } from '../../keys/append
 import type { FoundRecord } from '../../keys/get-api.ts'
 import { restated, withDefinite } from '../../keys/key-call.ts'
 import type { SendSpan } from '../common/tracing.ts'
-import { UNCHANGED, type UnchangedResult } from '../common/unchanged.ts'
 import {
   checkOptions,
   invalidArgument,
@@ -30,6 +29,22 @@ import {
 } from './key-options.ts'
 import type { TopicKeys } from './topic-keys.ts'
 import { encodeUpdate } from './update-value.ts'
+
+/** The type of `UNCHANGED`. */
+export type Unchanged = symbol & { readonly '~unchanged': true }
+
+/** Return it from the function of `topic.update()` to store nothing. */
+export const UNCHANGED: Unchanged = Symbol.for('vltava.unchanged') as Unchanged
+
+/** The result of `topic.update()` if its function returned `UNCHANGED`. */
+export interface UnchangedResult<Value> {
+  /** Nothing was stored. */
+  readonly unchanged: true
+  /** The key's value; null if it is absent. */
+  readonly value: Value | null
+  /** The version of that value, for `ifVersion`; null if the key is absent. */
+  readonly version: string | null
+}
 
 /** The result of `topic.update()`. */
 export interface UpdateReceipt<Value> extends AppendReceipt {

@@ -1,8 +1,9 @@
-// The calls by key of a typed topic: `append`, `get`, and sends with an id. This class checks their arguments and runs the codecs. Each
-// write becomes an *item*, one encoded batch with an id and at most one condition, which the key client sends.
+// The calls by key of a typed topic: `append`, `get`, `erase`, and sends with an id. This class checks their arguments and runs the codecs.
+// Each write becomes an *item*, one encoded batch with an id and at most one condition, which the key client sends.
 //
 // Writes pass through the topic's `WriteLine`, which keeps them in the order of the calls although a codec may be async. The line calls the
 // key client the engine `appends`; its other engine is the producer. While the line is *clear*, a write may go straight to its engine.
+
 import {
   allMaybeAsync,
   isPromiseLike,
@@ -10,7 +11,7 @@ import {
   mayBeUnawaited,
 } from '../../../base/async/maybe-async.ts'
 import { toVltavaError } from '../../../model/errors.ts'
-import type { ClientContext } from '../../cluster/client-context.ts'
+import { startCall } from '../../admin/admin-call.ts'
 import { CallAbort } from '../../common/abort.ts'
 import { showValue } from '../../common/options.ts'
 import type { ProducerRecord, Receipt } from '../../common/records.ts'
@@ -26,27 +27,29 @@ import {
   toIdBytes,
   toKeyBytes,
 } from '../../keys/append-item.ts'
+import { type ErasureStatus, fetchErasureStatus } from '../../keys/erasures.ts'
 import type { FoundRecord } from '../../keys/get-api.ts'
 import type { CallLimits } from '../../keys/key-call.ts'
-import type { KeyClient } from '../../keys/key-client.ts'
 import { resolveDelay } from '../../producer/timer-record.ts'
 import { TokenPositions } from '../../reads/token-positions.ts'
-import type { ReadResult } from '../../session/one-shot-reader.ts'
-import { defaultMaxWaitMs, type ReadOptions } from '../../session/read-options.ts'
+import { defaultMaxWaitMs } from '../../session/read-options.ts'
 import { RecordDecoder, type TypedRecord } from '../codecs/record-decoder.ts'
-import { encodeFields, encodeKey, type RecordOptions } from '../codecs/record-encoder.ts'
+import { encodeFields, encodeKey, hasId, type RecordOptions } from '../codecs/record-encoder.ts'
 import type { TopicFormat } from '../codecs/topic-codecs.ts'
-import { BulkDelivery } from '../common/bulk-delivery.ts'
-import type { Bulk, StreamPart } from '../common/stream-delivery.ts'
-import type { SendSpan, Tracing } from '../common/tracing.ts'
+import { type Bulk, BulkDelivery, type StreamPart } from '../common/bulk-delivery.ts'
+import type { TopicClient } from '../common/topic-client.ts'
+import type { SendSpan } from '../common/tracing.ts'
 import type { WriteLine } from '../common/write-line.ts'
 import {
   APPEND_OPTIONS,
   type AppendOptions,
   checkOptions,
+  ERASE_OPTIONS,
+  ERASURE_STATUS_OPTIONS,
+  type EraseOptions,
+  type ErasureStatusOptions,
   GET_OPTIONS,
   type GetOptions,
-  hasId,
   invalidArgument,
   RECORD_WITH_ID_OPTIONS,
   SEND_ALL_WITH_ID_OPTIONS,
@@ -64,20 +67,13 @@ export interface VersionedRecord<Value, Key = string> extends TypedRecord<Value,
 
 export type LatestRecord<Value, Key = string> = VersionedRecord<Value, Key> & Pick<FoundRecord, 'committed'>
 
-export interface TopicKeysClient {
-  readonly context: ClientContext
-  readonly tracing: Tracing
-  readonly keys: KeyClient
-  readonly read: (options: ReadOptions) => Promise<ReadResult>
-}
-
 export class TopicKeys {
-  readonly client: TopicKeysClient
+  readonly client: TopicClient
   readonly format: TopicFormat
   readonly decoder: RecordDecoder
   readonly #line: WriteLine
 
-  constructor(client: TopicKeysClient, format: TopicFormat, line: WriteLine) {
+  constructor(client: TopicClient, format: TopicFormat, line: WriteLine) {
     this.#line = line
     this.client = client
     this.format = format
@@ -192,6 +188,29 @@ export class TopicKeys {
     return record && Object.assign(record, { committed: found!.committed })
   }
 
+  async erase(key: unknown, options: EraseOptions): Promise<AppendReceipt> {
+    checkOptions(ERASE_OPTIONS, options, 'erase')
+    const limits = this.limitsOf(options, 'erase')
+    const item = this.itemOptionsOf({ id: options.id }, limits)
+    return await this.afterEarlierWrites(this.keyBytesOf(key, limits), limits, (bytes) => {
+      const tombstone = { topic: this.format.topic, key: bytes, value: null }
+      return this.client.keys.append({
+        ...this.toItem([tombstone], item, null),
+        isErasure: true,
+      })
+    })
+  }
+
+  async erasureStatus(key: unknown, options: ErasureStatusOptions): Promise<ErasureStatus | null> {
+    checkOptions(ERASURE_STATUS_OPTIONS, options, 'erasureStatus')
+    const { timeout = TIMEOUT_DEFAULT_MS, signal, offset = null } = options
+    const limits = this.limitsOf(options, 'erasureStatus')
+    return await startCall(this.client.context, { timeoutMs: toMs(timeout), signal }, limits.method).run(
+      async (call) =>
+        fetchErasureStatus(call, this.format.topic, { key: await this.keyBytesOf(key, limits), offset }),
+    )
+  }
+
   /** Without `linearizable`, a replaced leader can return an old record, so a condition must check the result. */
   lookUp(key: Uint8Array, options: GetOptions, limits: CallLimits): Promise<FoundRecord | null> {
     const { after = null, readFrom = 'leader', maxWait, timeout = TIMEOUT_DEFAULT_MS } = options
@@ -222,10 +241,8 @@ export class TopicKeys {
   }
 
   keyBytesOf(key: unknown, limits: CallLimits, headers?: RecordOptions['headers']): MaybeAsync<Uint8Array> {
-    const {
-      context: { environment },
-      keys,
-    } = this.client
+    const { keys } = this.client
+    const { environment } = this.client.context
     if (key === undefined || key === null) throw invalidArgument(limits.method, `needs a key, got ${key}`)
     const encoding = encodeKey(this.format, key, headers)
     return isPromiseLike(encoding)

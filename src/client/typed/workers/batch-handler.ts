@@ -6,7 +6,7 @@ import type { WorkerHandlerContext } from '../../groups/run-options.ts'
 import type { WorkerTransaction } from '../../transactions/transaction.ts'
 import type { TypedRecord } from '../codecs/record-decoder.ts'
 import { findErasedBeforeAttempt } from './replay-check.ts'
-import { type Deliver, decodeRetriably, originalRecord, type WorkerHandlerParts } from './worker-handler.ts'
+import { type Deliver, decodeRetriably, originalRecord, type WorkerContext } from './worker-handler.ts'
 
 /** The second argument of the handler of `topic.consumeBatches()`. */
 export interface BatchContext {
@@ -38,29 +38,32 @@ export type ExactlyOnceBatchHandler<Value, Key = string> = (
 
 type Decoded = TypedRecord<unknown, unknown>
 
-export interface BatchHandlerParts extends WorkerHandlerParts {
-  readonly handler: BatchHandler<unknown, unknown>
-}
-
-export function createBatchDeliver(parts: BatchHandlerParts): Deliver {
-  return (_source, first, context) => new BatchCall(parts, first, context).run()
+export function createBatchDeliver(worker: WorkerContext, handler: BatchHandler<unknown, unknown>): Deliver {
+  return (_source, first, context) => new BatchCall(worker, handler, first, context).run()
 }
 
 class BatchCall {
-  readonly #parts: BatchHandlerParts
+  readonly #worker: WorkerContext
+  readonly #handler: BatchHandler<unknown, unknown>
   readonly #context: WorkerHandlerContext
   readonly #stored: readonly ConsumerRecord[]
   readonly #isReplay: boolean
   readonly #records: Decoded[] = []
   #erased: ReadonlySet<ConsumerRecord> | null = null
 
-  constructor(parts: BatchHandlerParts, first: ConsumerRecord, context: WorkerHandlerContext) {
-    this.#parts = parts
+  constructor(
+    worker: WorkerContext,
+    handler: BatchHandler<unknown, unknown>,
+    first: ConsumerRecord,
+    context: WorkerHandlerContext,
+  ) {
+    this.#worker = worker
+    this.#handler = handler
     this.#context = context
     // There is no batch if the call only reports to `onError` that the output of an exactlyOnce handler was refused.
     this.#stored = context.batch?.beginCall() ?? [first]
     // Replayed dead letters arrive through the group's retry topic, and not through the worker's own topic.
-    this.#isReplay = first.topic !== parts.options.topic
+    this.#isReplay = first.topic !== worker.options.topic
   }
 
   /**
@@ -69,9 +72,9 @@ class BatchCall {
    */
   run(): unknown {
     if (!this.#isReplay && this.#context.isRetry !== true) return this.#deliver()
-    const { context, options } = this.#parts
+    const { client, options } = this.#worker
     const finding = findErasedBeforeAttempt(
-      { context, sourceTopic: options.topic },
+      { context: client.context, sourceTopic: options.topic },
       this.#stored,
       this.#context,
     )
@@ -88,7 +91,7 @@ class BatchCall {
   }
 
   #decodeFrom(startIndex: number): unknown {
-    const { decoder } = this.#parts
+    const { decoder } = this.#worker
     const stored = this.#stored
     let index = startIndex
     try {
@@ -117,16 +120,16 @@ class BatchCall {
   }
 
   #decode(source: ConsumerRecord): MaybeAsync<Decoded> {
-    const { decoder, options } = this.#parts
+    const { decoder, options } = this.#worker
     return options.retryDecodeErrors ? this.#decodeOrRetry(source) : decoder.decode(source)
   }
 
   #decodeOrRetry(source: ConsumerRecord): MaybeAsync<Decoded> {
-    return decodeRetriably(() => this.#parts.decoder.decode(source))
+    return decodeRetriably(() => this.#worker.decoder.decode(source))
   }
 
   #decodeReplayed(raw: ConsumerRecord): MaybeAsync<Decoded> {
-    const source = originalRecord(raw, this.#parts.options.topic)
+    const source = originalRecord(raw, this.#worker.options.topic)
     return andThen(this.#decode(source), (record) => Object.assign(record, { raw }))
   }
 
@@ -134,19 +137,23 @@ class BatchCall {
   #endAtUndecodable(index: number, thrown: unknown): unknown {
     this.#context.batch?.shortenCall(Math.max(1, index))
     if (index > 0) return undefined
-    const { decoder, options } = this.#parts
+    const { decoder, options } = this.#worker
     const source = originalRecord(this.#stored[0]!, options.topic)
     return this.#traced([{ ...source, headers: decoder.decodeHeaders(source) }], () => Promise.reject(thrown))
   }
 
   #traced(records: readonly Omit<Decoded, 'raw'>[], run: () => unknown): unknown {
-    const { tracing, options } = this.#parts
+    const { tracing } = this.#worker.client
     if (!tracing.isEnabled) return run()
-    return tracing.processBatch(records, { group: options.group, attempt: this.#context.attempt }, run)
+    return tracing.processBatch(
+      records,
+      { group: this.#worker.options.group, attempt: this.#context.attempt },
+      run,
+    )
   }
 
   #callHandler(): unknown {
-    const { handler } = this.#parts
+    const handler = this.#handler
     const call = this.#context
     // No getter for `signal`: V8 puts a literal's accessors in the old generation, where one would keep the whole batch alive.
     const context: BatchContext = { attempt: call.attempt, signal: call.signal, isReplay: this.#isReplay }

@@ -21,6 +21,7 @@ import {
   RESULT_ID,
   type ResultsTopic,
 } from '../jobs/job-result-format.ts'
+import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
 import type { WorkerHandler } from './worker-handler.ts'
 
 /** Errors that concern one value. Any other would hit every job. */
@@ -39,21 +40,23 @@ interface Destination {
   readonly headers: Readonly<Record<string, string>>
 }
 
-export interface ResultWriterOptions {
-  readonly context: ClientContext
-  readonly group: string
-  readonly results: ResultsTopic<unknown>
-  readonly resultsByKey: boolean
-  readonly stopWorker: (error: VltavaError) => void
-}
-
 export class ResultWriter {
-  readonly #options: ResultWriterOptions
+  readonly #context: ClientContext
+  readonly #options: ResolvedQueueWorkerOptions
+  readonly #results: ResultsTopic<unknown>
+  readonly #stopWorker: (error: VltavaError) => void
   /** At most one entry for each running job. */
   readonly #retries = new Map<Delivery, RetryState>()
 
-  constructor(options: ResultWriterOptions) {
+  constructor(
+    context: ClientContext,
+    options: ResolvedQueueWorkerOptions,
+    stopWorker: (error: VltavaError) => void,
+  ) {
+    this.#context = context
     this.#options = options
+    this.#results = options.results!
+    this.#stopWorker = stopWorker
   }
 
   /** Why a result is not stored yet, if an append has failed. */
@@ -66,8 +69,8 @@ export class ResultWriter {
    * job's effects at each restart.
    */
   async checkTopic(signal: AbortSignal): Promise<void> {
-    const { name } = this.#options.results
-    const call = startCall(this.#options.context, { signal }, 'work')
+    const { name } = this.#results
+    const call = startCall(this.#context, { signal }, 'work')
     const { topics } = await queryPermissions(call, { topics: [name], groups: [] })
     if (!topics.get(name)?.includes('write'))
       throw new VltavaError(
@@ -91,12 +94,12 @@ export class ResultWriter {
     source: ConsumerRecord,
     delivery: Delivery,
   ): WorkerHandler<unknown, unknown> {
-    const { context, group, resultsByKey } = this.#options
+    const { group, resultsByKey } = this.#options
     // A replayed dead letter names its original topic, but not that topic's id, so look the id up.
-    const origin = source === delivery.record ? null : context.metadata.view.topic(source.topic)
+    const origin = source === delivery.record ? null : this.#context.metadata.view.topic(source.topic)
     const key = jobKey(group, { ...source, topicId: (origin ?? delivery.lock.partition).topicId })
     // Only a topic with a key index can have erasures, so other results need not reveal the key of their job.
-    const link = mayHaveErasures(context, source.topic) ? jobKeyHeader(source.key) : {}
+    const link = mayHaveErasures(this.#context, source.topic) ? jobKeyHeader(source.key) : {}
     const destinations: Destination[] = [{ key, resultId: RESULT_ID, headers: link }]
     let hasReturned = false
     const progress = (value: unknown): Promise<void> =>
@@ -135,13 +138,16 @@ export class ResultWriter {
   }
 
   async #storeProgress({ key, headers }: Destination, value: unknown, signal: AbortSignal): Promise<void> {
-    const { context, group, results } = this.#options
     try {
-      await results.append(key, [value], { headers: { ...headers, [JOB_HEADER]: 'progress' }, signal })
+      await this.#results.append(key, [value], { headers: { ...headers, [JOB_HEADER]: 'progress' }, signal })
     } catch (thrown) {
       if (signal.aborted) return
       const error = toVltavaError(thrown)
-      context.environment.log.warn('progress-not-stored', { group, key, detail: error.message })
+      this.#context.environment.log.warn('progress-not-stored', {
+        group: this.#options.group,
+        key,
+        detail: error.message,
+      })
       if (VALUE_ERRORS.has(error.code)) throw error
     }
   }
@@ -155,13 +161,12 @@ export class ResultWriter {
     value: unknown,
     delivery: Delivery,
   ): Promise<void> {
-    const { context, results, stopWorker } = this.#options
-    const { clock, random } = context.environment
+    const { clock, random } = this.#context.environment
     const { signal } = delivery
     while (delivery.status === 'open') {
       const startedAtMs = clock.monotonicMs()
       try {
-        await results.append(key, [value], {
+        await this.#results.append(key, [value], {
           id: resultId,
           headers: { ...headers, [JOB_HEADER]: 'result' },
           signal,
@@ -170,17 +175,17 @@ export class ResultWriter {
       } catch (thrown) {
         if (signal.aborted) return
         const cause = toVltavaError(thrown)
-        if (VALUE_ERRORS.has(cause.code)) throw invalidResultError(results.name, value, cause)
-        const detail = `The result of a job cannot be stored in "${results.name}". ${cause.message}`
+        if (VALUE_ERRORS.has(cause.code)) throw invalidResultError(this.#results.name, value, cause)
+        const detail = `The result of a job cannot be stored in "${this.#results.name}". ${cause.message}`
         const error = new VltavaError(cause.code, detail, { cause })
         if (!cause.retriable && cause.code !== 'DELIVERY_TIMEOUT') {
           delivery.decide(RETURN)
-          stopWorker(error)
+          this.#stopWorker(error)
           return
         }
         const state = nextRetryState(this.#retries.get(delivery) ?? null, error, startedAtMs)
         this.#retries.set(delivery, state)
-        await context.backoffSleeper.sleep(retryDelayMs(state.failures, context.settings, random))
+        await this.#context.backoffSleeper.sleep(retryDelayMs(state.failures, this.#context.settings, random))
       }
     }
   }

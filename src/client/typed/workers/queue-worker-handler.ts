@@ -2,23 +2,26 @@
 // calls the handler. Its `raw` is the record as fetched, and `source` is the same object unless the record is a *replay*: a dead letter
 // that was sent back for another try. Then `source` describes the original.
 import { isPromiseLike } from '../../../base/async/maybe-async.ts'
-import type { Log } from '../../../base/log.ts'
+import type { Timer } from '../../../base/clock.ts'
+import { retryDelayMs } from '../../cluster/retry.ts'
+import type { ConsumerRecord } from '../../common/records.ts'
 import { describeThrown } from '../../groups/dead-letter-producer.ts'
 import type { Delivery } from '../../queues/delivery.ts'
 import type { QueueConsumerOptions } from '../../queues/queue-context.ts'
-import { ReplayWatch } from './job-replay-watch.ts'
+import { RENEWALS_PER_LOCK } from '../../queues/share-session.ts'
 import type { ResultWriter } from './job-result-writer.ts'
 import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
-import { mayBeErased } from './replay-check.ts'
+import { type ErasureScope, isErased, mayBeErased } from './replay-check.ts'
 import {
   createDeliver,
   type Deliver,
-  type DeliveryParts,
   decodedFields,
   originalRecord,
   reportFailure,
+  type WorkerContext,
+  type WorkerHandler,
+  type WorkerRecord,
 } from './worker-handler.ts'
-import type { WorkerRecord } from './worker-record.ts'
 
 /** Declared as a class, because only the accessors of a class are left out of the type of a spread. */
 declare class JobSignal {
@@ -55,54 +58,22 @@ export type ResultHandler<Value, Key, Result> = (
   // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement has this type
 ) => Result | PromiseLike<Result> | (null extends Result ? void | PromiseLike<Result | void> : never)
 
-export interface QueueHandlerParts extends Omit<DeliveryParts, 'decoder'> {
-  /** One decoder for each topic of the worker, the most urgent first. */
-  readonly decoders: readonly DeliveryParts['decoder'][]
-  readonly options: ResolvedQueueWorkerOptions
-  readonly log: Log
-  readonly resultWriter: ResultWriter | null
-}
-
-/** With the option `results`, wraps the handler so that its progress and its result are written to the results topic. */
-function createResultDeliver(parts: DeliveryParts, resultWriter: ResultWriter | null): Deliver {
-  if (resultWriter === null) return createDeliver(parts, { isQueue: true })
-  return (source, raw, context) => {
-    const handler = resultWriter.wrap(parts.handler, source, context as Delivery)
-    return createDeliver({ ...parts, handler }, { isQueue: true })(source, raw, context)
-  }
-}
-
-/** A replay whose key could be erased runs under a `ReplayWatch`, which cancels the handler if the original is erased meanwhile. */
-function createQueueDeliver(parts: DeliveryParts, resultWriter: ResultWriter | null): Deliver {
-  const deliver = createResultDeliver(parts, resultWriter)
-  const deliverReplay: Deliver = async (source, raw, context) => {
-    const watch = new ReplayWatch({ context: parts.context, sourceTopic: source.topic }, context as Delivery)
-    const handler = watch.wrap(parts.handler, { storesResult: resultWriter !== null })
-    try {
-      await createResultDeliver({ ...parts, handler }, resultWriter)(source, raw, context)
-    } finally {
-      watch.stop()
-    }
-  }
-  return (source, raw, context) =>
-    source !== raw && mayBeErased({ context: parts.context, sourceTopic: source.topic }, [raw])
-      ? deliverReplay(source, raw, context)
-      : deliver(source, raw, context)
-}
-
+/** @param workers one for each topic, the most urgent first. They differ only in their decoders. */
 export function toQueueCallbacks(
-  parts: QueueHandlerParts,
+  workers: readonly WorkerContext<ResolvedQueueWorkerOptions>[],
+  handler: WorkerHandler<unknown, unknown>,
+  resultWriter: ResultWriter | null,
 ): Pick<QueueConsumerOptions, 'handler' | 'onFailure' | 'onAcknowledged'> {
-  const { options, log } = parts
+  const { client, options } = workers[0]!
   const { group, onAcknowledged } = options
   const routes = new Map(
     options.consumer.topics.map(({ topic, priority }) => {
-      const deliver = createQueueDeliver({ ...parts, decoder: parts.decoders[priority]! }, parts.resultWriter)
+      const deliver = createQueueDeliver(workers[priority]!, handler, resultWriter)
       return [topic, { source: options.topics[priority]!, deliver }]
     }),
   )
   const logCallbackError = (thrown: unknown): void =>
-    log.warn('on-acknowledged-failed', { group, error: describeThrown(thrown) })
+    client.context.environment.log.warn('on-acknowledged-failed', { group, error: describeThrown(thrown) })
   return {
     handler: (raw, context) => {
       const { source, deliver } = routes.get(raw.topic)!
@@ -110,7 +81,7 @@ export function toQueueCallbacks(
     },
     onFailure: ({ record: raw, attempt, decoded }, thrown, action) => {
       const { topic, partition, offset } = originalRecord(raw, routes.get(raw.topic)!.source)
-      return reportFailure(parts, thrown, {
+      return reportFailure(client, options, thrown, {
         topic,
         partition,
         offset,
@@ -134,5 +105,107 @@ export function toQueueCallbacks(
           logCallbackError(thrown)
         }
       }),
+  }
+}
+
+/**
+ * With the option `results`, the handler's progress and result are written to the results topic. A replay whose key could be erased runs
+ * under a `ReplayWatch`, which cancels the handler if the original is erased meanwhile.
+ */
+function createQueueDeliver(
+  worker: WorkerContext<ResolvedQueueWorkerOptions>,
+  handler: WorkerHandler<unknown, unknown>,
+  resultWriter: ResultWriter | null,
+): Deliver {
+  const deliverTo = (inner: WorkerHandler<unknown, unknown>): Deliver =>
+    resultWriter === null
+      ? createDeliver(worker, inner, { isQueue: true })
+      : (source, raw, context) =>
+          createDeliver(worker, resultWriter.wrap(inner, source, context as Delivery), { isQueue: true })(
+            source,
+            raw,
+            context,
+          )
+  const scopeOf = ({ topic }: ConsumerRecord): ErasureScope => ({
+    context: worker.client.context,
+    sourceTopic: topic,
+  })
+  const deliver = deliverTo(handler)
+  const deliverReplay: Deliver = async (source, raw, context) => {
+    const watch = new ReplayWatch(scopeOf(source), context as Delivery)
+    try {
+      await deliverTo(watch.wrap(handler, { storesResult: resultWriter !== null }))(source, raw, context)
+    } finally {
+      watch.stop()
+    }
+  }
+  return (source, raw, context) =>
+    (source !== raw && mayBeErased(scopeOf(source), [raw]) ? deliverReplay : deliver)(source, raw, context)
+}
+
+/**
+ * Cancels the running handler of a replay if the original record, its source, is erased meanwhile (ADR 117). The leader of the retry topic
+ * does not learn of the erasure, so it cannot notify the worker, and the worker polls instead. The cancelled job returns to the queue
+ * without losing an attempt. The check before its next attempt (replay-check.ts) then finishes it without calling the handler.
+ */
+class ReplayWatch {
+  readonly #scope: ErasureScope
+  readonly #delivery: Delivery
+  #timer: Timer | null = null
+  #isStopped = false
+
+  /** Checks as often as the lock is renewed, until `stop` is called or the delivery's signal aborts. */
+  constructor(scope: ErasureScope, delivery: Delivery) {
+    this.#scope = scope
+    this.#delivery = delivery
+    delivery.signal.addEventListener('abort', this.stop)
+    this.#schedule()
+  }
+
+  readonly stop = (): void => {
+    this.#isStopped = true
+    this.#timer?.cancel()
+  }
+
+  /** Returns a handler that checks once more before its failure is reported, or its result is stored. */
+  wrap(
+    handler: WorkerHandler<unknown, unknown>,
+    { storesResult }: { readonly storesResult: boolean },
+  ): WorkerHandler<unknown, unknown> {
+    return async (record) => {
+      let result: unknown
+      try {
+        result = await handler(record)
+      } catch (thrown) {
+        await this.#checkUntilKnown()
+        throw thrown
+      }
+      if (storesResult) await this.#checkUntilKnown()
+      return result
+    }
+  }
+
+  #schedule(): void {
+    if (this.#isStopped) return
+    const intervalMs = Math.ceil(this.#delivery.lock.durationMs / RENEWALS_PER_LOCK)
+    this.#timer = this.#scope.context.environment.clock.setTimer(intervalMs, () => {
+      this.#check().then(() => this.#schedule(), this.stop)
+    })
+  }
+
+  /** Waits out an outage of the source for as long as the job is locked, because giving up would run the handler again. */
+  async #checkUntilKnown(): Promise<void> {
+    const { backoffSleeper, settings, environment } = this.#scope.context
+    for (let failures = 1; !this.#isStopped && !(await this.#check()); failures++) {
+      if (backoffSleeper.isStopped) return this.#delivery.cancel()
+      await backoffSleeper.sleep(retryDelayMs(failures, settings, environment.random))
+    }
+  }
+
+  /** Resolves to whether the source has responded. */
+  async #check(): Promise<boolean> {
+    const erased = await isErased(this.#scope, this.#delivery.record).catch(() => null)
+    if (erased === true) this.#delivery.cancel()
+    return erased !== null
   }
 }

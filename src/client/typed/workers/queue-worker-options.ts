@@ -1,14 +1,17 @@
 // The options of `topic.work()`, and their translation into what the worker asks of its share group.
 import { isDate } from '../../../base/type-checks.ts'
+import type { Duration } from '../../../base/units.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
-import { SHARE_DELIVERY_COUNT_MAX } from '../../../model/limits.ts'
+import { SHARE_DELIVERY_COUNT_MAX, SHARE_LIMIT_MAX, SHARE_PRIORITIES_MAX } from '../../../model/limits.ts'
 import {
   type QueueOptions,
+  type QueueRateLimit,
   type QueueStart,
   RESETTABLE_OPTIONS,
   type ResettableOption,
 } from '../../../model/queues/queue-policy.ts'
+import { isQueueLimit } from '../../../model/queues/rate-limit.ts'
 import { ISOLATION_LEVELS } from '../../../model/transactions/transaction.ts'
 import {
   type StoredTopic,
@@ -32,11 +35,9 @@ import { durationOption, toMs } from '../../common/unit-options.ts'
 import { callbackOption } from '../../consumer/basic-consumer-options.ts'
 import type { Stall } from '../../groups/group-options.ts'
 import { RUN_OPTIONS } from '../../groups/run-options.ts'
-import type { QueueConsumerOptions, QueueTerms } from '../../queues/queue-context.ts'
+import type { QueueConsumerOptions, QueueSubscription, QueueTerms } from '../../queues/queue-context.ts'
 import { RESULTS_OPTION, type ResultsTopic } from '../jobs/job-result-format.ts'
-import { resolveFailureTopics } from './failure-topics.ts'
-import { LIMIT_OPTIONS, toLimitOptions } from './queue-worker-limits.ts'
-import { type QueueSource, toSubscriptions } from './queue-worker-topics.ts'
+import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
 import { type FailedAttempt, requireGroupName, WORKER_OPTIONS } from './worker-options.ts'
 
 /** Describes a failed attempt to the `onError` of a queue worker. */
@@ -61,6 +62,30 @@ export interface QueueAcknowledgement extends Pick<FailedAttempt, 'topic' | 'par
   /** Why it was not confirmed; null if it was. */
   readonly error: VltavaError | null
 }
+
+/** How many jobs a queue may start in a period. */
+export interface QueueRateLimitOptions {
+  /** The deliveries in each period, including retries. 1 to 1,000,000. */
+  readonly max: number
+  /** The length of the period, such as `'1s'`. At most `'24h'`. */
+  readonly per: Duration
+  /**
+   * How many deliveries may go out at once after a quiet time. They refill at the rate, so a period can have up to `max + burst`. 1 to
+   * 1,000,000. Default: the share of 250 ms, rounded up.
+   */
+  readonly burst?: number | undefined
+}
+
+const LIMIT: Option<number> = {
+  allowed: `an integer from 1 to ${SHARE_LIMIT_MAX} (to stop all jobs, use "vltava queue pause")`,
+  check: isQueueLimit,
+}
+
+const BURST = customOption<number | null>({
+  fallback: null,
+  allowed: `an integer from 1 to ${SHARE_LIMIT_MAX}`,
+  check: (value) => value === null || isQueueLimit(value),
+})
 
 function optionalInteger(min: number, max: number): Option<number | null> {
   const { allowed, check } = integerOption({ min, max, fallback: min })
@@ -117,7 +142,33 @@ const GROUP_WIDE_OPTIONS = {
    * group config or else `'read_committed'`.
    */
   isolation: choiceOption([...ISOLATION_LEVELS, null], null),
-  ...LIMIT_OPTIONS,
+  /**
+   * With `true`, a job starts only after the previous job with its key is finished, across all workers and through retries. `false`
+   * turns that off. A group config overrides it. Default: what the queue has, at first no order.
+   */
+  orderByKey: customOption<boolean | null>({
+    fallback: null,
+    allowed: 'true or false',
+    check: (value) => value === null || typeof value === 'boolean',
+  }),
+  /**
+   * Maximum running jobs across all workers and topics of the queue. 1 to 1,000,000; `false` removes the limit. A group config
+   * overrides it. Default: what the queue has, at first no limit.
+   */
+  globalConcurrency: customOption<number | false | null>({
+    fallback: null,
+    allowed: `false or ${LIMIT.allowed}`,
+    check: (value) => value === null || value === false || LIMIT.check(value),
+  }),
+  /**
+   * Maximum deliveries in a period across all workers and topics of the queue, such as `{ max: 100, per: '1s' }`. `false` removes the
+   * limit. A group config overrides it. Default: what the queue has, at first no limit.
+   */
+  rateLimit: customOption<QueueRateLimitOptions | false | null>({
+    fallback: null,
+    allowed: 'false or an object such as { max: 100, per: "1s" }',
+    check: (value) => value === false || typeof value === 'object',
+  }),
 } as const
 
 const QUEUE_WORKER_OPTIONS = {
@@ -170,6 +221,11 @@ export type QueueWorkerOptions<Value = unknown, Key = unknown, Result = never> =
 
 type Resolved = ResolvedOptions<typeof QUEUE_WORKER_OPTIONS>
 
+interface QueueSource {
+  readonly topic: string
+  readonly failureTopics: FailureTopics | null
+}
+
 export interface ResolvedQueueWorkerOptions
   extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged' | 'results' | 'resultsByKey'> {
   readonly group: string
@@ -192,12 +248,11 @@ export function resolveQueueWorkerOptions(
   const options = resolveOptions(QUEUE_WORKER_OPTIONS, given, 'work')
   const { concurrency, timeout, limit, signal, onError, onAcknowledged } = options
   const { results, resultsByKey } = options
-  if (resultsByKey && results === null)
-    throw new VltavaError('INVALID_ARGUMENT', 'work: option "resultsByKey" needs "results".')
-  if (results !== null && topics.includes(results.name)) {
-    const detail = `work: the worker reads "${results.name}", so it would get its own results as jobs. Give results another topic.`
-    throw new VltavaError('INVALID_ARGUMENT', detail)
-  }
+  if (resultsByKey && results === null) throw invalid('option "resultsByKey" needs "results".')
+  if (results !== null && topics.includes(results.name))
+    throw invalid(
+      `the worker reads "${results.name}", so it would get its own results as jobs. Give results another topic.`,
+    )
   const hasNoPolicy = WITHOUT_POLICY in given
   const toSources = (stored: ReadonlyMap<string, StoredTopic>): readonly QueueSource[] =>
     topics.map((topic) => {
@@ -256,7 +311,7 @@ function leftOutOptions(given: QueueWorkerOptions<unknown, unknown, unknown>): R
 }
 
 function toGroupOptions(options: Resolved): Omit<QueueOptions, 'deadLetterTopic'> {
-  const { retry, lockDuration, isolation } = options
+  const { retry, lockDuration, isolation, orderByKey, globalConcurrency, rateLimit } = options
   const { attempts, backoff, maxBackoff, jitter } = resolveOptions(QUEUE_RETRY_OPTIONS, retry, 'work: retry')
   return {
     deliveryCountLimit: attempts,
@@ -265,11 +320,63 @@ function toGroupOptions(options: Resolved): Omit<QueueOptions, 'deadLetterTopic'
     backoffMaxMs: maxBackoff === null ? null : toMs(maxBackoff),
     isolation,
     ...(jitter !== null && { backoffJitterPercent: Math.round(jitter * 100) }),
-    ...toLimitOptions(options),
+    ...(orderByKey !== null && { ordersByKey: orderByKey }),
+    ...(globalConcurrency !== null && { concurrencyLimit: globalConcurrency || 0 }),
+    ...(rateLimit !== null && { rateLimit: toRateLimit(rateLimit) }),
   }
+}
+
+function toRateLimit(given: QueueRateLimitOptions | false): QueueRateLimit {
+  if (given === false) return { max: 0, perMs: 1_000 }
+  const { allowed, check } = durationOption({ min: 1, max: '24h', fallback: '1s' })
+  const period: Option<Duration> = { allowed, check }
+  const { max, per, burst } = resolveOptions(
+    { max: LIMIT, per: period, burst: BURST },
+    given,
+    'work: rateLimit',
+  )
+  return { max, perMs: toMs(per), ...(burst !== null && { burst }) }
 }
 
 function toQueueStart(from: Resolved['from']): QueueStart | null {
   if (from === null) return null
   return typeof from === 'string' ? { type: from } : { type: 'timestamp', timestampMs: from.getTime() }
+}
+
+/**
+ * Turns the worker's topics into its subscriptions. Each has the dead-letter and retry topics that it would have alone.
+ * @param sources the most urgent first. The group's options name the dead-letter topic of the first.
+ */
+function toSubscriptions(
+  sources: readonly QueueSource[],
+  from: QueueStart | null,
+): readonly QueueSubscription[] {
+  if (sources.length === 0 || sources.length > SHARE_PRIORITIES_MAX)
+    throw invalid(`needs 1 to ${SHARE_PRIORITIES_MAX} topics, got ${sources.length}.`)
+  const subscriptions = sources.flatMap(({ topic, failureTopics }, priority): QueueSubscription[] => {
+    if (failureTopics === null)
+      return [{ topic, from, priority, deadLetterTopic: sources[0]!.failureTopics === null ? undefined : '' }]
+    const { deadLetter, retry } = failureTopics
+    // A subscription names its dead-letter topic only if that differs from the group's. The retry topic, which brings replayed dead letters
+    // back, has the priority of its source, and starts at its beginning so that no replay is skipped.
+    const deadLetterTopic = deadLetter === sources[0]!.failureTopics?.deadLetter ? undefined : deadLetter
+    return [
+      { topic, from, priority, deadLetterTopic },
+      { topic: retry, from: { type: 'beginning' }, priority, deadLetterTopic },
+    ]
+  })
+  const names = subscriptions.map(({ topic }) => topic)
+  for (const [index, name] of names.entries()) {
+    if (names.indexOf(name) < index)
+      throw invalid(`the worker would read "${name}" twice. List each topic once, and no retry topic.`)
+    if (sources.some(({ failureTopics }) => failureTopics?.deadLetter === name))
+      throw invalid(
+        `the worker reads "${name}", so it would get its own dead letters. Give deadLetter another name.`,
+      )
+  }
+  return subscriptions
+}
+
+function invalid(detail: string): VltavaError {
+  return new VltavaError('INVALID_ARGUMENT', `work: ${detail}`)
 }

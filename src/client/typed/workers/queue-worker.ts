@@ -1,9 +1,25 @@
+// The queue worker of `topic.work()` and `client.work()`. It prepares the queue's topics, and runs a QueueConsumer with the typed handler.
+
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
+import { waitForQueuesCommand, waitsForQueues } from '../../../model/queues/queue-retention.ts'
+import { startCall } from '../../admin/admin-call.ts'
+import { fetchStoredTopics, type StoredTopic } from '../../admin/queues/stored-options.ts'
+import { fetchMetadata } from '../../cluster/call.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
 import { type AbortOptions, CallAbort, resolveSignal, type SharedAbortListeners } from '../../common/abort.ts'
 import { isPlainObject, type Option, type OptionsInput, resolveOptions } from '../../common/options.ts'
 import { durationOption, toMs } from '../../common/unit-options.ts'
 import { RUN_OPTIONS } from '../../groups/run-options.ts'
-import type { QueueConsumer, QueueWorkerHealth } from '../../queues/queue-consumer.ts'
+import { QueueConsumer, type QueueWorkerHealth } from '../../queues/queue-consumer.ts'
+import type { QueueTerms } from '../../queues/queue-context.ts'
+import { RecordDecoder } from '../codecs/record-decoder.ts'
+import type { TopicFormat } from '../codecs/topic-codecs.ts'
+import type { TopicClient } from '../common/topic-client.ts'
+import { createFailureTopics } from './failure-topics.ts'
+import { ResultWriter } from './job-result-writer.ts'
+import { toQueueCallbacks } from './queue-worker-handler.ts'
+import { type QueueWorkerOptions, resolveQueueWorkerOptions } from './queue-worker-options.ts'
+import { requireHandler } from './worker-handler.ts'
 
 const CLOSE_OPTIONS = {
   /** How long to wait for running handlers. It can also cut short an earlier `close()`. At most `'1h'`. Default: `shutdownTimeout`. */
@@ -110,5 +126,84 @@ export class QueueWorker {
   /** Closes the worker at the end of an `await using` block. */
   [ASYNC_DISPOSE](): Promise<void> {
     return this.close()
+  }
+}
+
+/** @param formats the most urgent topic first */
+export function startQueueWorker(
+  client: TopicClient,
+  formats: readonly TopicFormat[],
+  {
+    group,
+    handler,
+    options,
+  }: { readonly group: string; readonly handler: unknown; readonly options: object },
+): QueueWorker {
+  const { context } = client
+  const resolved = resolveQueueWorkerOptions(
+    formats.map(({ topic }) => topic),
+    group,
+    options as QueueWorkerOptions<unknown, unknown, unknown>,
+  )
+  const resultWriter =
+    resolved.results && new ResultWriter(context, resolved, (error) => consumer.fail(error))
+  const callbacks = toQueueCallbacks(
+    formats.map((format) => ({ client, options: resolved, decoder: new RecordDecoder(format) })),
+    requireHandler(handler, 'work'),
+    resultWriter,
+  )
+  // `prepare` runs again after a forced recovery, and must then create the same topics that the worker has joined with.
+  let stored: ReadonlyMap<string, StoredTopic> | undefined
+  const prepare = async (signal: AbortSignal): Promise<QueueTerms> => {
+    if (resultWriter !== null) await resultWriter.checkTopic(signal)
+    stored ??= await fetchStoredTopics(context, group, signal)
+    const { sources, ...terms } = resolved.plan(stored)
+    for (const { topic, failureTopics } of sources) {
+      await createFailureTopics(context, failureTopics, { signal, isQueue: true })
+      // A warning must neither delay nor stop the worker, which reports an outage itself.
+      warnIfJobsCanExpire(
+        context,
+        failureTopics === null ? [topic] : [topic, failureTopics.retry],
+        signal,
+      ).catch(() => {})
+    }
+    return terms
+  }
+  const consumer: QueueConsumer = client.addQueueConsumer(
+    () =>
+      new QueueConsumer(
+        context,
+        {
+          ...resolved.consumer,
+          ...callbacks,
+          prepare,
+          // An erasure marker is a tombstone. If no topic passes tombstones to the handler, the leaders need not deliver the markers.
+          skipsErasures: formats.every(({ tombstones }) => !tombstones),
+          resultsOutage: () => resultWriter?.outage ?? null,
+        },
+        client.lastAttemptGate,
+      ),
+  )
+  return new QueueWorker(consumer, context.abortListeners)
+}
+
+/** Warns of a topic whose retention or compaction can delete unfinished jobs. */
+async function warnIfJobsCanExpire(
+  context: ClientContext,
+  names: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const { topics } = await fetchMetadata(startCall(context, { signal }, 'work'), names)
+  for (const { name: topic, error, configs: entries, expiresRecords } of topics) {
+    const configs = new Map(entries.map(({ name, value }) => [name, value]))
+    if (error !== null || waitsForQueues(configs)) continue
+    const isCompacted = configs.get('cleanup.policy')?.includes('compact')
+    if (expiresRecords === false && !isCompacted) continue
+    const detail = isCompacted
+      ? 'Compaction of this topic deletes unfinished jobs. To keep them, use a topic that was created with { queue: true }.'
+      : `The retention of this topic does not wait for unfinished jobs. Create such topics with { queue: true }, or run: ${waitForQueuesCommand(topic)}`
+    context.warnings.warn('jobs-can-expire', topic, detail)
+    // Warn of one topic only: the retry topic matters only once the worker's own topic is safe.
+    return
   }
 }

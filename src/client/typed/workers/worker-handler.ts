@@ -1,13 +1,13 @@
 // Adapts the application's typed handler to a consumer, which knows only raw records: decodes the record, traces the attempt, and reports
 // its failure.
+//
 // A worker also reads replayed dead letters from its retry topic. In this file, `raw` is the record as it was read, and `source` is the
 // record as it was first consumed. The two are the same object unless the record is such a replay.
 import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
-import type { Log } from '../../../base/log.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { ID_HEADER } from '../../../model/keys.ts'
 import { parseReplayedRecord, withoutDeadLetterHeaders } from '../../../model/queues/dead-letter-format.ts'
-import type { ClientContext } from '../../cluster/client-context.ts'
 import { showValue } from '../../common/options.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import { describeThrown } from '../../groups/dead-letter-producer.ts'
@@ -21,12 +21,27 @@ import {
 } from '../../groups/run-options.ts'
 import type { Delivery as QueueDelivery } from '../../queues/delivery.ts'
 import type { WorkerTransaction } from '../../transactions/transaction.ts'
-import type { RecordDecoder } from '../codecs/record-decoder.ts'
-import type { Tracing } from '../common/tracing.ts'
-import type { FailedBatchAttempt } from './batch-options.ts'
+import type { RecordDecoder, TypedRecord } from '../codecs/record-decoder.ts'
+import type { TopicClient } from '../common/topic-client.ts'
 import { findErasedBeforeAttempt } from './replay-check.ts'
-import type { FailedAttempt, ResolvedWorkerOptions } from './worker-options.ts'
-import { HandlerRecord, type WorkerRecord } from './worker-record.ts'
+import type { FailedAttempt, FailedBatchAttempt, ResolvedWorkerOptions } from './worker-options.ts'
+
+/** Declared as a class, because only the accessors of a class are left out of the type of a spread. */
+declare class RecordSignal {
+  /**
+   * Aborts if the worker loses the partition, or `shutdownTimeout` passes. The record is then delivered again. It is a getter, so
+   * `{ ...record }` leaves it out.
+   */
+  get signal(): AbortSignal
+}
+
+/** The argument of a worker's handler. A replayed record has the topic, partition, offset and timestamp of the original. */
+export interface WorkerRecord<Value, Key = string> extends TypedRecord<Value, Key>, RecordSignal {
+  /** The attempt number, from 1. It restarts if the record is replayed or moves to another worker. */
+  readonly attempt: number
+  /** Whether the record is a dead letter that was replayed to this group. */
+  readonly isReplay: boolean
+}
 
 /** Processes one record. The record counts as processed when the handler returns or its promise resolves. */
 export type WorkerHandler<Value, Key = string> = (record: WorkerRecord<Value, Key>) => unknown
@@ -40,18 +55,15 @@ export interface ExactlyOnceRecord<Value, Key = string> extends WorkerRecord<Val
 /** Processes one record. It may be called again for the same record, but the output of only one call is committed. */
 export type ExactlyOnceHandler<Value, Key = string> = (record: ExactlyOnceRecord<Value, Key>) => unknown
 
-export interface DeliveryParts {
-  readonly context: ClientContext
-  readonly handler: WorkerHandler<unknown, unknown>
-  readonly options: { readonly group: string; readonly retryDecodeErrors: boolean; readonly onError: unknown }
+/** What the handler of a worker, or of a queue worker, runs with. */
+export interface WorkerContext<Options = ResolvedWorkerOptions> {
+  readonly client: TopicClient
+  readonly options: Options
   readonly decoder: RecordDecoder
-  readonly tracing: Tracing
 }
 
-export interface WorkerHandlerParts extends Omit<DeliveryParts, 'handler'> {
-  readonly options: ResolvedWorkerOptions
-  readonly log: Log
-}
+/** Calls the typed handler once. `source` is what `originalRecord` returns for `raw`. */
+export type Deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext) => unknown
 
 export function requireHandler(handler: unknown, call: string): (...args: unknown[]) => unknown {
   if (typeof handler === 'function') return handler as (...args: unknown[]) => unknown
@@ -61,17 +73,22 @@ export function requireHandler(handler: unknown, call: string): (...args: unknow
   )
 }
 
-/** Calls the typed handler once. `source` is what `originalRecord` returns for `raw`. */
-export type Deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext) => unknown
-
 /**
  * Builds the function that decodes a record and calls the handler. A replayed or retried record may have been erased while it waited, so it
  * is checked first, and skipped if it was.
  */
 export function createDeliver(
-  { context: client, handler, options, decoder, tracing }: DeliveryParts,
+  {
+    client,
+    options,
+    decoder,
+  }: WorkerContext<
+    Pick<ResolvedWorkerOptions, 'group' | 'retryDecodeErrors'> & { readonly onError: unknown }
+  >,
+  handler: WorkerHandler<unknown, unknown>,
   { isQueue = false } = {},
 ): Deliver {
+  const { tracing } = client
   const { group, retryDecodeErrors, onError } = options
   const call = (record: HandlerRecord, raw: ConsumerRecord, context: WorkerHandlerContext): unknown => {
     // The handler may change the record, and `onError` must get what was decoded.
@@ -115,11 +132,55 @@ export function createDeliver(
   // This is a separate function, so that records which need no check do not allocate the context of its closure.
   const deliverUnlessErased: Deliver = (source, raw, context) =>
     andThen(
-      findErasedBeforeAttempt({ context: client, sourceTopic: source.topic }, [raw], context),
+      findErasedBeforeAttempt({ context: client.context, sourceTopic: source.topic }, [raw], context),
       (erased) => (erased.size > 0 ? undefined : deliverOwn(source, raw, context)),
     )
   return (source, raw, context: WorkerHandlerContext) =>
     (source === raw && context.isRetry !== true ? deliverOwn : deliverUnlessErased)(source, raw, context)
+}
+
+/**
+ * The object that a handler gets. Each record has a signal of its own, which is created on first use: a signal shared by a batch would also
+ * abort the background work of records that are already finished. `signal` is a getter of the class, because V8 takes longer to define an
+ * own getter than to decode the record.
+ */
+class HandlerRecord implements WorkerRecord<unknown, unknown> {
+  declare readonly topic: string
+  declare readonly partition: PartitionIndex
+  declare readonly offset: Offset
+  declare readonly timestampMs: number
+  declare readonly key: unknown
+  declare readonly value: unknown
+  declare readonly headers: TypedRecord<unknown>['headers']
+  declare raw: ConsumerRecord
+  declare readonly attempt: number
+  declare isReplay: boolean
+  declare id?: unknown
+  readonly #context: HandlerContext
+
+  constructor(
+    raw: ConsumerRecord,
+    key: unknown,
+    value: unknown,
+    headers: TypedRecord<unknown>['headers'],
+    context: HandlerContext,
+  ) {
+    this.topic = raw.topic
+    this.partition = raw.partition
+    this.offset = raw.offset
+    this.timestampMs = raw.timestampMs
+    this.key = key
+    this.value = value
+    this.headers = headers
+    this.raw = raw
+    this.attempt = context.attempt
+    this.isReplay = false
+    this.#context = context
+  }
+
+  get signal(): AbortSignal {
+    return this.#context.signal
+  }
 }
 
 /** Decodes a record, and marks a failure as retriable unless the codec threw a PermanentError. */
@@ -135,6 +196,46 @@ export function decodeRetriably<Decoded>(decode: () => MaybeAsync<Decoded>): May
 function throwAsRetriable(thrown: unknown): never {
   if (!(thrown instanceof VltavaError) || thrown.cause instanceof PermanentError) throw thrown
   throw new VltavaError(thrown.code, thrown.message, { cause: thrown.cause, retriable: true })
+}
+
+/** Adds the worker's `onDecodeError` and `onError` callbacks to `deliverTyped`. The result is the handler that the consumer calls. */
+export function toRecordHandler({ client, options }: WorkerContext, deliverTyped: Deliver): RecordHandler {
+  const { topic, onDecodeError, onError } = options
+  const deliver = withDecodeErrorCallback(deliverTyped, onDecodeError)
+  const reportAndThrow = async (
+    thrown: unknown,
+    source: ConsumerRecord,
+    raw: ConsumerRecord,
+    context: WorkerHandlerContext,
+  ): Promise<never> => {
+    // An outage, such as a codec that is unavailable, is retried without counting as an attempt, so it is not reported. `isFinal` means
+    // that no retry follows this call.
+    if (!context.isFinal && costsNoAttempt(thrown, context)) throw thrown
+    const { partition, offset } = source
+    // The cast is safe: only a batch can have the action "split", and the `onError` of a batch worker takes a FailedBatchAttempt.
+    const action = actionAfter(thrown, context, options) as FailedAttempt['action']
+    await reportFailure<FailedAttempt>(client, options, thrown, {
+      topic: source.topic,
+      partition,
+      offset,
+      attempt: context.attempt,
+      action,
+      raw,
+      ...decodedFields(context.decoded),
+      ...(options.consumer.batchLimits && { recordsCount: context.batch?.count ?? 1 }),
+    })
+    throw thrown
+  }
+  return (raw, context) => {
+    const source = originalRecord(raw, topic)
+    try {
+      const result = deliver(source, raw, context)
+      if (onError === null || !isPromiseLike(result)) return result
+      return Promise.resolve(result).catch((thrown: unknown) => reportAndThrow(thrown, source, raw, context))
+    } catch (thrown) {
+      return reportAndThrow(thrown, source, raw, context)
+    }
+  }
 }
 
 function withDecodeErrorCallback(
@@ -168,47 +269,6 @@ export function decodedFields(
   return decoded === undefined ? {} : { key: decoded.key, value: decoded.value }
 }
 
-/** Adds the worker's `onDecodeError` and `onError` callbacks to `deliverTyped`. The result is the handler that the consumer calls. */
-export function toRecordHandler(parts: WorkerHandlerParts, deliverTyped: Deliver): RecordHandler {
-  const { options } = parts
-  const { topic, onDecodeError, onError } = options
-  const deliver = withDecodeErrorCallback(deliverTyped, onDecodeError)
-  const reportAndThrow = async (
-    thrown: unknown,
-    source: ConsumerRecord,
-    raw: ConsumerRecord,
-    context: WorkerHandlerContext,
-  ): Promise<never> => {
-    // An outage, such as a codec that is unavailable, is retried without counting as an attempt, so it is not reported. `isFinal` means
-    // that no retry follows this call.
-    if (!context.isFinal && costsNoAttempt(thrown, context)) throw thrown
-    const { partition, offset } = source
-    // The cast is safe: only a batch can have the action "split", and the `onError` of a batch worker takes a FailedBatchAttempt.
-    const action = actionAfter(thrown, context, options) as FailedAttempt['action']
-    await reportFailure<FailedAttempt>(parts, thrown, {
-      topic: source.topic,
-      partition,
-      offset,
-      attempt: context.attempt,
-      action,
-      raw,
-      ...decodedFields(context.decoded),
-      ...(options.consumer.batchLimits && { recordsCount: context.batch?.count ?? 1 }),
-    })
-    throw thrown
-  }
-  return (raw, context) => {
-    const source = originalRecord(raw, topic)
-    try {
-      const result = deliver(source, raw, context)
-      if (onError === null || !isPromiseLike(result)) return result
-      return Promise.resolve(result).catch((thrown: unknown) => reportAndThrow(thrown, source, raw, context))
-    } catch (thrown) {
-      return reportAndThrow(thrown, source, raw, context)
-    }
-  }
-}
-
 /** A replayed record as it was first consumed, so that a handler which deduplicates by offset recognizes it. */
 export function originalRecord(raw: ConsumerRecord, workerTopic: string): ConsumerRecord {
   const letter = raw.topic === workerTopic ? null : parseReplayedRecord(raw)
@@ -238,25 +298,26 @@ function actionAfter(
   return failureTopics === null ? 'stop' : 'dead-letter'
 }
 
-interface FailureReportParts<Failure> {
-  readonly options: {
-    readonly group: string
-    readonly onError: ((error: unknown, failure: Failure) => unknown) | null
-  }
-  readonly log: Log
-}
-
 /** Calls `onError`, and logs what it throws. */
 export async function reportFailure<Failure extends Pick<FailedAttempt, 'topic' | 'partition' | 'offset'>>(
-  { options, log }: FailureReportParts<Failure>,
+  { context }: TopicClient,
+  {
+    group,
+    onError,
+  }: { readonly group: string; readonly onError: ((error: unknown, failure: Failure) => unknown) | null },
   thrown: unknown,
   failure: Failure,
 ): Promise<void> {
-  const { group, onError } = options
   try {
     await onError?.(thrown, failure)
   } catch (own) {
     const { topic, partition, offset } = failure
-    log.warn('on-error-failed', { group, topic, partition, offset, error: describeThrown(own) })
+    context.environment.log.warn('on-error-failed', {
+      group,
+      topic,
+      partition,
+      offset,
+      error: describeThrown(own),
+    })
   }
 }

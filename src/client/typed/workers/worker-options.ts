@@ -1,4 +1,4 @@
-// The options of `topic.consume()`, and their translation into those of a group consumer and its `run`.
+// The options of `topic.consume()` and `topic.consumeBatches()`, and their translation into those of a group consumer and its `run`.
 import { COMPRESSION_TYPES } from '../../../formats/record/batch-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
@@ -8,6 +8,7 @@ import {
   booleanOption,
   choiceOption,
   customOption,
+  integerOption,
   nestedOptions,
   type OptionsInput,
   type ResolvedOptions,
@@ -54,6 +55,15 @@ export interface FailedAttempt<Value = unknown, Key = unknown> {
   readonly value?: Value
   /** The record as it is stored. */
   readonly raw: ConsumerRecord
+}
+
+/** Describes a failed call of a batch handler to `onError`. The fields of a record are those of the call's first. */
+export interface FailedBatchAttempt<Value = unknown, Key = unknown>
+  extends Omit<FailedAttempt<Value, Key>, 'action'> {
+  /** What follows: another attempt, smaller batches, a dead letter, or the end of the worker. The last two concern one record. */
+  readonly action: 'retry' | 'split' | 'dead-letter' | 'stop'
+  /** The number of records that failed together. */
+  readonly recordsCount: number
 }
 
 const WORKER_RETRY_OPTIONS = {
@@ -174,6 +184,32 @@ export interface ExactlyOnceWorkerOptions<Value = unknown, Key = unknown> extend
   readonly exactlyOnce: true | ExactlyOnceOptions
 }
 
+const BATCH_OPTIONS = {
+  /** Maximum records in a batch. The worker does not wait for a batch to fill. 1 to 100,000, default 1,000. */
+  maxRecords: integerOption({ min: 1, max: 100_000, fallback: 1_000 }),
+  /** Maximum uncompressed size of a batch's keys, values and headers. A larger record comes alone. At most `'1GiB'`, default `'1MiB'`. */
+  maxSize: sizeOption({ min: 1, max: '1GiB', fallback: '1MiB' }),
+  /** Maximum concurrent handlers, each for another partition. 1 to 10,000, default 1. */
+  concurrency: WORKER_OPTIONS.concurrency,
+} as const
+
+/** The options of `topic.consumeBatches()`. All are optional. */
+export type BatchWorkerOptions<Value = unknown, Key = unknown> = OptionsInput<typeof BATCH_OPTIONS> &
+  Omit<WorkerOptions, 'concurrency' | 'maxAheadRecords' | 'onError'> & {
+    /** Awaited after every failed call, with what the handler threw or a DECODE_FAILED error. Its own errors are logged. */
+    readonly onError?:
+      | ((error: unknown, failure: FailedBatchAttempt<Value, Key>) => unknown)
+      | null
+      | undefined
+  }
+
+/** The options of `topic.consumeBatches()` with which the handler gets a `tx`. */
+export interface ExactlyOnceBatchWorkerOptions<Value = unknown, Key = unknown>
+  extends BatchWorkerOptions<Value, Key> {
+  /** `true`, or the options of the worker's transactions. */
+  readonly exactlyOnce: true | ExactlyOnceOptions
+}
+
 export interface ResolvedWorkerOptions {
   readonly topic: string
   readonly group: string
@@ -197,7 +233,31 @@ export function resolveWorkerOptions(
   return translateWorkerOptions({ call: 'consume', topic, group }, options)
 }
 
-export function translateWorkerOptions(
+export function resolveBatchOptions(topic: string, group: string, given: object): ResolvedWorkerOptions {
+  requireGroupName(group, 'consumeBatches')
+  if ((given as WorkerOptions | null)?.maxAheadRecords !== undefined) {
+    const detail = `consumeBatches: maxAheadRecords does not apply, because a partition has one batch at a time. Set maxRecords instead.`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+  const { maxAheadRecords: _, ...shared } = WORKER_OPTIONS
+  const { maxRecords, maxSize, ...options } = resolveOptions(
+    { ...shared, ...BATCH_OPTIONS },
+    given,
+    'consumeBatches',
+  )
+  const resolved = translateWorkerOptions(
+    { call: 'consumeBatches', topic, group },
+    { ...options, maxAheadRecords: 1 },
+  )
+  if (resolved.consumer.causal) {
+    const detail = `consumeBatches: consumer.causal orders single records between partitions, which batches cannot. Use consume(), or leave it out.`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+  const batchLimits = { maxRecords, maxBytes: toBytes(maxSize) }
+  return { ...resolved, consumer: { ...resolved.consumer, batchLimits } }
+}
+
+function translateWorkerOptions(
   { call, topic, group }: { readonly call: string; readonly topic: string; readonly group: string },
   options: ResolvedOptions<typeof WORKER_OPTIONS>,
 ): ResolvedWorkerOptions {

@@ -1,18 +1,13 @@
+// The worker of `topic.consume()` and `topic.consumeBatches()`. It creates its dead-letter and retry topics, and then runs a GroupConsumer
+// with the typed handler.
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
 import { type AbortOptions, CallAbort, resolveSignal, type SharedAbortListeners } from '../../common/abort.ts'
 import { refuseOptions } from '../../common/options.ts'
 import { GroupConsumer } from '../../groups/group-consumer.ts'
 import type { GroupConsumerHealth } from '../../groups/group-health.ts'
 import type { RecordHandler, RunOptions } from '../../groups/run-options.ts'
-
-export interface WorkerParts {
-  /** Creates the consumer, which calls `onClosed` once it has closed for any reason. */
-  readonly createConsumer: (onClosed: () => void) => GroupConsumer
-  readonly createTopics: (signal: AbortSignal) => Promise<void>
-  readonly handler: RecordHandler
-  readonly runOptions: RunOptions
-  readonly abortListeners: SharedAbortListeners
-}
+import { createFailureTopics } from './failure-topics.ts'
+import { type Deliver, toRecordHandler, type WorkerContext } from './worker-handler.ts'
 
 /**
  * A running member of a consumer group, created by `topic.consume()` or `topic.consumeBatches()`. It passes each record to its
@@ -45,20 +40,25 @@ export class Worker {
   readonly #stopped: Promise<void>
 
   /** Internal; use `topic.consume()`. */
-  constructor(parts: WorkerParts) {
-    const { createConsumer, createTopics, abortListeners } = parts
+  constructor(worker: WorkerContext, deliver: Deliver) {
+    const { client, options } = worker
+    const { requestTimeoutMs, waitForTopics } = options.consumer
     const closed = new AbortController()
-    this.#abortListeners = abortListeners
-    this.#consumer = createConsumer(() => closed.abort())
+    this.#abortListeners = client.context.abortListeners
+    this.#consumer = client.createGroupConsumer(options.consumer, () => closed.abort())
     this.#topicsCreated = GroupConsumer.prepare(
       this.#consumer,
       (signal) => {
-        this.#creationAttempt = createTopics(signal)
+        this.#creationAttempt = createFailureTopics(client.context, options.failureTopics, {
+          signal,
+          requestTimeoutMs,
+          waitForTopics,
+        })
         return this.#creationAttempt
       },
       closed.signal,
     )
-    this.#stopped = this.#run(parts)
+    this.#stopped = this.#run(toRecordHandler(worker, deliver), options.run)
     this.done = this.#stopped.then(() => {})
   }
 
@@ -115,7 +115,7 @@ export class Worker {
     return this.close()
   }
 
-  async #run({ handler, runOptions }: WorkerParts): Promise<void> {
+  async #run(handler: RecordHandler, runOptions: RunOptions): Promise<void> {
     try {
       await this.#topicsCreated
       await this.#consumer.run(handler, runOptions)

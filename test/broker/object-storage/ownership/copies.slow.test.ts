@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../../src/client/typed/codecs/schema-codecs.ts'
 import { DISK_SNAPSHOT, FILE_COPY, HOME, Twin, WAIT_MS } from './twins.ts'
 
 const NOT_OWNED = 'object-store-not-owned'

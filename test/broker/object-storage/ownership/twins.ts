@@ -1,7 +1,7 @@
 // A cluster and its copies on virtual time. They share one bucket, and their clocks advance in turns.
 import { expect, onTestFinished } from 'vitest'
 import type { Client } from '../../../../src/client/client.ts'
-import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../../src/client/typed/codecs/schema-codecs.ts'
 import { MemoryBuckets } from '../../../../src/io/object-storage/store/memory-store.ts'
 import type { FileSystem } from '../../../../src/io/storage/files/file-system.ts'
 import { DATA_DIR } from '../../../../src/testing/simulation/simulated-cluster.ts'

@@ -6,7 +6,7 @@ import type {
   StartRestoreOptions,
 } from '../../../../src/client/admin/object-storage/restore-admin.ts'
 import type { Client } from '../../../../src/client/client.ts'
-import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../../src/client/typed/codecs/schema-codecs.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { type MemoryBucket, MemoryBuckets } from '../../../../src/io/object-storage/store/memory-store.ts'
 import { VirtualCluster } from '../../../scenarios/virtual-cluster.ts'

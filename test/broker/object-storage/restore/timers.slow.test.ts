@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../../src/client/typed/codecs/schema-codecs.ts'
 import { TIMERS_TOPIC } from '../../../../src/model/topic-name.ts'
 import { UNRESTRICTED } from '../../../../src/security/acl/permissions.ts'
 import { timerBatch } from '../../../core/timers/timer-batches.ts'

@@ -4,7 +4,7 @@ import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { silentLog } from '../../../../src/base/log.ts'
 import { RetryLater } from '../../../../src/client/queues/retry-later.ts'
-import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../../src/client/typed/codecs/schema-codecs.ts'
 import { Tracing } from '../../../../src/client/typed/common/tracing.ts'
 import { isTracingSdkRegistered as isSdkRegistered } from '../../../../src/io/platform/web/open-telemetry-sdk.ts'
 import { startCluster } from '../../../../src/testing/index.ts'

@@ -1,6 +1,6 @@
 // Runs a queue on a cluster without faults, because a fault excuses any wait, and IDLE-SLOT is about those without an excuse.
 import type { Random } from '../../../../src/base/random.ts'
-import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
+import { text } from '../../../../src/client/typed/codecs/schema-codecs.ts'
 import {
   RandomStreams,
   randomElement,
