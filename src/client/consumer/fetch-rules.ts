@@ -36,26 +36,15 @@ export function isFetchErrorFinal(
  * such error, it must last for `requestTimeoutMs` more (REP-33).
  */
 export function isOutOfRangeFinal(
-  {
-    position,
-    logStartOffset,
-    sinceMs,
-    nowMs,
-    refreshedAtMs = -Infinity,
-  }: {
-    readonly position: PartitionPosition
-    readonly logStartOffset: Offset
-    /** When the first such response arrived. */
-    readonly sinceMs: number
-    readonly nowMs: number
-    /** When the topic's metadata last arrived. */
-    readonly refreshedAtMs: number | undefined
-  },
+  position: PartitionPosition,
+  logStartOffset: Offset,
+  failingForMs: number,
+  isRefreshed: boolean,
   { verifyOutOfRangeMs, requestTimeoutMs }: FetchErrorLimits,
 ): boolean {
   if (position.lastFetchedEpoch >= 0 || position.fetchOffset < logStartOffset || verifyOutOfRangeMs === 0)
     return true
-  return nowMs - sinceMs >= verifyOutOfRangeMs + (refreshedAtMs >= sinceMs ? 0 : requestTimeoutMs)
+  return failingForMs >= verifyOutOfRangeMs + (isRefreshed ? 0 : requestTimeoutMs)
 }
 
 type PositionedPartition = Pick<PartitionState, 'partition' | 'position'>

@@ -311,27 +311,23 @@ export interface CausalDependencyWait {
 /** The consumed and fetched offsets of a partition; equal while nothing is buffered. In a Consumer, only SubscriptionState changes them. */
 export class PartitionPosition {
   /** The start position to look up; null once the offset is known. */
-  pendingStartPosition: StartPosition | null
+  pendingStartPosition: StartPosition | null = null
   /** The next offset to deliver; -1 until the first lookup completes. */
-  offset: Offset
+  offset: Offset = -1
   /** The leader epoch of the record before `offset`, or the one that the user passed; -1 if unknown. */
-  leaderEpoch: LeaderEpoch
+  leaderEpoch: LeaderEpoch = -1
   /** All records delivered from this offset on belong to `leaderEpoch`. */
-  epochStartOffset: Offset
-  fetchOffset: Offset
+  epochStartOffset: Offset = -1
+  fetchOffset: Offset = -1
   /** The leader epoch of the record before `fetchOffset`; -1 while unknown. */
-  lastFetchedEpoch: LeaderEpoch
+  lastFetchedEpoch: LeaderEpoch = -1
   /** Incremented by seeks and offset resets, so that batches read before them are recognized as stale. */
   revision = 0
 
   constructor(start: StartPosition) {
     const position = toEpochPosition(start)
-    this.pendingStartPosition = position === null ? start : null
-    this.offset = position?.offset ?? -1
-    this.leaderEpoch = position?.leaderEpoch ?? -1
-    this.epochStartOffset = this.offset
-    this.fetchOffset = this.offset
-    this.lastFetchedEpoch = this.leaderEpoch
+    if (position === null) this.pendingStartPosition = start
+    else this.moveTo(position)
   }
 
   get hasBufferedRecords(): boolean {

@@ -396,10 +396,8 @@ export class TopicFetch {
     const { error, logStartOffset } = response
     const nowMs = clock.monotonicMs()
     const sinceMs = fetch.outOfRangeSinceMs ?? nowMs
-    const refreshedAtMs = this.#cachedTopic()?.refreshedAtMs
-    if (
-      !isOutOfRangeFinal({ position, logStartOffset, sinceMs, nowMs, refreshedAtMs }, this.#context.options)
-    ) {
+    const isRefreshed = (this.#cachedTopic()?.refreshedAtMs ?? -Infinity) >= sinceMs
+    if (!isOutOfRangeFinal(position, logStartOffset, nowMs - sinceMs, isRefreshed, this.#context.options)) {
       fetch.outOfRangeSinceMs = sinceMs
       this.#scheduleRetry(state, error)
       this.#refreshLeader(state)

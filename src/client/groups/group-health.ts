@@ -49,7 +49,7 @@ export interface GroupConsumerHealth {
   readonly partitions: readonly HeldPartitionHealth[]
 }
 
-export interface GroupConsumerState extends Pick<GroupConsumerHealth, 'memberId' | 'memberEpoch'> {
+interface GroupConsumerState extends Pick<GroupConsumerHealth, 'memberId' | 'memberEpoch'> {
   readonly isOpen: boolean
   readonly fatalError: VltavaError | null
   readonly topicError: VltavaError | null

@@ -371,7 +371,7 @@ interface RetryDelayedTasks {
  * active tasks get half of what remains. Once delayed tasks exceed a quarter of the buffer, the partitions with the most delayed bytes are
  * throttled and their newest record is evicted, to be fetched again later. So retries never block other partitions.
  */
-export class ReadAheadLimiter {
+class ReadAheadLimiter {
   readonly #assignment: Assignment
   readonly #options: ResolvedGroupOptions
   readonly #maxAheadRecords: number

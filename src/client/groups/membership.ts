@@ -13,7 +13,7 @@ import { nextRetryState, type RetryState } from '../cluster/retry.ts'
 import type { GroupContext } from './group-context.ts'
 import { type AssignedPartition, groupByTopic } from './owned-partition.ts'
 
-export interface MembershipListener {
+interface MembershipListener {
   subscribedTopics(): readonly string[]
   /** The partitions that the consumer reads, is about to read, or has not released yet. */
   ownedPartitions(): Iterable<AssignedPartition>

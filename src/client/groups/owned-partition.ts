@@ -46,7 +46,7 @@ export interface PendingOffset extends EpochPosition {
 }
 
 /** Only `reading` delivers records. `assigning`: `onAssigned` is running. `revoking`: in-flight records are finishing. */
-export type OwnershipPhase = 'assigning' | 'reading' | 'revoking' | 'released'
+type OwnershipPhase = 'assigning' | 'reading' | 'revoking' | 'released'
 
 export class OwnedPartition implements AssignedPartition {
   readonly topic: string

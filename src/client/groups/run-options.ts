@@ -55,7 +55,7 @@ export const RETRY_OPTIONS = {
 
 /** How `consumer.run()` retries a record whose handler throws. */
 export type RetryOptions = OptionsInput<typeof RETRY_OPTIONS>
-export type ResolvedRetryOptions = ResolvedOptions<typeof RETRY_OPTIONS>
+type ResolvedRetryOptions = ResolvedOptions<typeof RETRY_OPTIONS>
 
 export const RUN_OPTIONS = {
   /** Maximum concurrent handlers. Records with the same key run in order; keyless ones may not. 1 to 10,000, default 1. */

@@ -11,7 +11,7 @@ import type { Stall } from '../groups/group-options.ts'
 import type { RecordHandler, WorkerHandlerContext } from '../groups/run-options.ts'
 
 /** What follows a failed attempt. After `lock-lost` the broker decides, because it may not count the attempt. */
-export type FailureAction = 'retry' | 'dead-letter' | 'discard' | 'lock-lost'
+type FailureAction = 'retry' | 'dead-letter' | 'discard' | 'lock-lost'
 
 export interface Attempt extends Pick<WorkerHandlerContext, 'decoded'> {
   readonly record: ConsumerRecord

@@ -78,7 +78,7 @@ export class ReaderConsumer implements BatchSource {
       return new Map(states.map(({ partition, position }) => [partition, position.offset]))
     throw (
       missing?.errorStreak?.lastError ??
-      this.#fetcher?.metadataFailure ??
+      this.#fetcher?.metadata.lastFailure ??
       new VltavaError('REQUEST_TIMED_OUT')
     )
   }

@@ -63,6 +63,7 @@ export interface ReaderPartition {
   /** Only the response to this request is accepted. After an error it stays set until the next metadata update. */
   request: PartitionRequest | null
   errorStreak: { readonly sinceMs: number; reportedAtMs: number; lastError: VltavaError } | null
+  outOfRangeSinceMs: number | null
 }
 
 interface PartitionRequest {
@@ -85,13 +86,12 @@ export class ReaderFetcher {
   readonly ends = new Map<PartitionIndex, PartitionEnd & { readonly logStartOffset: Offset }>()
   /** Ends the consumer once the buffered batches are delivered. */
   failure: VltavaError | null = null
+  readonly metadata: TopicMetadata
   readonly #context: ReaderContext
   readonly #options: ResolvedReaderConsumerOptions
   readonly #keys: readonly Uint8Array[] | undefined
   readonly #startedAtMs: number
   readonly #onProgress: () => void
-  readonly #metadata: TopicMetadata
-  readonly #outOfRangeSinceMs = new Map<ReaderPartition, number>()
   readonly #pollBackoffs = new Map<NodeId, PollBackoff>()
   #topicId: TopicId | null = null
   #maxBytes: number
@@ -104,19 +104,17 @@ export class ReaderFetcher {
     this.#startedAtMs = context.environment.clock.monotonicMs()
     this.#onProgress = onProgress
     this.#maxBytes = options.maxBytes
-    this.#metadata = new TopicMetadata(context, options.topic, {
-      onUpdate: () => this.#applyMetadata(),
-      onFatal: (error) => this.#fail(error),
-    })
-  }
-
-  get metadataFailure(): VltavaError | undefined {
-    return this.#metadata.lastFailure
+    this.metadata = new TopicMetadata(
+      context,
+      options.topic,
+      () => this.#applyMetadata(),
+      (error) => this.#fail(error),
+    )
   }
 
   /** Sends the offset lookups that are due, and with `wantsRecords` the fetches too. */
   sendRequests(wantsRecords: boolean): void {
-    const { view } = this.#metadata
+    const { view } = this.metadata
     const topic = view.topic(this.#options.topic)
     if (topic === null || this.#isStopped) return
     const states = [...this.partitions.values()].filter(({ isPaused }) => !isPaused)
@@ -164,12 +162,12 @@ export class ReaderFetcher {
 
   stop(): void {
     this.#isStopped = true
-    this.#metadata.close()
+    this.metadata.close()
     for (const state of this.partitions.values()) state.request = null
   }
 
   #applyMetadata(): void {
-    const topic = this.#metadata.view.topic(this.#options.topic)
+    const topic = this.metadata.view.topic(this.#options.topic)
     if (topic === null || this.#isStopped) return
     this.#addPartitions(topic)
     for (const state of this.partitions.values()) {
@@ -193,6 +191,7 @@ export class ReaderFetcher {
         isPaused: false,
         request: null,
         errorStreak: null,
+        outOfRangeSinceMs: null,
       })
     }
     if (this.#topicId === null) {
@@ -341,17 +340,16 @@ export class ReaderFetcher {
   /** Whether OFFSET_OUT_OF_RANGE is to be retried for now, because it may come from a deposed leader with a shorter log. */
   #mayBeDeposedLeader(state: ReaderPartition, logStartOffset: Offset): boolean {
     const nowMs = this.#context.environment.clock.monotonicMs()
-    const sinceMs = this.#outOfRangeSinceMs.get(state) ?? nowMs
-    this.#outOfRangeSinceMs.set(state, sinceMs)
-    const { position } = state
-    const refreshedAtMs = this.#metadata.view.topic(this.#options.topic)?.refreshedAtMs
-    return !isOutOfRangeFinal({ position, logStartOffset, sinceMs, nowMs, refreshedAtMs }, this.#options)
+    state.outOfRangeSinceMs ??= nowMs
+    const sinceMs = state.outOfRangeSinceMs
+    const isRefreshed = (this.metadata.view.topic(this.#options.topic)?.refreshedAtMs ?? -Infinity) >= sinceMs
+    return !isOutOfRangeFinal(state.position, logStartOffset, nowMs - sinceMs, isRefreshed, this.#options)
   }
 
   #succeed({ state }: PartitionRequest): void {
     state.request = null
     state.errorStreak = null
-    this.#outOfRangeSinceMs.delete(state)
+    state.outOfRangeSinceMs = null
   }
 
   /** Retries after the next metadata update, unless the error is permanent. */
@@ -369,7 +367,7 @@ export class ReaderFetcher {
     }
     streak.lastError = error
     request.hasFailed = true
-    this.#metadata.requestRefresh(request.brokerId)
+    this.metadata.requestRefresh(request.brokerId)
     if (nowMs - streak.reportedAtMs < problemAfterMs) return
     streak.reportedAtMs = nowMs
     const problem = { topic, partition: state.partition, error, forMs }
@@ -382,12 +380,6 @@ function isValid(request: PartitionRequest): boolean {
   return request.state.request === request
 }
 
-interface TopicMetadataListener {
-  /** Called after each request, successful or not, and after a notification of new leaders. */
-  readonly onUpdate: () => void
-  readonly onFatal: (error: VltavaError) => void
-}
-
 /**
  * Keeps the metadata of one topic fresh. At most one request is in flight, and requests back off while nothing changes. A failed partition
  * is retried after the next update, so this is also the backoff of fetches.
@@ -398,20 +390,26 @@ export class TopicMetadata {
   lastFailure: VltavaError | undefined
   readonly #context: ReaderContext
   readonly #name: string
-  readonly #listener: TopicMetadataListener
+  readonly #onUpdate: () => void
   readonly #backoffSleeper: InterruptibleSleep
   readonly #idleSleeper: InterruptibleSleep
   #brokersToTryLast = new Set<NodeId>()
   #isStale = true
 
-  constructor(context: ReaderContext, name: string, listener: TopicMetadataListener) {
+  /** @param onUpdate called after each request, successful or not, and after a notification of new leaders */
+  constructor(
+    context: ReaderContext,
+    name: string,
+    onUpdate: () => void,
+    onFatal: (error: VltavaError) => void,
+  ) {
     this.#context = context
     this.#name = name
-    this.#listener = listener
+    this.#onUpdate = onUpdate
     this.#backoffSleeper = new InterruptibleSleep(context.environment.clock)
     this.#idleSleeper = new InterruptibleSleep(context.environment.clock)
     context.connections.metadataListeners.add(this.#applyChange)
-    this.#run().catch((thrown: unknown) => listener.onFatal(toVltavaError(thrown)))
+    this.#run().catch((thrown: unknown) => onFatal(toVltavaError(thrown)))
   }
 
   /** @param tryLast a broker whose metadata may be stale, such as a deposed leader */
@@ -431,7 +429,7 @@ export class TopicMetadata {
     // A notification that arrives before the first response may be newer than that response.
     if (this.view.topic(this.#name) === null || this.view.topicsOutdatedBy(change).length > 0)
       this.requestRefresh()
-    if (this.view.applyMetadataChange(change).size > 0) this.#listener.onUpdate()
+    if (this.view.applyMetadataChange(change).size > 0) this.#onUpdate()
   }
 
   /**
@@ -468,7 +466,7 @@ export class TopicMetadata {
         lastKnownAtMs = nowMs
         this.#isStale ||= failure !== undefined
       }
-      this.#listener.onUpdate()
+      this.#onUpdate()
       await this.#backoffSleeper.sleep(retryDelayMs(++attempts, settings, random))
       if (this.#isStale) continue
       await this.#idleSleeper.sleep(settings.metadataMaxAgeMs)

@@ -33,7 +33,7 @@ function lookUpTopic(context: ReaderContext, name: string): Promise<TopicView> {
     const topic = metadata.view.topic(name)
     if (topic !== null) resolve(topic)
   }
-  const metadata = new TopicMetadata(context, name, { onUpdate, onFatal: reject })
+  const metadata = new TopicMetadata(context, name, onUpdate, reject)
   return unlessClosed(context, promise).finally(() => metadata.close())
 }
 

@@ -23,7 +23,7 @@ export type ReadRange = Pick<RequestOf<typeof read>, 'from' | 'limit' | 'maxByte
 /** An empty range, for a read that only waits until the replica has caught up with a consistency token. */
 export const EMPTY_READ_RANGE: ReadRange = { from: { type: 'beginning' }, limit: 0, maxBytes: 1 }
 
-export interface ReplicaReadRequest {
+interface ReplicaReadRequest {
   readonly broker: BrokerView
   readonly topic: TopicView
   readonly partition: PartitionIndex

@@ -2,7 +2,7 @@
 // that a transform passes it on: one to one, into a place of the output that no other field affects.
 
 import { identityOf, isDigest, isMasked, isParsed } from './masking.ts'
-import type { Format } from './schema-codecs.ts'
+import { type Format, valueAt } from './schema-codecs.ts'
 import {
   changedPlaces,
   type Effect,
@@ -21,12 +21,11 @@ import {
   type Leaf,
   leavesOf,
   type Path,
-  valueAt,
   without,
   withValues,
 } from './value-paths.ts'
 
-export interface HiddenFields {
+interface HiddenFields {
   /** Readers get the same without these. */
   readonly needless: readonly Path[]
   /** The schema needs these, or may put a default in their place, and is not known to pass them on. */

@@ -14,7 +14,6 @@ import { VltavaError } from '../../../model/errors.ts'
 import { VALUE_DEPTH_MAX } from '../../../model/limits.ts'
 import { showValue } from '../../common/options.ts'
 import type { Codec } from './codec.ts'
-import { valueAt } from './value-paths.ts'
 
 /** How many issues an error message lists. The error's `issues` has all of them. */
 const ISSUES_IN_MESSAGE_MAX = 5
@@ -522,4 +521,9 @@ function textOf(value: unknown): string {
   return JSON.stringify(value, (_, part: unknown) =>
     typeof part === 'bigint' ? `${part}n` : part instanceof Map || part instanceof Set ? [...part] : part,
   )
+}
+
+/** Follows only own properties, so that a key such as `__proto__` cannot lead to a prototype. */
+export function valueAt(value: unknown, path: Readonly<Loss['path']>): unknown {
+  return path.reduce((parent, key) => Object.getOwnPropertyDescriptor(parent ?? {}, key)?.value, value)
 }

@@ -15,6 +15,7 @@ import {
   type SchemaIssue,
   type Store,
   ValidationError,
+  valueAt,
   withSchema,
 } from './schema-codecs.ts'
 import {
@@ -43,7 +44,6 @@ import {
   lineageOf,
   ownValue,
   type Path,
-  valueAt,
   without,
   withValues,
 } from './value-paths.ts'

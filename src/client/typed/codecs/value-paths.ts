@@ -33,11 +33,6 @@ export function ownValue(container: unknown, key: string | number): unknown {
   return isPresent ? (container as Record<string, unknown>)[key] : undefined
 }
 
-/** Follows only own properties, so that a key such as `__proto__` cannot lead to a prototype. */
-export function valueAt(value: unknown, path: Path): unknown {
-  return path.reduce((parent, key) => Object.getOwnPropertyDescriptor(parent ?? {}, key)?.value, value)
-}
-
 /** The smallest parts in which two values differ. The order of fields does not count. */
 export function differences(first: unknown, second: unknown): Difference[] {
   const found: Difference[] = []

@@ -22,7 +22,7 @@ import { requireComplete, TRANSACTION_WAIT_MS } from '../../reads/transaction-wa
 
 export type TimedAddress = JobAddress & { readonly timestampMs: number }
 
-export interface JobSearch {
+interface JobSearch {
   readonly client: DeadLetterHost
   readonly queue: string
   readonly signal: AbortSignal

@@ -6,7 +6,13 @@ import type { ProducerRecord } from '../../common/records.ts'
 import { findHiddenFields } from '../codecs/hidden-fields.ts'
 import { findInexactData } from '../codecs/inexact-data.ts'
 import { encodeFields } from '../codecs/record-encoder.ts'
-import { type CodecDefinition, describePath, type Format, readerOf } from '../codecs/schema-codecs.ts'
+import {
+  type CodecDefinition,
+  describePath,
+  type Format,
+  readerOf,
+  valueAt,
+} from '../codecs/schema-codecs.ts'
 import {
   definitionOf,
   fieldsOf,
@@ -25,7 +31,6 @@ import {
   isWithin,
   leavesOf,
   type Path,
-  valueAt,
   without,
   withValues,
 } from '../codecs/value-paths.ts'
