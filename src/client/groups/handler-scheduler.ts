@@ -350,8 +350,8 @@ export class HandlerScheduler {
   }
 
   /**
-   * Whether the record is or may have been erased, in which case no dead letter may copy it. Retries while that cannot be found out. Resolves to the
-   * last error if `givesUp` ends those retries.
+   * Whether the record is or may have been erased, in which case no dead letter may copy it. Retries while that cannot be found out.
+   * Resolves to the last error if `givesUp` ends those retries.
    */
   async #isErased(
     record: ConsumerRecord,

@@ -405,9 +405,9 @@ export const checkLosses: LossCheck = (losses, { parse }, encoded, { '~standard'
     const accept = (): typeof encoded => next(encoded) as typeof encoded
     if (!probed.issues && !losses.some(({ kind }) => kind === 'item')) return accept()
     return andThen(standard.validate(parse(encoded)), (stored) => {
-      // If the stored form is valid, the schema may still treat it differently from the original. If the schema refuses the probed copy, any
-      // loss but a method is to blame. Otherwise an item is to blame if its two outputs differ, as when the schema coerces the stored null
-      // to 0.
+      // If the stored form is valid, the schema may still treat it differently from the original. If the schema refuses the probed copy,
+      // any loss but a method is to blame. Otherwise an item is to blame if its two outputs differ, as when the schema coerces the stored
+      // null to 0.
       if (!stored.issues)
         refuse(
           losses.find(({ kind, path }) =>
