@@ -21,7 +21,7 @@ import type { TransactionOptions, WorkerTransaction } from '../transactions/tran
 import { TransactionPool } from '../transactions/transaction-pool.ts'
 import type { GroupContext } from './group-context.ts'
 import type { Membership } from './membership.ts'
-import { FINAL_COMMIT_TIMEOUT_MS, type Positions, TransactionalOffsets } from './offset-committer.ts'
+import { FINAL_COMMIT_TIMEOUT_MS, type Positions, type TransactionalOffsets } from './offset-committer.ts'
 import type { OwnedPartition, PendingDelivery } from './owned-partition.ts'
 import { copyRecord, recordMemoryBytes } from './record-memory.ts'
 

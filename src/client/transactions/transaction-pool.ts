@@ -17,7 +17,7 @@ import {
   resolveTransactionOptions,
   type TransactionOptions,
 } from './transaction.ts'
-import { TransactionalProducer } from './transactional-producer.ts'
+import type { TransactionalProducer } from './transactional-producer.ts'
 
 /** How often the producers of idle ids are freed. A transaction triggers it, so that no timer keeps the process alive. */
 const SWEEP_INTERVAL_MS = 60_000
