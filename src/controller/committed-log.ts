@@ -18,11 +18,6 @@ const ENTRY_HEAP_OVERHEAD_BYTES = 256
 /** Maximum waiting fetches: two per node, because one from the previous connection may remain after a reconnect. */
 const WAITING_FETCHES_MAX = 2 * NODES_MAX
 
-export interface ReadRange {
-  readonly fromOffset: MetadataOffset
-  readonly maxBytes: number
-}
-
 export class CommittedLog {
   /** Indexed by offset - startOffset. Null is the no-op entry that starts a term. */
   #entries: (Uint8Array | null)[] = []
@@ -82,7 +77,13 @@ export class CommittedLog {
   }
 
   /** Returns entries from `fromOffset` (not below `startOffset`), at least one if any exists. */
-  read({ fromOffset, maxBytes }: ReadRange): readonly (Uint8Array | null)[] {
+  read({
+    fromOffset,
+    maxBytes,
+  }: {
+    fromOffset: MetadataOffset
+    maxBytes: number
+  }): readonly (Uint8Array | null)[] {
     assert(fromOffset >= this.#startOffset, `offset ${fromOffset} is in the snapshot`)
     const bytesMax = Math.min(maxBytes, READ_MAX_BYTES)
     const start = fromOffset - this.#startOffset

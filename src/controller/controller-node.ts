@@ -1,95 +1,46 @@
-// The controller role of a node: loads the data directory, bootstraps or discovers the cluster, then joins the quorum as a voter
-// or learner. A node that has lost a part of its Raft state does not join, and only reports its cluster id.
+// The controller role of a node: loads the data directory, bootstraps or discovers the cluster, then joins the quorum as a voter or
+// learner. A node that has lost a part of its Raft state does not join, and only reports its cluster id.
 //
 // A voter takes part in Raft's elections and commits, and a learner follows the log without a vote. The `Voter` class runs either. The
-// formation is the cluster id with the initial voters, and `ClusterFormation` loads it, copies it from another controller, or founds it. A
-// newcomer is a data directory that joined as a learner and has had no vote that the metadata does not record. The active controller may
-// give a newcomer a vote without an operator.
-
+// formation is the cluster id with the initial voters, and `ClusterFormation` loads it, copies it from another controller, or founds it.
 import { assert } from '../base/assert.ts'
 import { deferred } from '../base/async/deferred.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'
-import type { AuthorizerConfig } from '../core/metadata/decisions/decide-access.ts'
-import { alterPartition } from '../formats/protocol/alter-partition.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'
-import {
-  brokerHeartbeat,
-  fetchMetadata,
-  fetchSnapshot,
-  registerBroker,
-} from '../formats/protocol/broker-lifecycle.ts'
-import { cordonBroker, unregisterBroker } from '../formats/protocol/broker-removal.ts'
-import { alterConfigs } from '../formats/protocol/configs.ts'
-import { electLeaders } from '../formats/protocol/elect-leaders.ts'
-import { createOffsetsTopic } from '../formats/protocol/groups/group-admin.ts'
-import { reportKeyCheck } from '../formats/protocol/keys/report-key-check.ts'
-import { readMetadataLog } from '../formats/protocol/metadata-log.ts'
-import { allocateProducerIds } from '../formats/protocol/produce.ts'
 import { findController, quorumProbe, raftMessage } from '../formats/protocol/quorum.ts'
-import {
-  addVoter,
-  describeQuorum,
-  finalizeUpgrade,
-  removeVoter,
-  transferController,
-} from '../formats/protocol/quorum-admin.ts'
-import { alterPartitionReassignments, listPartitionReassignments } from '../formats/protocol/reassign.ts'
-import { changeReplicaRole } from '../formats/protocol/replica-role.ts'
-import { alterReplicationFactor, describeReplicationFactor } from '../formats/protocol/replication-factor.ts'
-import { createTimersTopic } from '../formats/protocol/timers/timers.ts'
-import { changeTopic, createPartitions, createTopic, deleteTopic } from '../formats/protocol/topics.ts'
-import { createTransactionsTopic } from '../formats/protocol/transactions/create-transactions-topic.ts'
-import { electUncleanLeaders, planUncleanElections } from '../formats/protocol/unclean-elections.ts'
 import type { Router } from '../io/net/router.ts'
 import { MetadataCheckpoint } from '../io/storage/directory/directory-identity.ts'
-import { joinPath, makeDurableDirectory } from '../io/storage/files/file-system.ts'
+import { makeDurableDirectory } from '../io/storage/files/file-system.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { ClusterId, DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
+import type { ClusterId, DirectoryId, NodeId } from '../model/ids.ts'
 import { METADATA_LOG_MEMORY_FACTOR, type MemoryUse } from '../model/memory-budgets.ts'
 import type { NodeFinding } from '../model/problems.ts'
-import { addAccessHandlers } from './access-flows.ts'
-import { brokerProblems } from './broker-problems.ts'
-import type {
-  ConnectPeer,
-  ControllerDirectory,
-  ControllerEnvironment,
-  ControllerSettings,
-} from './controller-environment.ts'
-import { restrictDirectoryIfUsersExist } from './credential-secrecy.ts'
-import { ClusterFormation, type FormationOptions, voterListProblems } from './formation.ts'
-import type { QuorumMembership } from './formation-file.ts'
-import { HardStateFile } from './hard-state-file.ts'
-import { addBackupHandlers } from './object-storage/backup-handlers.ts'
-import { addObjectStoreHandlers } from './object-storage/object-store-handlers.ts'
-import { addRemoteLogHandlers } from './object-storage/remote-log-handlers.ts'
-import { addRestoreHandlers } from './object-storage/restore-handlers.ts'
-import type { OwnVote } from './own-vote.ts'
-import { RaftLogStore, type StoredLog, segmentBytesFor } from './raft-log-store.ts'
-import { SnapshotFiles } from './snapshot-files.ts'
-import { spreadProblems } from './spread-problems.ts'
-import { addStandbyHandlers } from './standby-flows.ts'
-import { Voter, type VoterOptions } from './voter.ts'
+import { addAccessHandlers, restrictDirectoryIfUsersExist } from './access-handlers.ts'
+import { addAdminHandlers } from './admin-handlers.ts'
+import type { OwnVote } from './auto-joiner.ts'
+import { addBrokerHandlers } from './broker-handlers.ts'
+import { metadataPathOf } from './controller-context.ts'
+import { brokerProblems, spreadProblems } from './controller-problems.ts'
+import {
+  ClusterFormation,
+  type FormationContext,
+  type QuorumMembership,
+  voterListProblems,
+} from './formation.ts'
+import { SnapshotFiles } from './metadata-snapshots.ts'
+import { addQuorumHandlers, receiveRaftMessage } from './quorum-handlers.ts'
+import { HardStateFile, RaftLogStore, type StoredLog, segmentBytesFor } from './raft-log-store.ts'
+import { type HandleWithVoter, Voter } from './voter.ts'
 
-export interface ControllerNodeOptions extends ControllerEnvironment, Pick<FormationOptions, 'callers'> {
-  readonly tasks: TaskScope
-  readonly nodeId: NodeId
-  readonly incarnationId: IncarnationId
-  /** The configured controllers, including this one. */
-  readonly voters: readonly { readonly nodeId: NodeId }[]
-  /** This node's advertised URL; null if the other nodes have it in their configuration. */
-  readonly url: string | null
-  readonly directory: ControllerDirectory
-  readonly connectPeer: ConnectPeer
-  readonly settings: ControllerSettings
-  readonly authorizer: AuthorizerConfig
+export interface ControllerNodeOptions extends FormationContext {
   /** The controller neither votes nor campaigns until this resolves, and does not start if it rejects. */
   readonly beforeJoiningQuorum?: (storedLog: StoredLog) => Promise<void>
 }
 
 export class ControllerNode {
   readonly tasks: TaskScope
-  readonly #options: ControllerNodeOptions
+  readonly #context: ControllerNodeOptions
   readonly #formation: ClusterFormation
   readonly #formationTasks: TaskScope
   readonly #hardStateFile: HardStateFile
@@ -101,26 +52,14 @@ export class ControllerNode {
   #hadClusterIdAtStart = false
   #stopped = false
 
-  constructor(options: ControllerNodeOptions) {
-    const { nodeId, directory } = options
-    const voters = options.voters.map((voter) => voter.nodeId)
+  constructor(context: ControllerNodeOptions) {
+    const { nodeId, configuredVoters: voters } = context
     assert(voters.includes(nodeId), `controller ${nodeId} is not among the voters ${voters.join(', ')}`)
-    this.#options = options
-    this.tasks = options.tasks
-    this.#formationTasks = options.tasks.child()
-    const metadataPath = metadataPathOf(directory)
-    this.#hardStateFile = new HardStateFile(options, metadataPath)
-    this.#formation = new ClusterFormation({
-      environment: options,
-      nodeId,
-      voters,
-      directory,
-      metadataPath,
-      electionTimeoutMs: options.settings.electionTimeoutMs,
-      connectPeer: options.connectPeer,
-      callers: options.callers,
-      createHardState: () => this.#hardStateFile.createIfAbsent(),
-    })
+    this.#context = context
+    this.tasks = context.tasks
+    this.#formationTasks = context.tasks.child()
+    this.#hardStateFile = new HardStateFile(context, metadataPathOf(context.directory))
+    this.#formation = new ClusterFormation(context, this.#hardStateFile)
   }
 
   /** Resolves once the cluster has been bootstrapped or discovered. */
@@ -151,7 +90,7 @@ export class ControllerNode {
 
   /** The directory id under which this node is known to the quorum. */
   get voterDirectoryId(): DirectoryId {
-    return this.#formation.membership?.voterDirectoryId ?? this.#options.directory.directoryId
+    return this.#formation.membership?.voterDirectoryId ?? this.#context.directory.directoryId
   }
 
   get ownVote(): OwnVote {
@@ -170,12 +109,11 @@ export class ControllerNode {
 
   get problems(): readonly NodeFinding[] {
     if (this.#voter === null) return []
-    const { nodeId, voters } = this.#options
     const { sessions } = this.#voter.controller
     return [
       ...this.#voter.lineageGuard.problems,
       ...this.#voter.brokerConflicts.problems,
-      ...voterListProblems(nodeId, { listed: voters, voters: this.image.voters }),
+      ...voterListProblems(this.#context, this.image),
       ...(sessions === null ? [] : spreadProblems(this.image, sessions.health)),
       ...(sessions === null ? [] : brokerProblems(this.image, sessions.health)),
     ]
@@ -185,7 +123,7 @@ export class ControllerNode {
     const usedBytes = this.#voter?.controller.committedLog.memoryBytes ?? 0
     return {
       usedBytes,
-      limitBytes: METADATA_LOG_MEMORY_FACTOR * this.#options.settings.bytesBetweenSnapshots,
+      limitBytes: METADATA_LOG_MEMORY_FACTOR * this.#context.settings.bytesBetweenSnapshots,
     }
   }
 
@@ -200,7 +138,7 @@ export class ControllerNode {
 
   /** Loads the data directory and starts. Cluster formation may continue in the background (see `formed`). */
   async start(): Promise<void> {
-    const { fileSystem, directory } = this.#options
+    const { fileSystem, directory } = this.#context
     await makeDurableDirectory(fileSystem, metadataPathOf(directory))
     const membership = await this.#formation.load()
     this.#isDirectoryLoaded = true
@@ -226,68 +164,18 @@ export class ControllerNode {
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
-    const brokers = (): Voter['brokerHandlers'] => this.#requireVoter().brokerHandlers
-    // Refuses a broker that has applied metadata which this controller's log lacks.
-    const conflicts = (): Voter['brokerConflicts'] => this.#requireVoter().brokerConflicts
-    const admin = (): Voter['adminHandlers'] => this.#requireVoter().adminHandlers
-    this.#addQuorumHandlers(router)
-    const handlerOptions = { ...this.#options, controller: () => this.#requireVoter().controller }
-    addAccessHandlers(router, handlerOptions)
-    addStandbyHandlers(router, { ...this.#options, voter: () => this.#requireVoter() })
-    addObjectStoreHandlers(router, handlerOptions)
-    addRemoteLogHandlers(router, handlerOptions)
-    addBackupHandlers(router, handlerOptions)
-    addRestoreHandlers(router, handlerOptions, (image) => this.#requireVoter().expectedBrokers(image))
-    router.handle(registerBroker, (call) =>
-      conflicts().unlessInConflict(call.connection, call.body.applied, () => brokers().registerBroker(call)),
-    )
-    router.handle(brokerHeartbeat, (call) =>
-      conflicts().unlessInConflict(call.connection, call.body.applied, () => brokers().brokerHeartbeat(call)),
-    )
-    router.handle(alterPartition, (call) =>
-      conflicts().unlessInConflict(call.connection, undefined, () => brokers().alterPartition(call)),
-    )
-    router.handle(allocateProducerIds, (call) => brokers().allocateProducerIds(call))
-    router.handle(fetchMetadata, (call) =>
-      conflicts().unlessInConflict(call.connection, call.body.applied, () => brokers().fetchMetadata(call)),
-    )
-    router.handle(fetchSnapshot, (call) => brokers().fetchSnapshot(call))
-    router.handle(createTopic, (call) => admin().createTopic(call))
-    router.handle(createOffsetsTopic, (call) => admin().createOffsetsTopic(call))
-    router.handle(reportKeyCheck, (call) => admin().reportKeyCheck(call))
-    router.handle(createTransactionsTopic, (call) => admin().createTransactionsTopic(call))
-    router.handle(createTimersTopic, (call) => admin().createTimersTopic(call))
-    router.handle(createPartitions, (call) => admin().createPartitions(call))
-    router.handle(changeTopic, (call) => admin().changeTopic(call))
-    router.handle(deleteTopic, (call) => admin().deleteTopic(call))
-    router.handle(alterConfigs, (call) => admin().alterConfigs(call))
-    router.handle(electLeaders, (call) => admin().electLeaders(call))
-    router.handle(planUncleanElections, (call) => admin().planUncleanElections(call))
-    router.handle(electUncleanLeaders, (call) => admin().electUncleanLeaders(call))
-    router.handle(changeReplicaRole, (call) => admin().changeReplicaRole(call))
-    router.handle(alterPartitionReassignments, (call) => admin().alterPartitionReassignments(call))
-    router.handle(listPartitionReassignments, (call) => admin().listPartitionReassignments(call))
-    const adjuster = (): Voter['replicaAdjuster'] => this.#requireVoter().replicaAdjuster
-    router.handle(alterReplicationFactor, (call) => adjuster().alterReplicationFactor(call))
-    router.handle(describeReplicationFactor, (call) => adjuster().describeReplicationFactor(call))
-    router.handle(readMetadataLog, (call) => admin().readMetadataLog(call))
-    router.handle(cordonBroker, (call) => admin().cordonBroker(call))
-    router.handle(unregisterBroker, (call) => admin().unregisterBroker(call))
-  }
-
-  #addQuorumHandlers(router: Pick<Router, 'handle'>): void {
-    const quorum = (): Voter['quorumHandlers'] => this.#requireVoter().quorumHandlers
-    router.handle(describeQuorum, (call) => quorum().describe(call))
-    router.handle(finalizeUpgrade, (call) => quorum().finalizeUpgrade(call))
-    router.handle(addVoter, (call) => quorum().addVoter(call))
-    router.handle(removeVoter, (call) => quorum().removeVoter(call))
-    router.handle(transferController, (call) => quorum().transferLeadership(call))
-    router.handle(raftMessage, (call) => this.#voter?.quorumHandlers.raftMessage(call) ?? null)
+    const handle: HandleWithVoter = (api, handler) =>
+      router.handle(api, (call) => handler(this.#requireVoter(), call))
+    addQuorumHandlers(handle)
+    addBrokerHandlers(handle)
+    addAdminHandlers(handle, this.#context)
+    addAccessHandlers(handle)
+    router.handle(raftMessage, (call) => this.#voter && receiveRaftMessage(this.#voter, call))
     router.handle(findController, () => ({
       body: {
         controllerId: this.controllerId,
         term: this.#voter?.driver.term ?? 0,
-        wallMs: Math.max(0, this.#options.clock.wallMs()),
+        wallMs: Math.max(0, this.#context.clock.wallMs()),
       },
     }))
     router.handle(quorumProbe, async () => ({ body: await this.#handleDiscoveryRequest() }))
@@ -300,14 +188,14 @@ export class ControllerNode {
       : this.isVoter === false
         ? 'takes no part in the quorum'
         : 'does not belong to a cluster yet'
-    throw new VltavaError('NOT_CONTROLLER', `Node ${this.#options.nodeId} ${why}.`)
+    throw new VltavaError('NOT_CONTROLLER', `Node ${this.#context.nodeId} ${why}.`)
   }
 
   /** Tells another controller which cluster this node belongs to, if any, with a summary of its metadata log. */
   async #handleDiscoveryRequest(): Promise<ResponseOf<typeof quorumProbe>> {
     // Until the data directory is loaded, this node would wrongly report that it belongs to no cluster.
     if (!this.#isDirectoryLoaded)
-      throw new VltavaError('SERVER_BUSY', `Node ${this.#options.nodeId} is starting.`)
+      throw new VltavaError('SERVER_BUSY', `Node ${this.#context.nodeId} is starting.`)
     await this.#storedLogOpened
     return { ...this.#formation.discoveryResponse(), summary: this.#voter?.lineageGuard.summary }
   }
@@ -317,54 +205,38 @@ export class ControllerNode {
     if (membership !== null) await this.#joinQuorum(membership)
   }
 
-  async #joinQuorum({ formation, takesPart }: QuorumMembership): Promise<void> {
+  async #joinQuorum({ formation, takesPart, isNewcomer = false }: QuorumMembership): Promise<void> {
     if (takesPart) {
-      const { directory, settings } = this.#options
-      const snapshotFiles = new SnapshotFiles({ ...this.#options, path: metadataPathOf(directory) })
+      const context = this.#context
+      const { directory, settings } = context
+      const path = metadataPathOf(directory)
+      const snapshotFiles = new SnapshotFiles({ ...context, path })
       const store = new RaftLogStore({
-        environment: this.#options,
+        environment: context,
         directory,
         hardState: this.#hardStateFile,
         snapshots: snapshotFiles,
         segmentBytes: segmentBytesFor(settings.bytesBetweenSnapshots),
       })
       const storedLog = await store.open()
-      await this.#options.beforeJoiningQuorum?.(storedLog)
-      const checkpoint = new MetadataCheckpoint(this.#options, metadataPathOf(directory))
+      await context.beforeJoiningQuorum?.(storedLog)
+      const checkpoint = new MetadataCheckpoint(context, path)
       await checkpoint.load()
       if (this.#stopped) return
-      this.#voter = this.#newVoter({ formation, store, storedLog, snapshotFiles, checkpoint })
-      this.#voter.start()
+      const initialVoters = formation.voters.map(({ nodeId }) => nodeId)
+      const own = { tasks: this.tasks.child(), directoryId: this.voterDirectoryId, isNewcomer }
+      const voter = new Voter(
+        { ...context, ...own, formation, initialVoters },
+        { store, storedLog, snapshotFiles, checkpoint },
+      )
+      voter.controller.onImage(restrictDirectoryIfUsersExist(context, path))
+      voter.controller.onImage((image) => {
+        directory.raiseMetadataVersion(image.metadataVersion)
+        for (const listener of [...this.#imageListeners]) listener(image)
+      })
+      this.#voter = voter
+      voter.start()
     }
     this.#clusterFormed.resolve(formation.clusterId)
   }
-
-  #newVoter(
-    parts: Pick<VoterOptions, 'formation' | 'store' | 'storedLog' | 'snapshotFiles' | 'checkpoint'>,
-  ): Voter {
-    const { nodeId, incarnationId, settings, connectPeer, url, directory, voters } = this.#options
-    const voter = new Voter({
-      environment: this.#options,
-      tasks: this.tasks.child(),
-      nodeId,
-      incarnationId,
-      directoryId: this.voterDirectoryId,
-      isNewcomer: () => this.#formation.membership?.isNewcomer === true,
-      url,
-      configuredVoters: voters.map((peer) => peer.nodeId),
-      settings,
-      connectPeer,
-      ...parts,
-    })
-    voter.controller.onImage(restrictDirectoryIfUsersExist(this.#options, metadataPathOf(directory)))
-    voter.controller.onImage((image) => {
-      directory.raiseMetadataVersion(image.metadataVersion)
-      for (const listener of [...this.#imageListeners]) listener(image)
-    })
-    return voter
-  }
-}
-
-function metadataPathOf(directory: ControllerDirectory): string {
-  return joinPath(directory.path, 'metadata')
 }

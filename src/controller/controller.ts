@@ -8,56 +8,52 @@
 // that this controller has proposed. If the controller loses its leadership, it discards that image and fails the waiting commands.
 
 import { assert } from '../base/assert.ts'
+import { AdaptiveTimeout } from '../base/async/adaptive-timeout.ts'
 import type { TaskRun } from '../base/async/task-monitor.ts'
 import { NEVER, type TaskScope } from '../base/async/task-scope.ts'
+import type { Clock, Timer } from '../base/clock.ts'
 import type { ExpiredBroker } from '../core/metadata/broker-liveness.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'
 import { decideFenceBroker } from '../core/metadata/decisions/decide-brokers.ts'
-import { decideFormCluster, type InitialClusterConfig } from '../core/metadata/decisions/decide-cluster.ts'
+import { decideFormCluster } from '../core/metadata/decisions/decide-cluster.ts'
 import { decidePreferredLeaders } from '../core/metadata/decisions/decide-elections.ts'
 import type { Decision, DecisionContext } from '../core/metadata/decisions/decision.ts'
-import { applyBatch } from '../core/metadata/image-apply.ts'
+import { applyBatch, SpeculativeImage } from '../core/metadata/image-apply.ts'
 import { type MetadataRecord, metadataBatchSchema } from '../core/metadata/metadata-records.ts'
 import {
   inFinalizedFormats,
   nodesBelowMetadataVersion,
   type QuorumMember,
 } from '../core/metadata/readable-records.ts'
-import { SpeculativeImage } from '../core/metadata/speculative-image.ts'
-import type { Entry, VoterKey } from '../core/raft/messages.ts'
+import { ENTRY_ABSOLUTE_MAX_BYTES, type Entry, type VoterKey } from '../core/raft/messages.ts'
 import type { Snapshot } from '../core/raft/raft-log.ts'
 import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
 import { migrationRecords } from '../migrations/metadata-version.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { IncarnationId, NodeId } from '../model/ids.ts'
+import type { MetadataOffset, NodeId } from '../model/ids.ts'
 import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { EMPTY_LINEAGE, extendLineage, type Lineage } from '../model/metadata-lineage.ts'
 import { BrokerSessions } from './broker-sessions.ts'
 import { CommittedLog } from './committed-log.ts'
-import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
+import { COMMAND_TIMEOUT_MS, type VoterContext } from './controller-context.ts'
 import { DiskSurvey } from './disk-survey.ts'
 import { LeaderBalancer } from './leader-balancer.ts'
-import { decodeSnapshot, lineageOfSnapshot, voterKeysOf } from './metadata-snapshot.ts'
-import { PendingCommands } from './pending-commands.ts'
-import type { RaftDriver, StateMachine } from './raft-driver.ts'
-import { proposalRejectedError } from './raft-errors.ts'
+import {
+  decodeSnapshot,
+  type LoadedSnapshot,
+  lineageOfSnapshot,
+  type SnapshotFiles,
+  SnapshotGenerator,
+  voterKeysOf,
+} from './metadata-snapshots.ts'
+import { proposalRejectedError, type RaftDriver, type StateMachine } from './raft-driver.ts'
 import type { RaftPeers } from './raft-peers.ts'
-import type { LoadedSnapshot, SnapshotFiles } from './snapshot-files.ts'
-import { SnapshotGenerator } from './snapshot-generator.ts'
 import { UncleanElections } from './unclean-elections.ts'
 
-export interface ControllerOptions {
-  readonly environment: ControllerEnvironment
-  readonly tasks: TaskScope
-  readonly settings: ControllerSettings
-  readonly nodeId: NodeId
-  readonly incarnationId: IncarnationId
-  /** The cluster's id and its initial voters. The first active controller writes them into the metadata log. */
-  readonly formation: InitialClusterConfig
-  readonly entryMaxBytes: number
-  readonly peers: Pick<RaftPeers, 'isDown' | 'metadataVersionOf'>
-  readonly loadedSnapshot: LoadedSnapshot | null
-  readonly snapshotFiles: SnapshotFiles
+/** The context of the parts that work on top of the controller and its Raft driver. */
+export interface QuorumContext extends VoterContext {
+  readonly controller: Controller
+  readonly driver: RaftDriver
 }
 
 /** The state that exists only while this node is the active controller. It is created anew for each term. */
@@ -78,7 +74,8 @@ export class Controller implements StateMachine {
   /** The recent committed entries, which the brokers fetch. */
   readonly committedLog: CommittedLog
   readonly disks: DiskSurvey
-  readonly #options: ControllerOptions
+  readonly #context: VoterContext
+  readonly #peers: RaftPeers
   readonly #driver: () => RaftDriver
   readonly #snapshotGenerator: SnapshotGenerator
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
@@ -88,22 +85,29 @@ export class Controller implements StateMachine {
   #uncleanElectionCount = 0
 
   /** `driver` is a getter, because the Raft driver and the controller depend on each other. */
-  constructor(options: ControllerOptions, driver: () => RaftDriver) {
-    this.#options = options
+  constructor(
+    context: VoterContext,
+    peers: RaftPeers,
+    driver: () => RaftDriver,
+    snapshots: { readonly loaded: LoadedSnapshot | null; readonly files: SnapshotFiles },
+  ) {
+    const { loaded, files } = snapshots
+    this.#context = context
+    this.#peers = peers
     this.#driver = driver
-    this.disks = new DiskSurvey({ clock: options.environment.clock, controller: this })
-    this.committedLog = new CommittedLog(options.environment.clock)
-    if (options.loadedSnapshot !== null) {
-      this.#image = options.loadedSnapshot.image
-      this.#lineage = lineageOfSnapshot(options.loadedSnapshot.snapshot, options.environment.cpu)
-      this.committedLog.restore(options.loadedSnapshot.snapshot)
+    this.disks = new DiskSurvey(context.clock, this)
+    this.committedLog = new CommittedLog(context.clock)
+    if (loaded !== null) {
+      this.#image = loaded.image
+      this.#lineage = lineageOfSnapshot(loaded.snapshot, context.cpu)
+      this.committedLog.restore(loaded.snapshot)
       this.#checkClusterId()
     }
     this.#snapshotGenerator = new SnapshotGenerator({
-      ...options.environment,
-      ...options.settings,
-      tasks: options.tasks.child(),
-      files: options.snapshotFiles,
+      ...context,
+      ...context.settings,
+      tasks: context.tasks.child(),
+      files,
       onWritten: (snapshot) => {
         const lastDropped = driver().compact(snapshot)
         if (lastDropped !== null) this.committedLog.compact(snapshot, lastDropped)
@@ -165,13 +169,13 @@ export class Controller implements StateMachine {
   /** Replaces the image with a snapshot that the Raft leader has sent. */
   restore(snapshot: Snapshot): void {
     assert(this.#activeTermState === null, 'INV-21: the active controller loads a snapshot')
-    const { environment } = this.#options
-    this.#image = decodeSnapshot(snapshot, environment.cpu)
-    this.#lineage = lineageOfSnapshot(snapshot, environment.cpu)
+    const { cpu, log } = this.#context
+    this.#image = decodeSnapshot(snapshot, cpu)
+    this.#lineage = lineageOfSnapshot(snapshot, cpu)
     if (snapshot.voters !== undefined) assertSameVoters(this.#image, snapshot.voters)
     this.committedLog.restore(snapshot)
     this.#snapshotGenerator.resetSnapshotTriggers()
-    environment.log.info('metadata-snapshot-installed', { index: snapshot.index, term: snapshot.term })
+    log.info('metadata-snapshot-installed', { index: snapshot.index, term: snapshot.term })
     this.#publishImage()
   }
 
@@ -185,7 +189,7 @@ export class Controller implements StateMachine {
       if (entry.voters !== undefined) assertSameVoters(this.#image, entry.voters)
     }
     this.#checkClusterId()
-    this.#lineage = extendLineage(this.#lineage, entries, this.#options.environment.cpu)
+    this.#lineage = extendLineage(this.#lineage, entries, this.#context.cpu)
     this.#snapshotGenerator.maybeSnapshot(entries, {
       lineage: this.#lineage,
       image: this.#image,
@@ -239,7 +243,7 @@ export class Controller implements StateMachine {
     const committed =
       offset <= this.#image.metadataOffset
         ? null
-        : pendingCommands.waitForCommit({ offset, hasProposedRecords, timeoutMs })
+        : pendingCommands.waitForCommit(offset, hasProposedRecords, timeoutMs)
     if (hasProposedRecords || migration.length > 0) this.#driver().flush()
     if (committed !== null) await committed
     if (outcome instanceof VltavaError) throw outcome
@@ -269,7 +273,7 @@ export class Controller implements StateMachine {
       if (!(thrown instanceof VltavaError)) throw thrown
       const { code, message } = thrown
       run.recordFailure(thrown)
-      this.#options.environment.log.warn('controller-command-failed', {
+      this.#context.log.warn('controller-command-failed', {
         what: run.name,
         code,
         reason: message,
@@ -278,8 +282,13 @@ export class Controller implements StateMachine {
     }
   }
 
+  /** @throws VltavaError NOT_CONTROLLER */
+  requireActive(): void {
+    if (this.#activeTermState === null) throw this.notControllerError()
+  }
+
   notControllerError(): VltavaError {
-    const { nodeId } = this.#options
+    const { nodeId } = this.#context
     const { leader } = this.#driver()
     const where =
       leader === null
@@ -302,14 +311,17 @@ export class Controller implements StateMachine {
   }
 
   #otherQuorumMembers(): readonly QuorumMember[] {
-    const { nodeId: own, peers } = this.#options
+    const { nodeId: own } = this.#context
     const { voterSet, followers } = this.#driver()
     const ids = new Set([...voterSet.ids, ...followers.map(({ id }) => id)])
     ids.delete(own)
     // A new cluster has nothing to roll back to, so by default it starts with the newest metadata version. A voter that is known to lack
     // that version prevents this, but a voter that has not connected yet is assumed to have it.
     const assumed = this.#imageWithUncommitted.clusterId === null ? METADATA_VERSION : null
-    return [...ids].map((nodeId) => ({ nodeId, metadataVersion: peers.metadataVersionOf(nodeId) ?? assumed }))
+    return [...ids].map((nodeId) => ({
+      nodeId,
+      metadataVersion: this.#peers.metadataVersionOf(nodeId) ?? assumed,
+    }))
   }
 
   #publishImage(): void {
@@ -326,7 +338,7 @@ export class Controller implements StateMachine {
       const { topicId, partition, leader, cause } = record
       const topic = this.#image.topics.get(topicId)?.name
       this.#uncleanElectionCount++
-      this.#options.environment.log.warn('unclean-election', {
+      this.#context.log.warn('unclean-election', {
         topic,
         partition,
         leader,
@@ -337,7 +349,7 @@ export class Controller implements StateMachine {
 
   #checkClusterId(): void {
     const { clusterId } = this.#image
-    const expected = this.#options.formation.clusterId
+    const expected = this.#context.formation.clusterId
     assert(
       clusterId === null || clusterId === expected,
       `the metadata log is of cluster ${clusterId}, this directory of ${expected}`,
@@ -348,8 +360,8 @@ export class Controller implements StateMachine {
     return {
       image,
       nextOffset,
-      observerId: this.#options.nodeId,
-      wallMs: this.#options.environment.clock.wallMs(),
+      observerId: this.#context.nodeId,
+      wallMs: this.#context.clock.wallMs(),
       nodesBelowVersion: (version) => this.nodesBelowMetadataVersion(version),
       replicasMax: this.sessions?.health.replicasMax,
       disks: this.disks,
@@ -361,12 +373,11 @@ export class Controller implements StateMachine {
     { speculativeImage, term }: ActiveControllerState,
     { records, voterChange }: Decision<unknown>,
   ): void {
-    const { entryMaxBytes } = this.#options
     const data = encodeWire(metadataBatchSchema, records)
-    if (data.length > entryMaxBytes) {
+    if (data.length > ENTRY_ABSOLUTE_MAX_BYTES) {
       throw new VltavaError(
         'INVALID_REQUEST',
-        `The change makes a metadata batch of ${data.length} bytes, at most ${entryMaxBytes} are possible. ` +
+        `The change makes a metadata batch of ${data.length} bytes, at most ${ENTRY_ABSOLUTE_MAX_BYTES} are possible. ` +
           'Ask for less at once, for example for fewer partitions.',
       )
     }
@@ -383,23 +394,23 @@ export class Controller implements StateMachine {
   }
 
   #activate(term: number): void {
-    const { environment, settings, nodeId, incarnationId: own, peers, formation } = this.#options
+    const { clock, log, settings, nodeId, incarnationId: own, formation } = this.#context
     const { lastIndex } = this.#driver()
     // Nothing has been proposed in this term yet, so the applied no-op entry must be the last one.
     assert(
       this.#image.metadataOffset === lastIndex,
       `the log ends at ${lastIndex}, but only ${this.#image.metadataOffset} is applied`,
     )
-    const tasks = this.#options.tasks.child()
+    const tasks = this.#context.tasks.child()
     const sessions = new BrokerSessions(
       {
         nodeId,
         term,
-        clock: environment.clock,
+        clock,
         settings,
         // This node has no connection to itself. Its own broker counts as disconnected if another process registered it.
         isDisconnected: ({ brokerId, incarnationId }) =>
-          brokerId === nodeId ? incarnationId !== own : peers.isDown(brokerId, incarnationId),
+          brokerId === nodeId ? incarnationId !== own : this.#peers.isDown(brokerId, incarnationId),
         fence: (expired) => this.#fenceBroker(tasks, expired),
       },
       this.#image,
@@ -408,13 +419,13 @@ export class Controller implements StateMachine {
       term,
       tasks,
       speculativeImage: new SpeculativeImage(this.#image),
-      pendingCommands: new PendingCommands(environment.clock, term),
+      pendingCommands: new PendingCommands(clock, term),
       sessions,
       balancer: this.#newBalancer(tasks, sessions),
-      uncleanElections: new UncleanElections({ environment, tasks, settings, sessions, controller: this }),
+      uncleanElections: new UncleanElections({ ...this.#context, tasks }, this, sessions),
     }
     this.#activeTermState.uncleanElections.onImage()
-    environment.log.info('controller-active', { term, metadataOffset: lastIndex })
+    log.info('controller-active', { term, metadataOffset: lastIndex })
     if (this.#image.clusterId === null) {
       tasks.spawn({ name: 'form-cluster', onError: 'fatal' }, (run) =>
         this.runForTask(run, (context) => decideFormCluster(context, formation, settings.autoFinalize)),
@@ -423,12 +434,12 @@ export class Controller implements StateMachine {
   }
 
   #newBalancer(tasks: TaskScope, { health }: BrokerSessions): LeaderBalancer {
-    const { environment, settings } = this.#options
+    const { clock, settings } = this.#context
     const loop = tasks.whenWoken({ name: 'balance-leaders', onError: 'fatal' }, async (run) => {
       await this.runForTask(run, (context) => decidePreferredLeaders(context, health))
       return NEVER
     })
-    return new LeaderBalancer({ clock: environment.clock, settings, balance: () => loop.wake() }, this.#image)
+    return new LeaderBalancer({ clock, settings, balance: () => loop.wake() }, this.#image)
   }
 
   #stepDown(): void {
@@ -437,14 +448,14 @@ export class Controller implements StateMachine {
     sessions.stop()
     balancer.stop()
     tasks.cancel()
-    this.#options.environment.log.info('controller-standby', { term, leader: this.#driver().leader })
+    this.#context.log.info('controller-standby', { term, leader: this.#driver().leader })
     pendingCommands.failAll()
     this.committedLog.wakeWaitingFetches()
   }
 
   #fenceBroker(tasks: TaskScope, expired: ExpiredBroker): Promise<boolean> {
     const { brokerId, brokerEpoch, evidence, detail } = expired
-    this.#options.environment.log.warn('broker-fenced', { brokerId, brokerEpoch, evidence, detail })
+    this.#context.log.warn('broker-fenced', { brokerId, brokerEpoch, evidence, detail })
     return new Promise((resolve) => {
       if (tasks.isStopped) resolve(false)
       tasks.spawn({ name: 'fence-broker', onError: 'fatal' }, async (run) =>
@@ -459,4 +470,94 @@ function assertSameVoters(image: ClusterImage, voters: readonly VoterKey[]): voi
     keys.map(({ id, directoryId }) => `${id}@${directoryId}`).join(', ')
   const inImage = shown(voterKeysOf(image) ?? [])
   assert(inImage === shown(voters), `the records make ${inImage} the voters, their entry ${shown(voters)}`)
+}
+
+interface PendingCommand {
+  /** The metadata offset that must be committed before the command's result is returned. */
+  readonly offset: MetadataOffset
+  /** Whether the command proposed records of its own. If so, losing leadership leaves its outcome unknown. */
+  readonly hasProposedRecords: boolean
+  readonly startedAtMs: number
+  readonly timeoutTimer: Timer
+  isSettled: boolean
+  resolve(): void
+  reject(error: VltavaError): void
+}
+
+/** Controller commands waiting for a commit, either of their own records or of earlier records that they depend on. */
+class PendingCommands {
+  readonly #clock: Clock
+  readonly #term: number
+  readonly #timeout: AdaptiveTimeout
+  /** Sorted by offset. */
+  #pending: PendingCommand[] = []
+
+  constructor(clock: Clock, term: number) {
+    this.#clock = clock
+    this.#term = term
+    this.#timeout = new AdaptiveTimeout(clock)
+  }
+
+  /** Resolves when this term's entry at the offset is committed. Rejects on timeout or loss of leadership. */
+  waitForCommit(
+    offset: MetadataOffset,
+    hasProposedRecords: boolean,
+    timeoutMs = this.#timeout.atLeast(COMMAND_TIMEOUT_MS),
+  ): Promise<void> {
+    assert(offset >= (this.#pending.at(-1)?.offset ?? 0), 'commands wait in the order of the log')
+    return new Promise((resolve, reject) => {
+      const timeoutTimer = this.#clock.setTimer(timeoutMs, () => {
+        const what = hasProposedRecords ? 'The change was not committed' : 'The answer was not confirmed'
+        const detail = `${what} within ${timeoutMs} ms; a majority of the voters must be reachable.`
+        settleOnce(pending, () =>
+          reject(new VltavaError('REQUEST_TIMED_OUT', detail, { definite: !hasProposedRecords })),
+        )
+      })
+      const pending: PendingCommand = {
+        offset,
+        hasProposedRecords,
+        startedAtMs: this.#clock.monotonicMs(),
+        timeoutTimer,
+        isSettled: false,
+        resolve,
+        reject,
+      }
+      this.#pending.push(pending)
+    })
+  }
+
+  /** Settles the commands up to this committed offset. If `term` is another leader's, they were overwritten and fail. */
+  settleUpTo(offset: MetadataOffset, term: number): void {
+    let count = 0
+    for (const pending of this.#pending) {
+      if (pending.offset > offset) break
+      count++
+      this.#timeout.recordSince(pending.startedAtMs)
+      if (term === this.#term) settleOnce(pending, () => pending.resolve())
+      else settleOnce(pending, () => pending.reject(leadershipLostError(pending.hasProposedRecords)))
+    }
+    this.#pending.splice(0, count)
+  }
+
+  failAll(): void {
+    const pendings = this.#pending
+    this.#pending = []
+    for (const pending of pendings) {
+      settleOnce(pending, () => pending.reject(leadershipLostError(pending.hasProposedRecords)))
+    }
+  }
+}
+
+function settleOnce(pending: PendingCommand, outcome: () => void): void {
+  if (pending.isSettled) return
+  pending.isSettled = true
+  pending.timeoutTimer.cancel()
+  outcome()
+}
+
+function leadershipLostError(proposed: boolean): VltavaError {
+  const detail = proposed
+    ? 'This node stopped being the active controller before the change was committed; it may or may not take effect.'
+    : 'This node stopped being the active controller before the answer was confirmed; nothing was changed.'
+  return new VltavaError('NOT_CONTROLLER', detail, { definite: !proposed })
 }

@@ -29,21 +29,21 @@ interface Sizes {
   readonly byBroker: ReadonlyMap<NodeId, number>
 }
 
-export interface DiskSurveyOptions {
-  readonly clock: Clock
-  readonly controller: {
-    readonly image: ClusterImage
-    readonly sessions: Pick<BrokerSessions, 'connectionOf' | 'health'> | null
-  }
+/** What is needed of the `Controller`. Importing that class would make a cycle. */
+interface Owner {
+  readonly image: ClusterImage
+  readonly sessions: BrokerSessions | null
 }
 
 export class DiskSurvey implements DiskFacts {
-  readonly #options: DiskSurveyOptions
+  readonly #clock: Clock
+  readonly #controller: Owner
   readonly #reports = new Map<NodeId, DiskReport | undefined>()
   readonly #sizes = new Map<PartitionKey, Sizes>()
 
-  constructor(options: DiskSurveyOptions) {
-    this.#options = options
+  constructor(clock: Clock, controller: Owner) {
+    this.#clock = clock
+    this.#controller = controller
   }
 
   report(brokerId: NodeId, disk: DiskReport | undefined): void {
@@ -52,7 +52,7 @@ export class DiskSurvey implements DiskFacts {
 
   reportOf(brokerId: NodeId): DiskReport | undefined {
     const report = this.#reports.get(brokerId)
-    const isSidelined = Boolean(this.#options.controller.sessions?.health.sidelined(brokerId))
+    const isSidelined = Boolean(this.#controller.sessions?.health.sidelined(brokerId))
     return report && { ...report, isSidelined }
   }
 
@@ -65,9 +65,8 @@ export class DiskSurvey implements DiskFacts {
    * @param maxAgeMs spares the wanted partitions whose sizes are not older than this
    */
   async measure(wanted: readonly TopicAndPartitionImage[], maxAgeMs = 0): Promise<void> {
-    const { clock, controller } = this.#options
-    const { image } = controller
-    const measuredAtMs = clock.monotonicMs()
+    const { image } = this.#controller
+    const measuredAtMs = this.#clock.monotonicMs()
     for (const [key, sizes] of this.#sizes)
       if (measuredAtMs - sizes.measuredAtMs > SIZES_KEPT_MS) this.#sizes.delete(key)
     if (wanted.every(({ topic }) => isCoordinatorTopic(topic.name))) return
@@ -96,7 +95,7 @@ export class DiskSurvey implements DiskFacts {
     { brokerId, incarnationId }: BrokerImage,
     hosted: readonly TopicAndPartitionImage[],
   ): Promise<readonly (number | null)[]> {
-    const connection = this.#options.controller.sessions?.connectionOf(incarnationId)
+    const connection = this.#controller.sessions?.connectionOf(incarnationId)
     if (!connection) return []
     const partitions = hosted
       .slice(0, PARTITIONS_PER_REQUEST_MAX)

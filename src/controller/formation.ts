@@ -12,16 +12,20 @@
 // learner a vote without an operator.
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { randomId } from '../base/random.ts'
-import { sameMembers } from '../core/metadata/cluster-image.ts'
+import { type Infer, SchemaError } from '../base/schema.ts'
+import { type ClusterImage, sameMembers } from '../core/metadata/cluster-image.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'
-import { quorumProbe } from '../formats/protocol/quorum.ts'
+import { clusterBootstrapSchema, quorumProbe } from '../formats/protocol/quorum.ts'
 import { backoffMs } from '../io/net/backoff.ts'
+import { AtomicFile, isObject } from '../io/storage/files/atomic-file.ts'
+import { joinPath } from '../io/storage/files/file-system.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
-import type { ClusterId, NodeId } from '../model/ids.ts'
+import { directoryIdSchema } from '../model/id-schemas.ts'
+import type { ClusterId, DirectoryId, NodeId } from '../model/ids.ts'
 import { ROUND_TRIP_TIMEOUT_MS } from '../model/limits.ts'
 import type { NodeFinding } from '../model/problems.ts'
-import type { ConnectPeer, ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
-import { type Formation, FormationFile, type QuorumMembership } from './formation-file.ts'
+import { type ControllerContext, type ControllerEnvironment, metadataPathOf } from './controller-context.ts'
+import type { HardStateFile } from './raft-log-store.ts'
 
 /** Maximum backoff between polls of the other voters, and thus the bootstrap delay after the last node has started. */
 const BACKOFF_MAX_MS = 500
@@ -33,23 +37,40 @@ const FILES_WITHOUT_LOG = /^(formation|hard-state|applied-metadata)(\.tmp)?$/
 const JOINS_BY_ITSELF =
   'It gets a vote once it has caught up, unless it is a standby or an operator has removed it.'
 
+export type Formation = Infer<typeof clusterBootstrapSchema>
+
+export interface QuorumMembership {
+  readonly formation: Formation
+  /** Whether this data directory belongs to one of the initial voters and has not lost its Raft state. */
+  readonly isVoter: boolean
+  /**
+   * Whether the node joins the controller quorum with this data directory, as an initial voter or as a learner. False if the
+   * directory has lost a part of its Raft state.
+   */
+  readonly takesPart: boolean
+  /**
+   * The id that the quorum knows this directory by, in place of its own id. It is set if the directory belonged to the cluster before it
+   * had its present Raft state. The directory may have voted under its own id and forgotten that, so that id must never vote again
+   * (RAFT-23). The node's broker keeps the directory's own id, so the controller still trusts its logs.
+   */
+  readonly voterDirectoryId?: DirectoryId
+  /**
+   * Whether the directory joined as a learner under a release with auto-join, and has had no vote that the metadata does not record. Absent
+   * means false, as in the files of releases up to 0.3.0.
+   *
+   * Auto-join must not give back a vote that an operator has removed. If this is true, any such removal is recorded in the metadata, so
+   * auto-join can tell whether it may give the directory a vote.
+   */
+  readonly isNewcomer?: boolean
+}
+
 type DiscoveryResponse = ResponseOf<typeof quorumProbe>
 
 interface PeerDiscoveryResponse extends DiscoveryResponse {
   readonly nodeId: NodeId
 }
 
-export interface FormationOptions {
-  readonly environment: ControllerEnvironment
-  readonly nodeId: NodeId
-  /** The configured voters, including this node. */
-  readonly voters: readonly NodeId[]
-  readonly directory: Omit<ControllerDirectory, 'openMetadataLog' | 'raiseMetadataVersion'>
-  readonly electionTimeoutMs: number
-  readonly metadataPath: string
-  readonly connectPeer: ConnectPeer
-  /** Creates the initial hard state (term 0, no vote) if there is none. */
-  readonly createHardState: () => Promise<void>
+export interface FormationContext extends ControllerContext {
   readonly callers?: Callers | undefined
 }
 
@@ -65,16 +86,18 @@ interface Callers {
 }
 
 export class ClusterFormation {
-  readonly #options: FormationOptions
+  readonly #context: FormationContext
+  readonly #hardStateFile: HardStateFile
   readonly #file: FormationFile
   readonly #retryBackoffSleeper: InterruptibleSleep
   #membership: QuorumMembership | null = null
   #lastWarning = { text: '', atMs: 0 }
 
-  constructor(options: FormationOptions) {
-    this.#options = options
-    this.#file = new FormationFile(options.environment, options.metadataPath)
-    this.#retryBackoffSleeper = new InterruptibleSleep(options.environment.clock)
+  constructor(context: FormationContext, hardStateFile: HardStateFile) {
+    this.#context = context
+    this.#hardStateFile = hardStateFile
+    this.#file = new FormationFile(context, metadataPathOf(context.directory))
+    this.#retryBackoffSleeper = new InterruptibleSleep(context.clock)
   }
 
   /** Null until the cluster is bootstrapped or discovered. */
@@ -86,7 +109,7 @@ export class ClusterFormation {
   async load(): Promise<QuorumMembership | null> {
     const membership = await this.#file.read()
     if (membership === null) return null
-    const { directory } = this.#options
+    const { directory } = this.#context
     const { clusterId } = membership.formation
     if (directory.clusterId !== null && directory.clusterId !== clusterId) {
       throw new VltavaError(
@@ -102,12 +125,11 @@ export class ClusterFormation {
 
   /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
   async run(): Promise<QuorumMembership | null> {
-    const { environment, callers } = this.#options
-    const foundAtMs = environment.clock.monotonicMs() + (callers?.areAwaited === true ? CALLER_WAIT_MS : 0)
+    const { clock, random, callers } = this.#context
+    const foundAtMs = clock.monotonicMs() + (callers?.areAwaited === true ? CALLER_WAIT_MS : 0)
     for (let attempt = 1; !this.#retryBackoffSleeper.isStopped; attempt++) {
       const membership = await this.#tryJoinOrBootstrap(foundAtMs)
       if (membership !== null) return membership
-      const { random } = environment
       await this.#retryBackoffSleeper.sleep(backoffMs({ attempt, maxMs: BACKOFF_MAX_MS, random }))
     }
     return null
@@ -122,7 +144,7 @@ export class ClusterFormation {
    * reporting it as empty could bootstrap a second cluster.
    */
   discoveryResponse(): DiscoveryResponse {
-    const { directory, voters } = this.#options
+    const { directory, configuredVoters: voters } = this.#context
     if (this.#membership === null && directory.clusterId !== null) {
       throw new VltavaError(
         'INCONSISTENT_CLUSTER_ID',
@@ -135,8 +157,8 @@ export class ClusterFormation {
 
   /** @param foundAtMs the earliest time for a new cluster. Joining an existing one does not wait. */
   async #tryJoinOrBootstrap(foundAtMs: number): Promise<QuorumMembership | null> {
-    const { voters, nodeId } = this.#options
-    const others = voters.filter((voter) => voter !== nodeId)
+    const { configuredVoters, nodeId } = this.#context
+    const others = configuredVoters.filter((voter) => voter !== nodeId)
     const responses = (await Promise.all(others.map((other) => this.#queryVoterClusterState(other)))).filter(
       (response) => response !== null,
     )
@@ -147,24 +169,24 @@ export class ClusterFormation {
   }
 
   async #queryVoterClusterState(nodeId: NodeId): Promise<PeerDiscoveryResponse | null> {
-    const { connectPeer, directory, voters, environment } = this.#options
+    const { connectPeer, directory, configuredVoters: voters, log } = this.#context
     try {
       const connection = await connectPeer(nodeId)
       const request = { directoryId: directory.directoryId, voters }
       const { body } = await connection.request(quorumProbe, request, {
-        timeoutMs: Math.max(ROUND_TRIP_TIMEOUT_MS, this.#options.electionTimeoutMs),
+        timeoutMs: Math.max(ROUND_TRIP_TIMEOUT_MS, this.#context.settings.electionTimeoutMs),
       })
       return { nodeId, ...body }
     } catch (thrown) {
       const { code, message } = toVltavaError(thrown)
-      environment.log.debug('voter-did-not-answer', { voterId: nodeId, code, reason: message })
+      log.debug('voter-did-not-answer', { voterId: nodeId, code, reason: message })
       return null
     }
   }
 
   /** Joins an existing cluster: as an initial voter, or as a learner. */
   async #joinExistingCluster(responses: readonly PeerDiscoveryResponse[]): Promise<QuorumMembership | null> {
-    const { nodeId, directory } = this.#options
+    const { nodeId, directory } = this.#context
     const formation = responses[0]!.formation!
     const clusters = new Map(
       responses.map((response) => [response.formation!.clusterId, `node ${response.nodeId}`]),
@@ -197,10 +219,11 @@ export class ClusterFormation {
    * node stays out of the quorum instead, because they may hold the last copy of some entries.
    */
   async #rejoinAfterMetadataLoss(formation: Formation): Promise<QuorumMembership> {
-    const { environment, directory, metadataPath } = this.#options
+    const { fileSystem, directory } = this.#context
+    const metadataPath = metadataPathOf(directory)
     const reason =
       'this directory belongs to the cluster but has no metadata; it may have voted and forgotten it'
-    const files = await environment.fileSystem.list(metadataPath)
+    const files = await fileSystem.list(metadataPath)
     if (files.some(({ name }) => !FILES_WITHOUT_LOG.test(name))) {
       this.#warnNotVoter(
         reason,
@@ -212,7 +235,7 @@ export class ClusterFormation {
     }
     this.#warnNotVoter(reason, JOINS_BY_ITSELF)
     await directory.forgetMetadataLog()
-    const voterDirectoryId = randomId(this.#options.environment.random)
+    const voterDirectoryId = randomId(this.#context.random)
     return await this.#persist({
       formation,
       isVoter: false,
@@ -227,7 +250,7 @@ export class ClusterFormation {
     responses: readonly PeerDiscoveryResponse[],
     foundAtMs: number,
   ): Promise<QuorumMembership | null> {
-    const { voters, nodeId, directory, environment } = this.#options
+    const { configuredVoters: voters, nodeId, directory, clock } = this.#context
     const disagreeing = responses.find((response) => !sameMembers(response.voters, voters))
     if (disagreeing !== undefined) {
       this.#warn(
@@ -245,12 +268,12 @@ export class ClusterFormation {
       return null
     }
     if (responses.length < voters.length - 1 || voters.some((voter) => voter < nodeId)) return null
-    const waitMs = foundAtMs - environment.clock.monotonicMs()
+    const waitMs = foundAtMs - clock.monotonicMs()
     if (waitMs > 0) {
       await this.#retryBackoffSleeper.sleep(waitMs)
       if (this.#retryBackoffSleeper.isStopped) return null
     }
-    const member = this.#options.callers?.member() ?? null
+    const member = this.#context.callers?.member() ?? null
     if (member !== null) {
       this.#warn(
         'cluster-exists',
@@ -270,7 +293,7 @@ export class ClusterFormation {
       return null
     }
     const formation: Formation = {
-      clusterId: randomId(this.#options.environment.random),
+      clusterId: randomId(this.#context.random),
       voters: voters.map((voter) => ({ nodeId: voter, directoryId: directories.get(voter)! })),
     }
     return await this.#persist({ formation, isVoter: true, takesPart: true })
@@ -278,11 +301,11 @@ export class ClusterFormation {
 
   async #persist(membership: QuorumMembership): Promise<QuorumMembership> {
     // Write order: Raft hard state, formation file, cluster id. If a later file exists without an earlier one, data was lost.
-    await this.#options.createHardState()
+    await this.#hardStateFile.createIfAbsent()
     await this.#file.write(membership)
     await this.#adoptMembership(membership)
     const { clusterId, voters } = membership.formation
-    this.#options.environment.log.info('cluster-joined', {
+    this.#context.log.info('cluster-joined', {
       clusterId,
       voters: voters.map(({ nodeId }) => nodeId),
       isVoter: membership.isVoter,
@@ -291,21 +314,21 @@ export class ClusterFormation {
   }
 
   async #adoptMembership(membership: QuorumMembership): Promise<void> {
-    const { directory } = this.#options
+    const { directory } = this.#context
     if (directory.clusterId === null) await directory.adoptClusterId(membership.formation.clusterId)
     this.#membership = membership
   }
 
   #warnNotVoter(reason: string, detail: string): void {
-    const { environment, directory } = this.#options
-    environment.log.warn('not-a-voter', { directoryId: directory.directoryId, reason, detail })
+    const { log, directory } = this.#context
+    log.warn('not-a-voter', { directoryId: directory.directoryId, reason, detail })
   }
 
   #warn(event: string, reason: string): void {
-    const nowMs = this.#options.environment.clock.monotonicMs()
+    const nowMs = this.#context.clock.monotonicMs()
     if (this.#lastWarning.text === reason && nowMs - this.#lastWarning.atMs < WARNING_INTERVAL_MS) return
     this.#lastWarning = { text: reason, atMs: nowMs }
-    this.#options.environment.log.warn(event, { reason })
+    this.#context.log.warn(event, { reason })
   }
 }
 
@@ -314,11 +337,11 @@ export class ClusterFormation {
  * only through a node in that list.
  */
 export function voterListProblems(
-  nodeId: NodeId,
-  { listed, voters }: Record<'listed' | 'voters', readonly { readonly nodeId: NodeId }[]>,
+  { nodeId, configuredVoters }: ControllerContext,
+  { voters }: ClusterImage,
 ): readonly NodeFinding[] {
   const others = voters.map((voter) => voter.nodeId).filter((id) => id !== nodeId)
-  if (others.length === 0 || listed.some((known) => others.includes(known.nodeId))) return []
+  if (others.length === 0 || configuredVoters.some((id) => others.includes(id))) return []
   return [
     {
       code: 'voter-list-stale',
@@ -330,4 +353,84 @@ export function voterListProblems(
 
 function formatNodeIds(voters: readonly NodeId[]): string {
   return `[${voters.toSorted((a, b) => a - b).join(', ')}]`
+}
+
+/** The file metadata/formation, which stores this node's membership. */
+export class FormationFile {
+  readonly #file: AtomicFile
+
+  constructor(environment: ControllerEnvironment, metadataPath: string) {
+    this.#file = new AtomicFile({
+      ...environment,
+      path: joinPath(metadataPath, 'formation'),
+      format: 'formation',
+      version: 1,
+    })
+  }
+
+  /** Returns null if the file is absent. Throws STORAGE_ERROR if it is unreadable, since this node then cannot know whether it may vote. */
+  async read(): Promise<QuorumMembership | null> {
+    const content = await this.#file.read()
+    switch (content.status) {
+      case 'absent':
+        return null
+      case 'ok':
+        return this.#parse(content.data)
+      case 'newer':
+        throw this.#storageError(
+          `has version ${content.version}, which a later release wrote; start that release`,
+        )
+      case 'damaged':
+        throw this.#storageError(
+          `is damaged (${content.reason}); restore it, or start with an empty data directory`,
+        )
+    }
+  }
+
+  async write(membership: QuorumMembership): Promise<void> {
+    const { formation, isVoter, takesPart, voterDirectoryId, isNewcomer } = membership
+    const { clusterId, voters } = formation
+    const orderedVoters = voters.map(({ nodeId, directoryId }) => ({ nodeId, directoryId }))
+    await this.#file.write({
+      clusterId,
+      voters: orderedVoters,
+      isVoter,
+      takesPart,
+      ...(voterDirectoryId !== undefined && { voterDirectoryId }),
+      ...(isNewcomer === true && { isNewcomer }),
+    })
+  }
+
+  #parse(data: unknown): QuorumMembership {
+    const fields = (isObject(data) ? data : {}) as Partial<
+      Record<'clusterId' | 'voters' | 'isVoter' | 'takesPart' | 'voterDirectoryId' | 'isNewcomer', unknown>
+    >
+    const { clusterId, voters, isVoter, takesPart } = fields
+    if (typeof isVoter !== 'boolean' || typeof takesPart !== 'boolean' || !Array.isArray(voters))
+      throw this.#storageError('does not hold a formation')
+    const wireVoters = voters.map((voter: unknown) => (isObject(voter) ? Object.values(voter) : null))
+    try {
+      const formation = clusterBootstrapSchema.decode([clusterId, wireVoters], 'formation')
+      const membership = {
+        formation,
+        isVoter,
+        takesPart,
+        ...(fields.isNewcomer === true && { isNewcomer: true }),
+      }
+      if (fields.voterDirectoryId === undefined) return membership
+      const voterDirectoryId = directoryIdSchema.decode(fields.voterDirectoryId, 'voterDirectoryId')
+      // Releases up to 0.6.0 stored `takesPart: false` beside this id.
+      return { ...membership, takesPart: true, voterDirectoryId }
+    } catch (error) {
+      if (!(error instanceof SchemaError)) throw error
+      throw this.#storageError(`does not hold a formation (${error.message})`)
+    }
+  }
+
+  #storageError(problem: string): VltavaError {
+    return new VltavaError('STORAGE_ERROR', `${this.#file.path} ${problem}.`, {
+      definite: true,
+      retriable: false,
+    })
+  }
 }

@@ -3,7 +3,7 @@
 import type { Clock, Timer } from '../base/clock.ts'
 import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
 import { hasLeaderImbalance } from '../core/metadata/decisions/decide-elections.ts'
-import type { ControllerSettings } from './controller-environment.ts'
+import type { ControllerSettings } from './controller-context.ts'
 
 /** Debounce delay after a broker state change, so that leaders move only once when several nodes start in sequence. */
 const DEBOUNCE_MS = 5_000

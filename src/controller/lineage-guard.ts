@@ -2,14 +2,16 @@
 // time. If one does, it can help to elect a leader that lacks committed entries, and the log then has two histories.
 //
 // So candidates and new leaders send a summary of their log with their Raft messages. It has the last committed entry and the lineage,
-// which names the last entry of each recent term, with a checksum. This guard reads the summaries before Raft sees the messages. It drops
-// the messages of a leader of another history, and withholds the vote from a candidate that lacks committed entries.
-
+// which names the last entry of each recent term, with a checksum. `LineageGuard` reads the summaries before Raft sees the messages. It
+// drops the messages of a leader of another history, and withholds the vote from a candidate that lacks committed entries.
+// `BrokerConflicts` does the same check for brokers.
 import type { Task, TaskScope } from '../base/async/task-scope.ts'
 import { isStandbyNode } from '../core/metadata/cluster-image.ts'
 import type { Message } from '../core/raft/messages.ts'
 import { isLeaderMessage } from '../core/raft/raft.ts'
 import type { EntryId } from '../core/raft/raft-log.ts'
+import type { Connection } from '../io/net/connection.ts'
+import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import {
   extendLineage,
@@ -22,20 +24,11 @@ import {
   metadataConflictAdvice,
 } from '../model/metadata-lineage.ts'
 import type { NodeFinding } from '../model/problems.ts'
-import type { Controller } from './controller.ts'
-import type { ControllerEnvironment } from './controller-environment.ts'
-import type { RaftDriver } from './raft-driver.ts'
+import type { QuorumContext } from './controller.ts'
+import { COMMAND_TIMEOUT_MS, peerIdentity } from './controller-context.ts'
 
 /** The request for a peer's summary is retried after any error, because the peer may still be starting. */
 const SURVEY: Task<Error> = { name: 'voter-survey', onError: { retry: Error, backoff: 50 } }
-
-export interface LineageGuardOptions {
-  readonly environment: ControllerEnvironment
-  readonly tasks: TaskScope
-  readonly nodeId: NodeId
-  readonly controller: Controller
-  readonly driver: RaftDriver
-}
 
 /** What is known of one process run of a peer. */
 interface PeerRun {
@@ -47,7 +40,7 @@ interface PeerRun {
 }
 
 export class LineageGuard {
-  readonly #options: LineageGuardOptions
+  readonly #context: QuorumContext
   // Both maps have at most one entry for each authenticated controller.
   readonly #runs = new Map<NodeId, PeerRun>()
   readonly #summaries = new Map<NodeId, LogSummary>()
@@ -55,28 +48,28 @@ export class LineageGuard {
   /** The message about a *conflict*: this node and the leader, or a candidate, have different histories. null if none is known. */
   #conflict: string | null = null
 
-  constructor(options: LineageGuardOptions) {
-    this.#options = options
+  constructor(context: QuorumContext) {
+    this.#context = context
   }
 
   get summary(): LogSummary {
-    const { controller, driver, environment } = this.#options
+    const { controller, driver, cpu } = this.#context
     const unapplied = driver.entriesAfter(controller.image.metadataOffset)
     return {
       term: driver.term,
-      lineage: extendLineage(controller.lineage, unapplied, environment.cpu),
+      lineage: extendLineage(controller.lineage, unapplied, cpu),
       committed: lastPositionOf(controller.lineage),
     }
   }
 
   get #advice(): string {
-    const { controller, nodeId } = this.#options
+    const { controller, nodeId } = this.#context
     return metadataConflictAdvice(isStandbyNode(controller.image, nodeId))
   }
 
   /** Reports a conflict only while this node has no leader, since a member of a working quorum is not the node in conflict. */
   get problems(): readonly NodeFinding[] {
-    if (this.#conflict === null || this.#options.driver.leader !== null) return []
+    if (this.#conflict === null || this.#context.driver.leader !== null) return []
     return [{ code: 'metadata-conflict', message: this.#conflict, advice: this.#advice }]
   }
 
@@ -90,7 +83,7 @@ export class LineageGuard {
     timeoutMs: number,
   ): void {
     if (peerIds.length === 0) return
-    const tasks = this.#options.tasks.child()
+    const tasks = this.#context.tasks.child()
     this.#surveyTasks = tasks
     tasks.own(tasks.clock.setTimer(timeoutMs, () => this.#endSurvey()))
     let pendingCount = peerIds.length
@@ -108,7 +101,7 @@ export class LineageGuard {
    */
   mayLead(candidate: NodeId, last: EntryId): boolean {
     if (this.#isSurveying) return false
-    const committed = lastPositionOf(this.#options.controller.lineage)
+    const committed = lastPositionOf(this.#context.controller.lineage)
     const claimed = this.#summaries.get(candidate)
     if (claimed !== undefined && lacksPosition(claimed.lineage, committed)) return false
     return ![...this.#summaries.values()].some((peer) => isBehindPeer(last, peer, committed))
@@ -131,7 +124,7 @@ export class LineageGuard {
     if (type === 'append-response' || type === 'snapshot-response') run.followerTerm = term
     if (summary !== undefined) this.#summaries.set(from, summary)
     if (summary !== undefined && isVoteRequest(message)) this.#checkCandidate(from, summary)
-    if (!isLeaderMessage(message) || term < this.#options.driver.term || run.leaderTerm === term) return true
+    if (!isLeaderMessage(message) || term < this.#context.driver.term || run.leaderTerm === term) return true
     // This is the first message of a leader in its term, so compare the histories. A summary is taken when its message is sent. If it has a
     // later term, the sender's log may have changed since it led, so the message cannot be checked and is dropped too.
     if (summary !== undefined && (summary.term !== term || this.#isInConflict(from, summary))) return false
@@ -143,7 +136,7 @@ export class LineageGuard {
 
   #isInConflict(leaderId: NodeId, leader: LogSummary): boolean {
     const position = findConflictWithLeader(this.summary, leader)
-    if (position !== null) this.#report(position, conflictMessage(this.#options.nodeId, leaderId))
+    if (position !== null) this.#report(position, conflictMessage(this.#context.nodeId, leaderId))
     return position !== null
   }
 
@@ -152,7 +145,7 @@ export class LineageGuard {
    * each other, so there may never be a leader that reveals the conflict.
    */
   #checkCandidate(candidateId: NodeId, candidate: LogSummary): void {
-    const { nodeId, driver } = this.#options
+    const { nodeId, driver } = this.#context
     if (driver.leader !== null || this.#conflict !== null) return
     const { lineage, committed } = this.summary
     if (lacksPosition(candidate.lineage, committed) && lacksPosition(lineage, candidate.committed))
@@ -164,7 +157,7 @@ export class LineageGuard {
 
   #report(position: MetadataPosition, message: string): void {
     if (this.#conflict !== message)
-      this.#options.environment.log.error('metadata-conflict', {
+      this.#context.log.error('metadata-conflict', {
         ...position,
         reason: message,
         advice: this.#advice,
@@ -177,7 +170,7 @@ export class LineageGuard {
     if (known?.incarnationId === incarnationId) return known
     const run = { incarnationId }
     this.#runs.set(nodeId, run)
-    if (known !== undefined) this.#options.driver.onPeerRestarted(nodeId)
+    if (known !== undefined) this.#context.driver.onPeerRestarted(nodeId)
     return run
   }
 
@@ -188,14 +181,77 @@ export class LineageGuard {
   #endSurvey(): void {
     if (!this.#isSurveying) return
     this.#surveyTasks?.cancel()
-    this.#options.driver.campaignSoon()
+    this.#context.driver.campaignSoon()
   }
 }
 
-export function conflictMessage(nodeId: NodeId, controllerId: NodeId): string {
+function conflictMessage(nodeId: NodeId, controllerId: NodeId): string {
   return `Node ${nodeId} has metadata that the active controller ${controllerId} has lost, so it keeps its data and stays out of the cluster`
 }
 
 function isVoteRequest({ type }: Message): boolean {
   return type === 'pre-vote' || type === 'vote'
+}
+
+/**
+ * Refuses brokers that have applied metadata which this controller's log lacks, as happens when a controller starts on an old copy of its
+ * disk (ADR 93). A broker's requests name the last entry that it has applied, and this class looks that entry up in the controller's
+ * lineage, a summary of its log. A broker that followed the older history would delete or truncate logs because of assignments and leaders
+ * that were replaced long ago.
+ */
+export class BrokerConflicts {
+  readonly #context: QuorumContext
+  /** The connection on which each broker was refused. A broker that connects again is checked anew. */
+  readonly #refused = new Map<NodeId, Connection>()
+
+  constructor(context: QuorumContext) {
+    this.#context = context
+  }
+
+  get problems(): readonly NodeFinding[] {
+    const { nodeId, controller } = this.#context
+    if (controller.activeTerm === null) return []
+    return [...this.#refused]
+      .filter(([, connection]) => connection.isOpen)
+      .map(([brokerId]) => ({
+        code: 'metadata-conflict',
+        message: conflictMessage(brokerId, nodeId),
+        advice: this.#adviceFor(brokerId),
+      }))
+  }
+
+  #adviceFor(brokerId: NodeId): string {
+    return metadataConflictAdvice(isStandbyNode(this.#context.controller.image, brokerId))
+  }
+
+  /**
+   * Runs the handler of a broker's request, unless this controller lacks `applied`, the last entry that the broker has applied. Once a
+   * request was refused, so is every later request on its connection, including those without `applied`.
+   * @throws VltavaError INCONSISTENT_CLUSTER_ID
+   */
+  unlessInConflict<T>(
+    connection: Connection,
+    applied: MetadataPosition | undefined,
+    handle: () => Promise<T>,
+  ): Promise<T> {
+    const { controller } = this.#context
+    const brokerId = peerIdentity(connection).nodeId
+    const isSuspect =
+      this.#refused.get(brokerId) === connection || lacksPosition(controller.lineage, applied ?? null)
+    return isSuspect ? this.#refuse(brokerId, connection) : handle()
+  }
+
+  async #refuse(brokerId: NodeId, connection: Connection): Promise<never> {
+    const { nodeId, controller, driver } = this.#context
+    controller.requireActive()
+    if (this.#refused.get(brokerId) !== connection) {
+      // A deposed controller also lacks entries, those of its successor. So confirm first that this node still leads.
+      await driver.readBarrier(COMMAND_TIMEOUT_MS)
+      this.#refused.set(brokerId, connection)
+    }
+    throw new VltavaError(
+      'INCONSISTENT_CLUSTER_ID',
+      `${conflictMessage(brokerId, nodeId)}. ${this.#adviceFor(brokerId)}`,
+    )
+  }
 }

@@ -5,7 +5,7 @@
 import { AdaptiveTimeout } from '../base/async/adaptive-timeout.ts'
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../base/async/wake-timer.ts'
-import type { Timer } from '../base/clock.ts'
+import type { Clock, Timer } from '../base/clock.ts'
 import type { VoterChange as MetadataVoterChange } from '../core/metadata/decisions/decision.ts'
 import type { Entry, ReceivedMessage } from '../core/raft/messages.ts'
 import type {
@@ -13,14 +13,14 @@ import type {
   HardState,
   LeaderTransferResult,
   VoterChange,
+  VoterChangeRejection,
   VoterChangeResult,
 } from '../core/raft/raft.ts'
 import type { Snapshot, VoterSet } from '../core/raft/raft-log.ts'
 import type { RaftNode, Ready } from '../core/raft/raft-node.ts'
 import { isTransientFailure } from '../io/storage/files/file-system.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { ControllerEnvironment } from './controller-environment.ts'
-import { PendingReads } from './pending-reads.ts'
+import type { ControllerEnvironment } from './controller-context.ts'
 import type { RaftPeers } from './raft-peers.ts'
 
 /** Backoff before retrying a write that failed for lack of disk space or file descriptors. */
@@ -49,7 +49,7 @@ export interface StateMachine {
   updateRole(): void
 }
 
-export interface RaftDriverOptions extends Pick<ControllerEnvironment, 'clock' | 'log' | 'process'> {
+interface RaftDriverOptions extends Pick<ControllerEnvironment, 'clock' | 'log' | 'process'> {
   readonly node: RaftNode
   readonly store: RaftStore
   readonly peers: Pick<RaftPeers, 'send' | 'setVoters'>
@@ -426,4 +426,103 @@ function mergedStateToPersist(readys: readonly Ready[]): PersistedState | null {
   }
   if (hardState === null && snapshot === null && entries.length === 0) return null
   return { hardState, snapshot, entries }
+}
+
+interface PendingRead {
+  readonly timer: Timer
+  resolve(): void
+  reject(error: VltavaError): void
+}
+
+/**
+ * Holds the promises of the active controller's linearizable reads. A controller may have been replaced without knowing it, so such a read
+ * waits until a majority has confirmed that this node still leads (RAFT-31). Raft knows each read by a number, and reports the confirmed
+ * ones to `resolve`.
+ */
+class PendingReads {
+  readonly #clock: Clock
+  readonly #unconfirmedReads = new Map<number, PendingRead>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Resolves when the read is confirmed. Every error is safe to retry, since a read changes nothing. */
+  wait(read: number, timeoutMs: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#clock.setTimer(timeoutMs, () => {
+        this.#unconfirmedReads.delete(read)
+        const detail = `No majority of the voters confirmed this controller within ${timeoutMs} ms.`
+        reject(new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true }))
+      })
+      this.#unconfirmedReads.set(read, { timer, resolve, reject })
+    })
+  }
+
+  resolve(reads: readonly number[]): void {
+    for (const read of reads) this.#removeRead(read)?.resolve()
+  }
+
+  failAll(): void {
+    for (const read of [...this.#unconfirmedReads.keys()]) {
+      this.#removeRead(read)?.reject(
+        new VltavaError('NOT_CONTROLLER', 'This node is no longer the active controller.'),
+      )
+    }
+  }
+
+  #removeRead(read: number): PendingRead | undefined {
+    const waiting = this.#unconfirmedReads.get(read)
+    this.#unconfirmedReads.delete(read)
+    waiting?.timer.cancel()
+    return waiting
+  }
+}
+
+/** Turns Raft's refusal of a proposal or a voter change into the error that a client gets. */
+export function proposalRejectedError(
+  result: Exclude<VoterChangeResult, { readonly kind: 'accepted' | 'not-leader' }>,
+): VltavaError {
+  switch (result.kind) {
+    case 'overloaded':
+      return new VltavaError('SERVER_BUSY', 'Too many metadata changes wait for a majority of the voters.')
+    case 'transferring':
+      return new VltavaError(
+        'SERVER_BUSY',
+        `Leadership of the quorum is moving to node ${result.to}; try again.`,
+      )
+    case 'refused':
+      return voterChangeRefusedError(result.reason)
+  }
+}
+
+function voterChangeRefusedError(reason: VoterChangeRejection): VltavaError {
+  switch (reason) {
+    case 'term-not-committed':
+    case 'change-pending':
+      return new VltavaError(
+        'SERVER_BUSY',
+        'Another change of the voters, or the first entry of this controller, is not committed yet; try again.',
+      )
+    case 'not-caught-up':
+      return new VltavaError(
+        'VOTER_NOT_READY',
+        'The node has not asked for the metadata log with this directory, or lacks too much of it. Start it with the role ' +
+          'controller and an empty data directory, wait until "vltava quorum describe" shows that it has caught up, and try again.',
+      )
+    case 'quorum-at-risk':
+      return new VltavaError(
+        'QUORUM_AT_RISK',
+        'Of the voters that would be left, fewer than a majority have answered lately: nothing could be decided any more. ' +
+          'Bring voters back, or remove one that does not answer.',
+      )
+    case 'already-voter':
+    case 'other-directory':
+      return new VltavaError('DUPLICATE_VOTER')
+    case 'unknown-voter':
+      return new VltavaError('VOTER_NOT_FOUND')
+    case 'last-voter':
+    case 'too-many-voters':
+      return new VltavaError('INVALID_REQUEST', `The number of voters does not allow this (${reason}).`)
+  }
 }

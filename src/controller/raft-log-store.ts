@@ -14,16 +14,16 @@ import { BatchBuilder } from '../formats/record/batch-builder.ts'
 import { leaderEpochOf } from '../formats/record/batch-format.ts'
 import { forEachBatch, readRecords } from '../formats/record/batch-reader.ts'
 import { validateBatch } from '../formats/record/batch-validation.ts'
+import { AtomicFile, isNonNegativeInteger, isObject } from '../io/storage/files/atomic-file.ts'
+import { joinPath } from '../io/storage/files/file-system.ts'
 import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../io/storage/partition-log/log-context.ts'
 import type { PartitionLog } from '../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
-import type { ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
+import type { ControllerDirectory, ControllerEnvironment } from './controller-context.ts'
 import { corruptMetadataLogMessage } from './corrupt-metadata-log.ts'
-import type { HardStateFile } from './hard-state-file.ts'
-import { decodeSnapshot } from './metadata-snapshot.ts'
+import { decodeSnapshot, type LoadedSnapshot, type SnapshotFiles } from './metadata-snapshots.ts'
 import type { PersistedState, RaftStore } from './raft-driver.ts'
-import type { LoadedSnapshot, SnapshotFiles } from './snapshot-files.ts'
 
 const SEGMENT_BYTES_DEFAULT = 64 * 1024 * 1024
 /** Retention is disabled: only a snapshot may replace entries of the metadata log. */
@@ -48,7 +48,7 @@ export interface StoredLog {
   readonly entries: readonly Entry[]
 }
 
-export interface RaftLogStoreOptions {
+interface RaftLogStoreOptions {
   readonly environment: ControllerEnvironment
   readonly directory: Pick<ControllerDirectory, 'openMetadataLog'>
   /** The file with Raft's current term and the vote in it. */
@@ -191,4 +191,62 @@ export function segmentBytesFor(bytesBetweenSnapshots: number): number {
 function logContinuesFromSnapshot(log: PartitionLog, { index, term }: Snapshot): boolean {
   if (log.logStartOffset === index) return true
   return index <= log.logEndOffset && log.epochs.epochAt(index - 1) === term
+}
+
+/**
+ * The metadata/hard-state file: Raft term and vote. A node that forgot its vote could vote twice in one term, so a missing or corrupt file
+ * is fatal (RAFT-02).
+ */
+export class HardStateFile {
+  readonly #file: AtomicFile
+
+  constructor(environment: ControllerEnvironment, metadataPath: string) {
+    this.#file = new AtomicFile({
+      ...environment,
+      path: joinPath(metadataPath, 'hard-state'),
+      format: 'hard-state',
+      version: 1,
+    })
+  }
+
+  /** Writes the initial hard state (term 0, no vote) if the file is missing. Call it before the node joins the quorum. */
+  async createIfAbsent(): Promise<void> {
+    const content = await this.#file.read()
+    if (content.status === 'absent') await this.write({ term: 0, votedFor: null })
+  }
+
+  async read(): Promise<HardState> {
+    const content = await this.#file.read()
+    switch (content.status) {
+      case 'ok':
+        return this.#parse(content.data)
+      case 'absent':
+        throw this.#storageError('is missing')
+      case 'newer':
+        throw this.#storageError(`has version ${content.version}, which a later release wrote`)
+      case 'damaged':
+        throw this.#storageError(`is damaged: ${content.reason}`)
+    }
+  }
+
+  /** Resolves once the hard state is durable. */
+  async write({ term, votedFor }: HardState): Promise<void> {
+    await this.#file.write({ term, votedFor })
+  }
+
+  #parse(data: unknown): HardState {
+    if (isObject(data)) {
+      const { term, votedFor } = data as { readonly term?: unknown; readonly votedFor?: unknown }
+      if (isNonNegativeInteger(term) && (votedFor === null || isNonNegativeInteger(votedFor)))
+        return { term, votedFor }
+    }
+    throw this.#storageError('does not hold a term and a vote')
+  }
+
+  #storageError(problem: string): VltavaError {
+    const detail =
+      `${this.#file.path} ${problem}. Without it this node could vote twice in one term, so it does not start. ` +
+      'Restore the file, or start with an empty data directory: the node then joins as a new voter.'
+    return new VltavaError('STORAGE_ERROR', detail, { definite: true, retriable: false })
+  }
 }

@@ -1,15 +1,14 @@
-// A controller's outgoing Raft connections, to the other voters and to learners. Raft tolerates message loss, so messages that
-// cannot be sent soon are dropped.
-// A learner is a controller that follows the Raft log without a vote.
+// A controller's outgoing Raft connections, to the other voters and to learners, which follow the log without a vote. Raft tolerates
+// message loss, so messages that cannot be sent soon are dropped.
 import type { Timer } from '../base/clock.ts'
 import { type Message, raftMessageSchema } from '../core/raft/messages.ts'
 import { raftMessage } from '../formats/protocol/quorum.ts'
 import { backoffMs } from '../io/net/backoff.ts'
 import type { Connection } from '../io/net/connection.ts'
 import { toVltavaError } from '../model/errors.ts'
-import type { DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
+import type { IncarnationId, NodeId } from '../model/ids.ts'
 import type { LogSummary } from '../model/metadata-lineage.ts'
-import type { ConnectPeer, ControllerEnvironment } from './controller-environment.ts'
+import type { VoterContext } from './controller-context.ts'
 
 /** Maximum messages queued per disconnected peer; enough for the first election at startup. */
 const QUEUED_MESSAGES_MAX = 32
@@ -39,18 +38,8 @@ interface PeerConnection {
   hasWarnedVersionTooOld: boolean
 }
 
-export interface RaftPeersOptions {
-  readonly environment: Pick<ControllerEnvironment, 'clock' | 'random' | 'log'>
-  readonly nodeId: NodeId
-  readonly directoryId: DirectoryId
-  /** This node's advertised URL; null if the other nodes have it in their configuration. */
-  readonly url: string | null
-  /** Sent with each message: whether this node joined as a learner, and may get a vote without an operator. */
-  readonly isNewcomer: () => boolean
-  readonly voterIds: readonly NodeId[]
-  /** Nodes to always stay connected to, because they may know the current voters. May include this node. */
-  readonly bootstrapNodeIds: readonly NodeId[]
-  readonly connectPeer: ConnectPeer
+/** How the connections reach the rest of the quorum member, which is built after them. */
+interface Member {
   readonly urlInMetadata: (nodeId: NodeId) => string | null
   /** The metadata version that a peer must support to receive the log. */
   readonly metadataVersion: () => number
@@ -61,25 +50,27 @@ export interface RaftPeersOptions {
 }
 
 export class RaftPeers {
-  readonly #options: RaftPeersOptions
+  readonly #context: VoterContext
+  readonly #member: Member
   readonly #peerConnections = new Map<NodeId, PeerConnection>()
   #alwaysReconnectedPeers: ReadonlySet<NodeId> = new Set()
   readonly #advertisedUrls = new Map<NodeId, string>()
   #stopped = false
 
-  constructor(options: RaftPeersOptions) {
-    this.#options = options
+  constructor(context: VoterContext, member: Member) {
+    this.#context = context
+    this.#member = member
   }
 
   start(): void {
-    this.setVoters(this.#options.voterIds)
+    this.setVoters(this.#context.initialVoters)
   }
 
-  /** Keeps reconnecting to these voters and the configured controllers. Other connections are not reopened. */
+  /** Keeps reconnecting to these voters, and to the configured controllers, which may know the current voters. Other connections are not reopened. */
   setVoters(voterIds: readonly NodeId[]): void {
-    const { bootstrapNodeIds, nodeId: own } = this.#options
+    const { configuredVoters, nodeId: own } = this.#context
     this.#alwaysReconnectedPeers = new Set(
-      [...voterIds, ...bootstrapNodeIds].filter((nodeId) => nodeId !== own),
+      [...voterIds, ...configuredVoters].filter((nodeId) => nodeId !== own),
     )
     if (this.#stopped) return
     for (const nodeId of this.#alwaysReconnectedPeers)
@@ -93,7 +84,7 @@ export class RaftPeers {
 
   /** The URL that the node last advertised, else the one in the metadata; null means to use the configured address. */
   urlOf(nodeId: NodeId): string | null {
-    return this.#advertisedUrls.get(nodeId) ?? this.#options.urlInMetadata(nodeId)
+    return this.#advertisedUrls.get(nodeId) ?? this.#member.urlInMetadata(nodeId)
   }
 
   metadataVersionOf(nodeId: NodeId): number | null {
@@ -147,12 +138,12 @@ export class RaftPeers {
   }
 
   #connect(peer: PeerConnection): void {
-    this.#options.connectPeer(peer.nodeId, this.urlOf(peer.nodeId)).then(
+    this.#context.connectPeer(peer.nodeId, this.urlOf(peer.nodeId)).then(
       (connection) => this.#onConnected(peer, connection),
       (thrown: unknown) => {
         const { code, message } = toVltavaError(thrown)
         const attempt = peer.failedAttempts + 1
-        const { log } = this.#options.environment
+        const { log } = this.#context
         log.debug('voter-unreachable', { voterId: peer.nodeId, attempt, code, reason: message })
         this.#scheduleReconnect(peer)
       },
@@ -172,17 +163,17 @@ export class RaftPeers {
     connection.onClose(() => {
       if (this.#stopped) return
       peer.connection = null
-      this.#options.onPeerDisconnected(peer.nodeId)
+      this.#member.onPeerDisconnected(peer.nodeId)
       this.#scheduleReconnect(peer)
     })
     for (const message of peer.queuedMessages.splice(0)) this.#transmit(peer, connection, message)
-    this.#options.onPeerConnected(peer.nodeId)
+    this.#member.onPeerConnected(peer.nodeId)
   }
 
   #scheduleReconnect(peer: PeerConnection): void {
     if (this.#stopped) return
     peer.failedAttempts++
-    const { clock, random } = this.#options.environment
+    const { clock, random } = this.#context
     const delayMs = backoffMs({ attempt: peer.failedAttempts, random })
     peer.reconnectTimer = clock.setTimer(delayMs, () => {
       if (this.#alwaysReconnectedPeers.has(peer.nodeId) || peer.queuedMessages.length > 0) this.#connect(peer)
@@ -193,31 +184,31 @@ export class RaftPeers {
   #transmit(peer: PeerConnection, connection: Connection, message: Message): void {
     if (connection.bufferedBytes > SEND_BUFFER_MAX_BYTES) return
     // Unknown metadata records would crash the peer, so withhold the log until it is upgraded.
-    const neededVersion = this.#options.metadataVersion()
+    const neededVersion = this.#member.metadataVersion()
     const readVersion = peer.metadataVersion ?? neededVersion
     if (LOG_REPLICATION_MESSAGE_TYPES.has(message.type) && readVersion < neededVersion) {
       this.#warnPeerVersionTooOld(peer, neededVersion)
       return
     }
     try {
-      const { directoryId, url } = this.#options
+      const { directoryId, url, isNewcomer } = this.#context
       connection.notify(raftMessage, {
         message: raftMessageSchema.encode(message),
         directoryId,
         url: MESSAGES_WITH_URL.has(message.type) ? url : null,
-        isNewcomer: this.#options.isNewcomer(),
-        summary: this.#options.summaryFor(message, connection.identity?.incarnationId),
+        isNewcomer,
+        summary: this.#member.summaryFor(message, connection.identity?.incarnationId),
       })
     } catch (thrown) {
       const { code, message: reason } = toVltavaError(thrown)
-      this.#options.environment.log.warn('raft-message-not-sent', { to: message.to, code, reason })
+      this.#context.log.warn('raft-message-not-sent', { to: message.to, code, reason })
     }
   }
 
   #warnPeerVersionTooOld(peer: PeerConnection, neededVersion: number): void {
     if (peer.hasWarnedVersionTooOld) return
     peer.hasWarnedVersionTooOld = true
-    this.#options.environment.log.warn('node-too-old', {
+    this.#context.log.warn('node-too-old', {
       nodeId: peer.nodeId,
       reason: `it reads metadata up to version ${peer.metadataVersion}, this cluster has written version ${neededVersion}`,
       advice: 'start it with the release of the other nodes',

@@ -4,10 +4,9 @@
 // requests that set or describe a replication factor.
 
 import type { TaskRun } from '../base/async/task-monitor.ts'
-import type { Task, TaskScope } from '../base/async/task-scope.ts'
-import type { Clock, Timer } from '../base/clock.ts'
-import type { Log } from '../base/log.ts'
-import { type ClusterImage, ordinaryBrokers, topicNamed } from '../core/metadata/cluster-image.ts'
+import type { Task } from '../base/async/task-scope.ts'
+import type { Timer } from '../base/clock.ts'
+import { type ClusterImage, findTopic, ordinaryBrokers, topicNamed } from '../core/metadata/cluster-image.ts'
 import {
   type AdjustmentFacts,
   decideAdjustReplicas,
@@ -24,7 +23,6 @@ import type {
   alterReplicationFactor,
   describeReplicationFactor,
 } from '../formats/protocol/replication-factor.ts'
-import type { Call } from '../io/net/router.ts'
 import { VltavaError } from '../model/errors.ts'
 import {
   type NodeId,
@@ -34,8 +32,7 @@ import {
   type TopicPartition,
 } from '../model/ids.ts'
 import { checkExistingTopicName, isCoordinatorTopic } from '../model/topic-name.ts'
-import type { Controller } from './controller.ts'
-import type { Reply } from './controller-environment.ts'
+import type { QuorumContext } from './controller.ts'
 
 const STEP: Task<never> = { name: 'adjust-replicas', onError: 'fatal' }
 /** The delay between a change of the metadata and the next step, so that one step sees several reassignments that have completed. */
@@ -47,27 +44,17 @@ const SIZES_MAX_AGE_MS = 5_000
 /** After a cancellation, the operator has this long to reassign the topic before it grows by itself again. */
 const PAUSE_AFTER_CANCEL_MS = 10 * 60_000
 
-type Heartbeat = Pick<
-  RequestOf<typeof brokerHeartbeat>,
-  'brokerEpoch' | 'internalTopicFactors' | 'damagedLogs' | 'disk'
->
+type Heartbeat = RequestOf<typeof brokerHeartbeat>
 
 /** What a broker's latest heartbeat said: its configured replication factors of the internal topics, and its logs with corrupt records. */
-interface Report extends Omit<Heartbeat, 'damagedLogs' | 'disk'> {
+interface Report extends Pick<Heartbeat, 'brokerEpoch' | 'internalTopicFactors'> {
   /** The controller's term. A report from an earlier one may be outdated. */
   readonly term: number
   readonly damagedLogs: ReadonlySet<PartitionKey>
 }
 
-export interface ReplicaAdjusterOptions {
-  readonly controller: Controller
-  readonly clock: Clock
-  readonly log: Log
-  readonly tasks: TaskScope
-}
-
 export class ReplicaAdjuster {
-  readonly #options: ReplicaAdjusterOptions
+  readonly #context: QuorumContext
   readonly #reports = new Map<NodeId, Report>()
   readonly #pausedUntilMs = new Map<TopicId, number>()
   #timer: Timer | null = null
@@ -79,10 +66,10 @@ export class ReplicaAdjuster {
   /** The measurement that a step is waiting for. */
   #measuring: Promise<void> | null = null
 
-  constructor(options: ReplicaAdjusterOptions) {
-    this.#options = options
-    let seen = options.controller.image
-    options.controller.onImage((image) => {
+  constructor(context: QuorumContext) {
+    this.#context = context
+    let seen = context.controller.image
+    context.controller.onImage((image) => {
       if (
         image.topics !== seen.topics ||
         image.brokers !== seen.brokers ||
@@ -94,13 +81,13 @@ export class ReplicaAdjuster {
   }
 
   onHeartbeat(brokerId: NodeId, { brokerEpoch, internalTopicFactors, damagedLogs, disk }: Heartbeat): void {
-    const { activeTerm: term, image } = this.#options.controller
+    const { activeTerm: term, image } = this.#context.controller
     if (term === null || image.brokers.get(brokerId)?.brokerEpoch !== brokerEpoch) return
-    this.#options.controller.disks.report(brokerId, disk)
+    this.#context.controller.disks.report(brokerId, disk)
     const isFirst = this.#reportOf(image, brokerId) === null
     const damaged = new Set(damagedLogs.map(({ topicId, partition }) => partitionKey(topicId, partition)))
     this.#reports.set(brokerId, { term, brokerEpoch, internalTopicFactors, damagedLogs: damaged })
-    const mayRetry = this.#options.clock.monotonicMs() - this.#lastStepMs >= RETRY_INTERVAL_MS
+    const mayRetry = this.#context.clock.monotonicMs() - this.#lastStepMs >= RETRY_INTERVAL_MS
     if (isFirst || (mayRetry && (this.#hasWork || this.#pausedUntilMs.size > 0))) this.#schedule()
   }
 
@@ -109,13 +96,13 @@ export class ReplicaAdjuster {
    * cancels, so that no step can start the reassignment again in between.
    */
   onCancel(topicName: string): void {
-    const { controller, clock } = this.#options
+    const { controller, clock } = this.#context
     const topicId = controller.image.topicIds.get(topicName)
     if (topicId !== undefined) this.#pausedUntilMs.set(topicId, clock.monotonicMs() + PAUSE_AFTER_CANCEL_MS)
   }
 
   isKnownDamaged(brokerId: NodeId, { topicId, partition }: TopicPartition): boolean {
-    const report = this.#reportOf(this.#options.controller.image, brokerId)
+    const report = this.#reportOf(this.#context.controller.image, brokerId)
     return report?.damagedLogs.has(partitionKey(topicId, partition)) === true
   }
 
@@ -124,15 +111,13 @@ export class ReplicaAdjuster {
    * own, and must not find the list empty only because it asked between two steps.
    */
   async stepIfDue(): Promise<void> {
-    if (this.#timer !== null) this.#options.tasks.spawn(STEP, (run) => this.#step(run))
+    if (this.#timer !== null) this.#context.tasks.spawn(STEP, (run) => this.#step(run))
     await this.#measuring
   }
 
-  async alterReplicationFactor({
-    body,
-  }: Call<typeof alterReplicationFactor>): Reply<typeof alterReplicationFactor> {
-    const { controller, log } = this.#options
-    const topic = controller.image.topics.get(controller.image.topicIds.get(body.topic) ?? '')
+  async alterReplicationFactor(body: RequestOf<typeof alterReplicationFactor>) {
+    const { controller, log } = this.#context
+    const topic = findTopic(controller.image, body.topic)
     const growing = topic?.partitions.filter(
       (partition) =>
         settledReplicationFactor(partition) < (body.replicationFactor ?? Number.POSITIVE_INFINITY),
@@ -158,9 +143,11 @@ export class ReplicaAdjuster {
   }
 
   async describeReplicationFactor({
-    body: { topic: name, replicationFactor, timeoutMs },
-  }: Call<typeof describeReplicationFactor>): Reply<typeof describeReplicationFactor> {
-    const body = await this.#options.controller.run((context) => {
+    topic: name,
+    replicationFactor,
+    timeoutMs,
+  }: RequestOf<typeof describeReplicationFactor>) {
+    const body = await this.#context.controller.run((context) => {
       const { image } = context
       const topic = topicNamed(image, checkExistingTopicName(name))
       const response = {
@@ -176,12 +163,12 @@ export class ReplicaAdjuster {
   }
 
   #schedule(): void {
-    if (this.#options.controller.activeTerm === null) return
-    this.#timer ??= this.#options.tasks.spawnAfter(STEP, STEP_DELAY_MS, (run) => this.#step(run))
+    if (this.#context.controller.activeTerm === null) return
+    this.#timer ??= this.#context.tasks.spawnAfter(STEP, STEP_DELAY_MS, (run) => this.#step(run))
   }
 
   async #step(run: TaskRun): Promise<void> {
-    const { controller, clock } = this.#options
+    const { controller, clock } = this.#context
     this.#timer?.cancel()
     this.#timer = null
     // The step that is measuring decides on the metadata as it is afterwards.
@@ -198,13 +185,13 @@ export class ReplicaAdjuster {
     this.#measuring = controller.disks.measure(partitionsToGrow(image, topics, facts), SIZES_MAX_AGE_MS)
     await this.#measuring
     this.#measuring = null
-    if (controller.activeTerm !== activeTerm || this.#options.tasks.isStopped) return
+    if (controller.activeTerm !== activeTerm || this.#context.tasks.isStopped) return
     await controller.runForTask(run, (context) => decideAdjustReplicas(context, this.facts(context.image)))
   }
 
   /** What a step needs to know beyond the metadata: the reports of the brokers, their bad disks, and the paused topics. */
   facts(image: ClusterImage): AdjustmentFacts {
-    const { controller } = this.#options
+    const { controller } = this.#context
     for (const brokerId of this.#reports.keys())
       if (!image.brokers.has(brokerId)) this.#reports.delete(brokerId)
     return {
@@ -229,7 +216,7 @@ export class ReplicaAdjuster {
   #reportOf(image: ClusterImage, brokerId: NodeId): Report | null {
     const report = this.#reports.get(brokerId)
     const isCurrent =
-      report?.term === this.#options.controller.activeTerm &&
+      report?.term === this.#context.controller.activeTerm &&
       report.brokerEpoch === image.brokers.get(brokerId)?.brokerEpoch
     return isCurrent ? report : null
   }

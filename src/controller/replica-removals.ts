@@ -37,19 +37,12 @@ import { VltavaError } from '../model/errors.ts'
 import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../model/ids.ts'
 import { untrustedRanges } from '../model/object-storage/log-damage.ts'
 import { describeRanges, type OffsetRange } from '../model/object-storage/offset-ranges.ts'
-import type { Controller } from './controller.ts'
-import type { ControllerEnvironment } from './controller-environment.ts'
+import type { QuorumContext } from './controller.ts'
 
 const REQUEST_TIMEOUT = { timeoutMs: 10_000 } as const
 const BACKOFF: Backoff = { baseMs: 100, maxMs: 30_000 }
 /** The pause before `#look` runs. That method reads all partitions, so one run should cover many changes of the metadata. */
 const LOOK_PAUSE_MS = 50
-
-export interface ReplicaRemovalsOptions {
-  readonly environment: ControllerEnvironment
-  readonly tasks: TaskScope
-  readonly controller: Controller
-}
 
 /** A partition whose reassignment waits only for the check. */
 interface Removal {
@@ -69,25 +62,24 @@ interface Check {
 }
 
 export class ReplicaRemovals {
-  readonly #options: ReplicaRemovalsOptions
+  readonly #context: QuorumContext
   readonly #tasks: TaskScope
   readonly #loop: TaskLoop
   readonly #warnings: RateLimitedLog
   readonly #running = new Set<PartitionKey>()
   #removals = new Map<PartitionKey, Removal>()
 
-  constructor(options: ReplicaRemovalsOptions) {
-    const { environment, controller } = options
-    this.#options = options
-    this.#tasks = options.tasks.child()
-    this.#warnings = new RateLimitedLog(environment)
+  constructor(context: QuorumContext) {
+    this.#context = context
+    this.#tasks = context.tasks.child()
+    this.#warnings = new RateLimitedLog(context)
     this.#loop = this.#tasks.whenWoken({ name: 'replica-removals', onError: 'fatal' }, async () => {
       await this.#tasks.sleep(LOOK_PAUSE_MS)
       this.#look()
       return this.#removals.size === 0 ? NEVER : BACKOFF.baseMs
     })
     // A new active controller publishes its first image just before it becomes active. The loop pauses first, so it sees the new role.
-    controller.onImage(() => this.#loop.wake())
+    context.controller.onImage(() => this.#loop.wake())
   }
 
   /** Resolves when none of the topics waits for a check, or after the timeout. */
@@ -96,8 +88,7 @@ export class ReplicaRemovals {
     const pending = [...this.#removals.values()].flatMap(({ topic, ended }) =>
       topics.has(topic) ? [ended.promise] : [],
     )
-    if (pending.length > 0)
-      await settledWithin(this.#options.environment.clock, [Promise.all(pending)], timeoutMs)
+    if (pending.length > 0) await settledWithin(this.#context.clock, [Promise.all(pending)], timeoutMs)
   }
 
   /** Why the check keeps a reassignment from ending, in words that follow the partition's name; null if it does not. */
@@ -113,7 +104,7 @@ export class ReplicaRemovals {
 
   /** Finds the partitions that wait for a check in the current metadata, and starts the checks that are due. */
   #look(): void {
-    const { image, activeTerm } = this.#options.controller
+    const { image, activeTerm } = this.#context.controller
     const before = this.#removals
     this.#removals = new Map()
     const moving = activeTerm === null ? [] : valuesWhere(image.topics, hasReassignment)
@@ -138,7 +129,7 @@ export class ReplicaRemovals {
   }
 
   #startChecks(): void {
-    const nowMs = this.#options.environment.clock.monotonicMs()
+    const nowMs = this.#context.clock.monotonicMs()
     for (const [key, removal] of this.#removals) {
       if (this.#tasks.isStopped || this.#running.size === CONCURRENT_REMOVAL_CHECKS_MAX) return
       if (this.#running.has(key) || nowMs < removal.retryAtMs) continue
@@ -150,7 +141,7 @@ export class ReplicaRemovals {
   }
 
   async #attempt(key: PartitionKey, removal: Removal, run: TaskRun): Promise<void> {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context
     const startedAtMs = clock.monotonicMs()
     const reason = await this.#checkAndRemove(removal.target).catch(reasonOf)
     if (reason === null) {
@@ -173,11 +164,11 @@ export class ReplicaRemovals {
 
   /** Resolves to the reason why the replicas stay; null if they no longer wait for a check. */
   async #checkAndRemove(target: TopicPartition): Promise<string | null> {
-    const { controller, environment } = this.#options
+    const { controller, random } = this.#context
     const { image } = controller
     const partition = partitionOf(image, target)
     if (partition === null || !awaitsRemovalCheck(image, partition)) return null
-    const check = { image, request: { ...target, checkId: environment.random.u32() } }
+    const check = { image, request: { ...target, checkId: random.u32() } }
     const kept = [...new Set([...addingReplicas(partition), ...partition.reassignment!.target])]
     const reasons: string[] = []
     // One kept replica that passes is enough, because the other kept replicas can be repaired from it.
@@ -221,7 +212,7 @@ export class ReplicaRemovals {
     { image, request }: Check,
     send: (connection: Connection) => Promise<{ readonly body: { readonly result: Result | null } }>,
   ): Promise<Result> {
-    const { controller } = this.#options
+    const { controller } = this.#context
     while (!this.#tasks.isStopped && isRemovalCheckCurrent(controller.image, image, request)) {
       const connection = controller.sessions?.connectionOf(image.brokers.get(brokerId)!.incarnationId)
       if (!connection) break

@@ -12,16 +12,13 @@ import { standbyAddressesOf } from '../core/metadata/recovery/decide-rejoin.ts'
 import type { RecoveredState } from '../core/metadata/recovery/recovered-image.ts'
 import { decodeWire } from '../formats/protocol/wire/codec.ts'
 import { maxTimestampOf } from '../formats/record/batch-format.ts'
-import { joinPath } from '../io/storage/files/file-system.ts'
 import type { DirectoryId } from '../model/ids.ts'
 import { EMPTY_LINEAGE, extendLineage, type Lineage } from '../model/metadata-lineage.ts'
 import type { NodeAddress } from '../model/recovery.ts'
-import type { ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
-import { FormationFile } from './formation-file.ts'
-import { HardStateFile } from './hard-state-file.ts'
-import { encodeSnapshot, lineageOfSnapshot } from './metadata-snapshot.ts'
-import { RaftLogStore, type StoredLog } from './raft-log-store.ts'
-import { SnapshotFiles } from './snapshot-files.ts'
+import { type ControllerDirectory, type ControllerEnvironment, metadataPathOf } from './controller-context.ts'
+import { FormationFile } from './formation.ts'
+import { encodeSnapshot, lineageOfSnapshot, SnapshotFiles } from './metadata-snapshots.ts'
+import { HardStateFile, RaftLogStore, type StoredLog } from './raft-log-store.ts'
 
 export interface StoredMetadata {
   /** The state after the last entry of the log, committed or not. */
@@ -65,7 +62,7 @@ export async function openStoredMetadata(
   environment: ControllerEnvironment,
   directory: Pick<ControllerDirectory, 'path' | 'directoryId' | 'openMetadataLog'>,
 ): Promise<StoredMetadata | null> {
-  const path = joinPath(directory.path, 'metadata')
+  const path = metadataPathOf(directory)
   const membership = await new FormationFile(environment, path).read()
   if (membership === null || !membership.takesPart) return null
   const store = new RaftLogStore({

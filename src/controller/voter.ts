@@ -1,55 +1,42 @@
 // Wires up one running member of the controller quorum. Despite its name, a `Voter` may also be a learner, which follows the log without a
 // vote. Its parts are:
 // - The `RaftNode` decides, the `RaftDriver` carries out its writes and messages, and `RaftPeers` connects to the other controllers.
-// - The `Controller` applies the committed entries to the metadata. The handlers serve admins, brokers and other controllers.
+// - The `Controller` applies the committed entries to the metadata.
 // - `AutoJoiner` gives learners their vote. `ReplicaAdjuster` brings topics to their replication factor, and `ReplicaRemovals` checks that
-//   a reassignment removes no last intact copy.
+//   a reassignment removes no last intact copy. `StaticDefaultsAdopter` stores the topic defaults on which the brokers agree.
 // - `LineageGuard` and `BrokerConflicts` protect against a controller that was started on an old copy of its disk. They compare the lineage
 //   of its log with what other controllers and brokers have seen.
-
-import type { TaskScope } from '../base/async/task-scope.ts'
 import { isSoleVoter } from '../core/metadata/cluster-image.ts'
-import { brokersExpectedToRegister } from '../core/metadata/decisions/decide-topics.ts'
+import { brokersExpectedToRegister, type PlacementContext } from '../core/metadata/decisions/decide-topics.ts'
+import type { DecisionContext } from '../core/metadata/decisions/decision.ts'
 import { chooseIdleHeartbeatIntervalMs, RAFT_DEFAULTS, type RaftConfig } from '../core/raft/config.ts'
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../core/raft/messages.ts'
 import { RaftNode } from '../core/raft/raft-node.ts'
+import type { AnyApi } from '../formats/protocol/api.ts'
 import { quorumProbe } from '../formats/protocol/quorum.ts'
+import type { Call, Handler } from '../io/net/router.ts'
 import type { MetadataCheckpoint } from '../io/storage/directory/directory-identity.ts'
-import type { IncarnationId, NodeId } from '../model/ids.ts'
+import type { NodeId } from '../model/ids.ts'
 import { extendLineage, type LogSummary, lacksPosition, lastPositionOf } from '../model/metadata-lineage.ts'
-import { AdminHandlers, type AdminHandlersOptions } from './admin-flows.ts'
-import { AutoJoiner } from './auto-joiner.ts'
-import { BrokerConflicts } from './broker-conflicts.ts'
-import { BrokerHandlers } from './broker-flows.ts'
+import { AutoJoiner, type OwnVote, ownVoteOf } from './auto-joiner.ts'
 import { Controller } from './controller.ts'
-import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
-import type { Formation } from './formation-file.ts'
-import { LineageGuard } from './lineage-guard.ts'
-import { type OwnVote, ownVoteOf } from './own-vote.ts'
-import { QuorumHandlers } from './quorum-flows.ts'
+import type { ControllerSettings, VoterContext } from './controller-context.ts'
+import { BrokerConflicts, LineageGuard } from './lineage-guard.ts'
+import type { SnapshotFiles } from './metadata-snapshots.ts'
 import { RaftDriver, type RaftStore } from './raft-driver.ts'
 import type { StoredLog } from './raft-log-store.ts'
-import { RaftPeers, type RaftPeersOptions } from './raft-peers.ts'
+import { RaftPeers } from './raft-peers.ts'
 import { ReplicaAdjuster } from './replica-adjuster.ts'
 import { ReplicaRemovals } from './replica-removals.ts'
-import type { SnapshotFiles } from './snapshot-files.ts'
+import { StaticDefaultsAdopter } from './static-defaults-adopter.ts'
 
 /** The leader steps down if a commit waits for its disk alone for longer than this many election timeouts. */
 const DISK_STALL_ELECTION_TIMEOUTS = 5
 
 const TYPICAL_ENTRY_BYTES = 1_024
 
-export interface VoterOptions
-  extends Pick<RaftPeersOptions, 'nodeId' | 'directoryId' | 'url' | 'isNewcomer' | 'connectPeer'> {
-  readonly environment: ControllerEnvironment
-  /** The voter cancels this scope when it stops. */
-  readonly tasks: TaskScope
-  readonly settings: ControllerSettings
-  readonly incarnationId: IncarnationId
-  /** The controllers in controller.quorum.voters, including this node. */
-  readonly configuredVoters: readonly NodeId[]
-  /** The id of the cluster and its initial voters. It never changes. */
-  readonly formation: Formation
+/** What a controller keeps on its disk, opened. */
+interface VoterStorage {
   readonly store: RaftStore
   /** What `store` had on its disk at the start. */
   readonly storedLog: StoredLog
@@ -58,115 +45,81 @@ export interface VoterOptions
   readonly checkpoint: MetadataCheckpoint
 }
 
+/** Registers a handler that needs a running member of the quorum. While there is none, the request fails with NOT_CONTROLLER. */
+export type HandleWithVoter = <A extends AnyApi>(
+  api: A,
+  handler: (voter: Voter, call: Call<A>) => ReturnType<Handler<A>>,
+) => void
+
 export class Voter {
-  readonly controller: Controller
-  readonly adminHandlers: AdminHandlers
-  readonly brokerHandlers: BrokerHandlers
-  readonly quorumHandlers: QuorumHandlers
-  readonly replicaAdjuster: ReplicaAdjuster
-  readonly driver: RaftDriver
+  readonly context: VoterContext
   readonly peers: RaftPeers
-  readonly autoJoiner: AutoJoiner
+  readonly controller: Controller
+  readonly driver: RaftDriver
   readonly lineageGuard: LineageGuard
   readonly brokerConflicts: BrokerConflicts
-  /** The voters that have never registered as brokers, and may still do so. */
-  readonly expectedBrokers: AdminHandlersOptions['brokersExpectedToRegister']
-  readonly #options: VoterOptions
-  readonly #replicaRemovals: ReplicaRemovals
-  readonly #initialVoters: readonly NodeId[]
+  readonly replicaAdjuster: ReplicaAdjuster
+  readonly replicaRemovals: ReplicaRemovals
+  readonly staticDefaults: StaticDefaultsAdopter
+  readonly autoJoiner: AutoJoiner
+  readonly #checkpoint: MetadataCheckpoint
   readonly #startedAtMs: number
+  readonly #isNewCluster: boolean
 
-  constructor(options: VoterOptions) {
-    const { environment, tasks, settings, nodeId, directoryId, url, storedLog } = options
-    const { clock, random, log } = environment
-    this.#options = options
-    this.#initialVoters = options.formation.voters.map((voter) => voter.nodeId)
-    this.#startedAtMs = clock.monotonicMs()
-    const config = toRaftConfig(settings)
-    const peers = new RaftPeers({
-      ...options,
+  constructor(context: VoterContext, { store, storedLog, snapshotFiles, checkpoint }: VoterStorage) {
+    this.context = context
+    this.#checkpoint = checkpoint
+    this.#startedAtMs = context.clock.monotonicMs()
+    this.#isNewCluster = storedLog.loadedSnapshot === null && storedLog.entries.length === 0
+    this.peers = new RaftPeers(context, {
       summaryFor: (message, receiver) => this.lineageGuard.summaryFor(message, receiver),
-      voterIds: this.#initialVoters,
-      bootstrapNodeIds: options.configuredVoters,
       urlInMetadata: (id) => this.controller.urlOf(id),
       metadataVersion: () => this.controller.metadataVersion,
       onPeerConnected: (peer) => this.driver.onPeerConnected(peer),
       onPeerDisconnected: (peer) => this.driver.onPeerDisconnected(peer),
     })
-    this.peers = peers
-    this.controller = new Controller(
-      { ...options, entryMaxBytes: config.entryMaxBytes, peers, loadedSnapshot: storedLog.loadedSnapshot },
-      () => this.driver,
-    )
+    const snapshots = { loaded: storedLog.loadedSnapshot, files: snapshotFiles }
+    this.controller = new Controller(context, this.peers, () => this.driver, snapshots)
     this.driver = new RaftDriver({
-      ...environment,
-      node: this.#createRaftNode(config),
-      store: options.store,
-      peers,
+      ...context,
+      node: this.#createRaftNode(storedLog),
+      store,
+      peers: this.peers,
       stateMachine: this.controller,
-      diskStallMs: settings.electionTimeoutMs * DISK_STALL_ELECTION_TIMEOUTS,
+      diskStallMs: context.settings.electionTimeoutMs * DISK_STALL_ELECTION_TIMEOUTS,
     })
-    const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log, tasks }
-    this.lineageGuard = new LineageGuard({ ...parts, environment })
-    this.brokerConflicts = new BrokerConflicts(parts)
-    const isNewCluster = storedLog.loadedSnapshot === null && storedLog.entries.length === 0
-    this.expectedBrokers = (image) =>
-      brokersExpectedToRegister(image, { uptimeMs: this.#uptimeMs, isNewCluster })
-    const replicaAdjuster = new ReplicaAdjuster({ ...parts, clock })
-    this.replicaAdjuster = replicaAdjuster
-    this.#replicaRemovals = new ReplicaRemovals({ ...parts, environment })
-    this.adminHandlers = new AdminHandlers({
-      ...parts,
-      replicaRemovals: this.#replicaRemovals,
-      replicaAdjuster,
-      clock,
-      random,
-      groupConfigBounds: settings,
-      brokersExpectedToRegister: this.expectedBrokers,
-    })
-    this.brokerHandlers = new BrokerHandlers({
-      ...parts,
-      replicaAdjuster,
-      autoFinalize: settings.autoFinalize,
-    })
-    this.autoJoiner = new AutoJoiner({
-      ...parts,
-      environment,
-      settings,
-      own: { nodeId, directoryId, url, isNewcomer: false },
-      initialVoters: this.#initialVoters,
-      configured: options.configuredVoters,
-    })
-    this.quorumHandlers = new QuorumHandlers({
-      ...parts,
-      autoJoiner: this.autoJoiner,
-      lineageGuard: this.lineageGuard,
-      directoryId,
-      url,
-      clock,
-    })
+    const quorum = { ...context, controller: this.controller, driver: this.driver }
+    this.lineageGuard = new LineageGuard(quorum)
+    this.brokerConflicts = new BrokerConflicts(quorum)
+    this.replicaAdjuster = new ReplicaAdjuster(quorum)
+    this.replicaRemovals = new ReplicaRemovals(quorum)
+    this.staticDefaults = new StaticDefaultsAdopter(quorum)
+    this.autoJoiner = new AutoJoiner(quorum)
   }
 
-  /**
-   * Whether this node has a vote, or else why not. A newcomer is a data directory that cannot have lost a vote without a record in the
-   * metadata, so it may get one without an operator.
-   */
+  /** Whether this node has a vote, or else why not. */
   get ownVote(): OwnVote {
-    const { nodeId, directoryId, isNewcomer, configuredVoters } = this.#options
     return ownVoteOf({
-      nodeId,
-      directoryId,
-      isNewcomer: isNewcomer(),
+      ...this.context,
       image: this.controller.image,
       isCaughtUp: this.driver.isCaughtUp,
-      initialVoters: this.#initialVoters,
-      configuredCount: configuredVoters.length,
+      configuredCount: this.context.configuredVoters.length,
       uptimeMs: this.#uptimeMs,
     })
   }
 
+  /** Adds what a decision needs to place replicas, such as the voters that have never registered as brokers and may still do so. */
+  placementContext(context: DecisionContext): PlacementContext {
+    const start = { uptimeMs: this.#uptimeMs, isNewCluster: this.#isNewCluster }
+    return {
+      ...context,
+      random: this.context.random,
+      expectedBrokers: brokersExpectedToRegister(context.image, start),
+    }
+  }
+
   get #uptimeMs(): number {
-    return this.#options.environment.clock.monotonicMs() - this.#startedAtMs
+    return this.context.clock.monotonicMs() - this.#startedAtMs
   }
 
   /**
@@ -174,9 +127,9 @@ export class Voter {
    * has ended.
    */
   start(): void {
-    const { nodeId, configuredVoters, settings, checkpoint } = this.#options
+    const { nodeId, configuredVoters, settings } = this.context
     this.controller.onImage((image) => {
-      if (!isSoleVoter(image, nodeId)) checkpoint.update(lastPositionOf(this.controller.lineage))
+      if (!isSoleVoter(image, nodeId)) this.#checkpoint.update(lastPositionOf(this.controller.lineage))
     })
     this.peers.start()
     const others = [...new Set([...this.driver.voterSet.ids, ...configuredVoters])].filter(
@@ -188,30 +141,29 @@ export class Voter {
 
   /** Resigns leadership. Resolves when no write is in flight. */
   async stop(): Promise<void> {
-    this.quorumHandlers.stop()
     // Not awaited: a task may wait for a peer, and the node closes those connections only after its roles.
-    this.#options.tasks.cancel()
-    this.#replicaRemovals.stop()
+    this.context.tasks.cancel()
+    this.replicaRemovals.stop()
     const stopped = this.driver.stop()
     const written = this.controller.stop()
     this.peers.stop()
     await stopped
     await written
-    await this.#options.checkpoint.close()
+    await this.#checkpoint.close()
   }
 
   /** Asks another controller for the lineage and the last committed entry of its log. */
   async #querySummary(peerId: NodeId): Promise<LogSummary | undefined> {
-    const { connectPeer, directoryId, configuredVoters: voters, settings } = this.#options
+    const { connectPeer, directoryId, configuredVoters: voters, settings } = this.context
     const connection = await connectPeer(peerId, this.peers.urlOf(peerId))
     const timeoutMs = settings.electionTimeoutMs
     return (await connection.request(quorumProbe, { directoryId, voters }, { timeoutMs })).body.summary
   }
 
-  #createRaftNode(config: RaftConfig): RaftNode {
-    const { environment, nodeId, directoryId, configuredVoters, formation, storedLog } = this.#options
-    const { position } = this.#options.checkpoint
-    const lineage = extendLineage(this.controller.lineage, storedLog.entries, environment.cpu)
+  #createRaftNode(storedLog: StoredLog): RaftNode {
+    const { nodeId, directoryId, configuredVoters, formation, settings, cpu, random, clock } = this.context
+    const { position } = this.#checkpoint
+    const lineage = extendLineage(this.controller.lineage, storedLog.entries, cpu)
     // The checkpoint gives the initial commit index, but only if the log still has that entry. The log may have been replaced since, by a
     // forced recovery or by a release up to 0.4.0, which did not maintain the checkpoint.
     const isInLog =
@@ -226,9 +178,9 @@ export class Voter {
       entries: storedLog.entries,
       commitIndex: isInLog ? position.index : 0,
       mayLead: (candidate, last) => this.lineageGuard.mayLead(candidate, last),
-      config,
-      random: environment.random,
-      nowMs: environment.clock.monotonicMs(),
+      config: toRaftConfig(settings),
+      random,
+      nowMs: clock.monotonicMs(),
     })
   }
 }

@@ -1,6 +1,6 @@
 // The HTTP endpoints with which orchestrators and load balancers check a node, and the rules for when a node is ready, and in sync.
 
-import type { OwnVote } from '../controller/own-vote.ts'
+import type { OwnVote } from '../controller/auto-joiner.ts'
 import {
   type ClusterImage,
   isBrokerUnfenced,

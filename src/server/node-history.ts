@@ -6,8 +6,8 @@
 // cluster lists the node as a standby, in which case it rejoins. While a node runs, it exits when it is refused.
 
 import { settledWithin } from '../base/async/settled-within.ts'
+import { SnapshotFiles } from '../controller/metadata-snapshots.ts'
 import type { StoredLog } from '../controller/raft-log-store.ts'
-import { SnapshotFiles } from '../controller/snapshot-files.ts'
 import { openStoredMetadata, storedStandbysOf } from '../controller/stored-metadata.ts'
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'
 import {

@@ -476,7 +476,7 @@ async function assembleNodeComponents(
           tasks: tasks.child(),
           nodeId,
           incarnationId: identity.incarnationId,
-          voters,
+          configuredVoters: voters.map((voter) => voter.nodeId),
           url: addresses.url,
           directory,
           connectPeer,

@@ -1,7 +1,7 @@
 // Builds the settings objects of the controller, the broker and the storage from a node's settings. It also derives the timeouts that have
 // no setting of their own, and the defaults that follow the node's memory.
 import type { BrokerSettings } from '../broker/common/broker-environment.ts'
-import type { ControllerSettings } from '../controller/controller-environment.ts'
+import type { ControllerSettings } from '../controller/controller-context.ts'
 import { type CurrentSettings, storeSettings } from '../core/metadata/settings/current-settings.ts'
 import type { IntegerSettingName } from '../core/metadata/settings/node-settings.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../io/storage/log-directory.ts'

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
-import { BrokerHandlers, type BrokerHandlersOptions } from '../../src/controller/broker-flows.ts'
+import { addBrokerHandlers } from '../../src/controller/broker-handlers.ts'
 import { BrokerSessions } from '../../src/controller/broker-sessions.ts'
-import type { Controller, DecideCommand } from '../../src/controller/controller.ts'
+import type { Controller, DecideCommand, QuorumContext } from '../../src/controller/controller.ts'
+import { StaticDefaultsAdopter } from '../../src/controller/static-defaults-adopter.ts'
+import type { Voter } from '../../src/controller/voter.ts'
 import type { ClusterImage } from '../../src/core/metadata/cluster-image.ts'
-import type { brokerHeartbeat } from '../../src/formats/protocol/broker-lifecycle.ts'
-import type { Connection } from '../../src/io/net/connection.ts'
-import type { Call } from '../../src/io/net/router.ts'
+import { brokerHeartbeat } from '../../src/formats/protocol/broker-lifecycle.ts'
 import type { NodeId } from '../../src/model/ids.ts'
 import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
@@ -23,7 +23,7 @@ import { CONTROLLER_DEFAULTS } from './controller-cluster.ts'
 /** Heartbeats of brokers at an active controller that commits at once and counts who looks at the topics. */
 class Heartbeats {
   scans = 0
-  readonly #flows: BrokerHandlers
+  #heartbeat!: (call: never) => unknown
   #image: ClusterImage
 
   constructor(image: ClusterImage) {
@@ -46,8 +46,18 @@ class Heartbeats {
       return Promise.resolve(decision.response)
     }
     const controller = { sessions, run, image, activeTerm: 1 } as unknown as Controller
-    const replicaAdjuster: BrokerHandlersOptions['replicaAdjuster'] = { onHeartbeat: () => {} }
-    this.#flows = new BrokerHandlers({ controller, replicaAdjuster } as BrokerHandlersOptions)
+    const voter = {
+      controller,
+      context: { settings: {} },
+      replicaAdjuster: { onHeartbeat: () => {} },
+      staticDefaults: new StaticDefaultsAdopter({ controller } as QuorumContext),
+      brokerConflicts: {
+        unlessInConflict: (_connection: unknown, _applied: unknown, handle: () => unknown) => handle(),
+      },
+    } as unknown as Voter
+    addBrokerHandlers((api, handler) => {
+      if (api.key === brokerHeartbeat.key) this.#heartbeat = (call) => handler(voter, call)
+    })
   }
 
   change(change: (image: ClusterImage) => ClusterImage): void {
@@ -69,10 +79,7 @@ class Heartbeats {
       ...{ offlineLogs: [], damagedLogs: [], droppedTails: [], topicDefaults: null },
       ...condition,
     }
-    await this.#flows.brokerHeartbeat({
-      body,
-      connection: connection as unknown as Connection,
-    } as unknown as Call<typeof brokerHeartbeat>)
+    await this.#heartbeat({ body, connection } as never)
     return this.scans - scans
   }
 

@@ -5,7 +5,7 @@ import { assert } from '../../src/base/assert.ts'
 import { TaskScope } from '../../src/base/async/task-scope.ts'
 import type { Clock } from '../../src/base/clock.ts'
 import { seededRandom } from '../../src/base/random.ts'
-import type { ConnectPeer, ControllerSettings } from '../../src/controller/controller-environment.ts'
+import type { ConnectPeer, ControllerSettings } from '../../src/controller/controller-context.ts'
 import { ControllerNode } from '../../src/controller/controller-node.ts'
 import { CurrentSettings } from '../../src/core/metadata/settings/current-settings.ts'
 import type { Connection } from '../../src/io/net/connection.ts'
@@ -149,7 +149,7 @@ export class ControllerCluster {
       ...environment,
       nodeId,
       incarnationId,
-      voters: (options.voters ?? this.ids).map((id) => ({ nodeId: id })),
+      configuredVoters: options.voters ?? this.ids,
       url: urlOf(nodeId),
       directory,
       settings: this.#settings,

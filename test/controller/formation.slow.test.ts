@@ -1,7 +1,8 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
-import { ClusterFormation } from '../../src/controller/formation.ts'
+import { ClusterFormation, type FormationContext } from '../../src/controller/formation.ts'
+import type { HardStateFile } from '../../src/controller/raft-log-store.ts'
 import { quorumProbe } from '../../src/formats/protocol/quorum.ts'
 import type { Connection } from '../../src/io/net/connection.ts'
 import { createNodeCpu } from '../../src/io/platform/node/node-cpu.ts'
@@ -323,18 +324,16 @@ function formationBeside(
   const log = new RecordingLog()
   const clock = new ManualClock()
   const voters = [1, ...answers.keys()]
-  const formation = new ClusterFormation({
-    electionTimeoutMs: 1_000,
-    environment: {
-      clock,
-      log,
-      random: seededRandom(1),
-      fileSystem: new MemoryFileSystem(),
-      cpu: createNodeCpu(null),
-      process: new MemoryProcess(),
-    },
+  const context = {
+    clock,
+    log,
+    random: seededRandom(1),
+    fileSystem: new MemoryFileSystem(),
+    cpu: createNodeCpu(null),
+    process: new MemoryProcess(),
+    settings: { electionTimeoutMs: 1_000 },
     nodeId: 1,
-    voters,
+    configuredVoters: voters,
     directory: {
       path: '/data',
       directoryId: runId('directory-of-1'),
@@ -342,14 +341,16 @@ function formationBeside(
       forgetMetadataLog: async () => {},
       adoptClusterId: async () => {},
     },
-    metadataPath: '/data/metadata',
-    connectPeer: async (nodeId) => {
+    connectPeer: async (nodeId: NodeId) => {
       const { directoryId, clusterId } = answers.get(nodeId)!
       const body = { directoryId, voters, formation: clusterId === null ? null : { clusterId, voters: [] } }
       return { request: async () => ({ body }) } as unknown as Connection
     },
-    createHardState: async () => {},
-  })
+  }
+  const formation = new ClusterFormation(
+    context as unknown as FormationContext,
+    { createIfAbsent: async () => {} } as HardStateFile,
+  )
   return { formation, log, clock }
 }
 

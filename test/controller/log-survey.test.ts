@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { TaskScope } from '../../src/base/async/task-scope.ts'
-import { surveyLogs } from '../../src/controller/log-survey.ts'
+import { surveyLogs } from '../../src/controller/unclean-elections.ts'
 import { replicaLogs } from '../../src/core/metadata/replica-logs.ts'
 import type { Connection } from '../../src/io/net/connection.ts'
 import { VltavaError } from '../../src/model/errors.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type OwnVoteFacts, ownVoteOf, THIRD_CONTROLLER_WAIT_MS } from '../../src/controller/own-vote.ts'
+import { type OwnVoteFacts, ownVoteOf, THIRD_CONTROLLER_WAIT_MS } from '../../src/controller/auto-joiner.ts'
 import { EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
 import { formed, onNewDisk, running } from '../core/metadata/decisions/quorum-fixture.ts'
 

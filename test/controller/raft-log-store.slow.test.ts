@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../src/base/bytes.ts'
 import { seededRandom } from '../../src/base/random.ts'
-import { decodeSnapshot, encodeSnapshot } from '../../src/controller/metadata-snapshot.ts'
+import { decodeSnapshot, encodeSnapshot } from '../../src/controller/metadata-snapshots.ts'
 import type { StoredLog } from '../../src/controller/raft-log-store.ts'
 import { EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
 import type { Entry } from '../../src/core/raft/messages.ts'

@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
+import type { VoterContext } from '../../src/controller/controller-context.ts'
 import { RaftPeers } from '../../src/controller/raft-peers.ts'
 import { type Message, raftMessageSchema } from '../../src/core/raft/messages.ts'
 import type { Connection } from '../../src/io/net/connection.ts'
@@ -60,17 +61,16 @@ function peersOf(
   const urls: (string | null)[] = []
   const closed: NodeId[] = []
   const reachable = new Map<NodeId, FakeConnection>()
-  const links = new RaftPeers({
-    summaryFor: () => undefined,
-    environment: { clock, random: seededRandom(1), log },
+  const context: Partial<VoterContext> = {
+    clock,
+    random: seededRandom(1),
+    log,
     nodeId: 1,
-    voterIds: peers,
-    bootstrapNodeIds: [],
-    isNewcomer: () => false,
+    initialVoters: peers,
+    configuredVoters: [],
+    isNewcomer: false,
     directoryId: 'directory-1',
     url: 'ws://node-1:1',
-    urlInMetadata: (nodeId) => knownUrls.get(nodeId) ?? null,
-    metadataVersion,
     connectPeer: async (nodeId, url) => {
       attempts.push(nodeId)
       urls.push(url ?? null)
@@ -78,6 +78,11 @@ function peersOf(
       if (connection === undefined) throw new VltavaError('CONNECTION_FAILED')
       return connection as unknown as Connection
     },
+  }
+  const links = new RaftPeers(context as VoterContext, {
+    summaryFor: () => undefined,
+    urlInMetadata: (nodeId) => knownUrls.get(nodeId) ?? null,
+    metadataVersion,
     onPeerConnected: () => {},
     onPeerDisconnected: (nodeId) => closed.push(nodeId),
   })

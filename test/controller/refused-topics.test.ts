@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Clock } from '../../src/base/clock.ts'
-import { RefusedTopics } from '../../src/controller/refused-topics.ts'
+import { RefusedTopics } from '../../src/controller/admin-handlers.ts'
 import { REFUSED_TOPIC_MEMORY_MS, REFUSED_TOPICS_MAX } from '../../src/model/limits.ts'
 
 describe('refused topics', () => {

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { TaskScope } from '../../src/base/async/task-scope.ts'
-import { SnapshotFiles } from '../../src/controller/snapshot-files.ts'
-import { SnapshotGenerator } from '../../src/controller/snapshot-generator.ts'
+import { SnapshotFiles, SnapshotGenerator } from '../../src/controller/metadata-snapshots.ts'
 import { EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
 import type { Snapshot } from '../../src/core/raft/raft-log.ts'
 import { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Log } from '../../src/base/log.ts'
-import { StaticDefaultsAdopter } from '../../src/controller/defaults/static-defaults-adopter.ts'
+import type { QuorumContext } from '../../src/controller/controller.ts'
+import { StaticDefaultsAdopter } from '../../src/controller/static-defaults-adopter.ts'
 import type { Decision, DecisionContext } from '../../src/core/metadata/decisions/decision.ts'
 import { clusterOf, contextOf, decided, epochOf } from '../core/metadata/cluster-fixture.ts'
 
@@ -23,7 +24,7 @@ function twoBrokers() {
     error: ignore,
     warn: (_event, fields) => void warnings.push(fields?.['reason']),
   }
-  const adopter = new StaticDefaultsAdopter({ controller, log })
+  const adopter = new StaticDefaultsAdopter({ controller, log } as unknown as QuorumContext)
   const heartbeat = (brokerId: number, hours: string | null) =>
     adopter.onHeartbeat(brokerId, {
       brokerEpoch: epochOf(controller.image, brokerId),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { OwnVote } from '../../src/controller/own-vote.ts'
+import type { OwnVote } from '../../src/controller/auto-joiner.ts'
 import type { PartitionImage } from '../../src/core/metadata/cluster-image.ts'
 import { InSyncLatch, type InSyncRoles } from '../../src/server/health.ts'
 

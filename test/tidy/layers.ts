@@ -121,7 +121,6 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['io/object-storage', ['store', 'node', 'log', 'backups']],
   ['io/net', ['link', '.', 'relay', 'node', 'web']],
   ['io/platform', ['node', 'web']],
-  ['controller', ['defaults', 'object-storage', '.']],
   [
     'formats/protocol',
     [
@@ -367,7 +366,6 @@ export const WIRING: readonly string[] = [
   'src/broker/groups/native-queues.ts',
   'src/broker/transactions/admin-handlers.ts',
   'src/broker/object-storage/remote-storage.ts',
-  'src/controller/controller-node.ts',
   'src/server/node-server.ts',
 ]
 

@@ -1,6 +1,6 @@
 // The controller's background tasks, as the health check and the metrics show them.
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { SnapshotFiles } from '../../../src/controller/snapshot-files.ts'
+import { SnapshotFiles } from '../../../src/controller/metadata-snapshots.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { Stage } from '../recovery/stage.ts'

@@ -81,7 +81,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'a broker follows an older history',
     item: 'RAFT-06',
     edit: {
-      file: 'src/controller/broker-conflicts.ts',
+      file: 'src/controller/lineage-guard.ts',
       text: 'applied ?? null',
       replacement: 'null',
     },
@@ -148,7 +148,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'the applied index is not stored with the state',
     item: 'RAFT-29',
     edit: {
-      file: 'src/controller/snapshot-generator.ts',
+      file: 'src/controller/metadata-snapshots.ts',
       text: 'this.#pending = state',
       replacement:
         'this.#pending = { ...state, image: { ...state.image, metadataOffset: state.image.metadataOffset - 1 } }',

@@ -9,7 +9,7 @@ import {
   decideFenceBroker,
   decideRegisterBroker,
 } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
-import { SpeculativeImage } from '../../../../src/core/metadata/speculative-image.ts'
+import { SpeculativeImage } from '../../../../src/core/metadata/image-apply.ts'
 import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,

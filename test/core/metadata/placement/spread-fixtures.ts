@@ -2,7 +2,7 @@ import { expect } from 'vitest'
 import { type Random, seededRandom } from '../../../../src/base/random.ts'
 import { toBalanceBroker } from '../../../../src/client/admin/balance/balance-cluster.ts'
 import { balancePlan } from '../../../../src/client/admin/balance/balance-plan.ts'
-import { spreadProblems } from '../../../../src/controller/spread-problems.ts'
+import { spreadProblems } from '../../../../src/controller/controller-problems.ts'
 import {
   type BrokerImage,
   type ClusterImage,

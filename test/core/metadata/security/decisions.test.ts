@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Paginator } from '../../../../src/controller/access-flows.ts'
+import { Paginator } from '../../../../src/controller/access-handlers.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../../src/core/metadata/cluster-image.ts'
 import {
   decideAlterQuotas,

@@ -1,5 +1,4 @@
-// Finds the partitions that have more replicas in one rack or on one host than necessary, and that `cluster balance` would spread better
-// (ADR 114). The active controller reports them to the health check, because only it knows the replica limit of every broker.
+// The findings for `vltava cluster health` that only the active controller can make, because it has the brokers' heartbeats.
 import { plural } from '../base/number-text.ts'
 import type { BrokerHealth } from '../core/metadata/broker-health.ts'
 import {
@@ -22,12 +21,17 @@ import {
   replicaLimit,
   topologyOf,
 } from '../model/replica-spread.ts'
+import { starvedFinding } from '../model/vitals.ts'
 
 /** The most topics or brokers that one finding names. */
 const NAMES_MAX = 5
 
 type Health = Pick<BrokerHealth, 'replicasMax' | 'isDiskFull'>
 
+/**
+ * Finds the partitions that have more replicas in one rack or on one host than necessary, and that `cluster balance` would spread better
+ * (ADR 114). That depends on the replica limit of every broker.
+ */
 export function spreadProblems(image: ClusterImage, health: Health): readonly NodeFinding[] {
   const topicsByDomain = crowdedPartitions(image, health)
   const crowded = (['rack', 'host'] as const).flatMap((domain): readonly NodeFinding[] => {
@@ -110,4 +114,20 @@ function missingRacks(image: ClusterImage): readonly NodeFinding[] {
 function shortList(names: readonly (string | number)[]): string {
   const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
   return `${names.slice(0, NAMES_MAX).join(', ')}${more}`
+}
+
+/** Finds the brokers that are starved of CPU time, or that others cannot reach. */
+export function* brokerProblems(image: ClusterImage, health: BrokerHealth): Iterable<NodeFinding> {
+  for (const { brokerId, url } of ordinaryBrokers(image).filter(isBrokerActive)) {
+    if (health.isStarved(brokerId)) yield starvedFinding(brokerId)
+    const witnesses = health.witnessesAgainst(brokerId)
+    if (witnesses.length === 0) continue
+    const who = witnesses.length === 1 ? 'Broker' : 'Brokers'
+    yield {
+      code: 'broker-links-down',
+      message: `${who} ${witnesses.join(', ')} cannot reach broker ${brokerId}, although it runs`,
+      advice: `Check the firewalls and the routes from there to ${url}, or to its address in controller.quorum.voters. Leaderships have moved wherever that lets writes go on.`,
+      subject: { nodeId: brokerId },
+    }
+  }
 }

@@ -1,35 +1,24 @@
 // A broker's own configuration can set topic defaults, such as log.retention.ms, but all replicas of a topic need the same value. So each
 // broker reports these static defaults in its heartbeats, and the active controller writes those on which all agree to the metadata.
-import type { Log } from '../../base/log.ts'
-import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {
   decideStaticTopicDefaults,
   type StaticDefaultsReport,
-} from '../../core/metadata/decisions/decide-configs.ts'
-import type { Decision, DecisionContext } from '../../core/metadata/decisions/decision.ts'
-import type { RequestOf } from '../../formats/protocol/api.ts'
-import type { brokerHeartbeat } from '../../formats/protocol/broker-lifecycle.ts'
-import { VltavaError } from '../../model/errors.ts'
-import type { MetadataOffset, NodeId } from '../../model/ids.ts'
-
-interface AdopterOptions {
-  readonly controller: {
-    readonly image: ClusterImage
-    readonly activeTerm: number | null
-    run<Response>(decide: (context: DecisionContext) => Decision<Response>): Promise<Response>
-  }
-  readonly log: Log
-}
+} from '../core/metadata/decisions/decide-configs.ts'
+import type { RequestOf } from '../formats/protocol/api.ts'
+import type { brokerHeartbeat } from '../formats/protocol/broker-lifecycle.ts'
+import { VltavaError } from '../model/errors.ts'
+import type { MetadataOffset, NodeId } from '../model/ids.ts'
+import type { QuorumContext } from './controller.ts'
 
 export class StaticDefaultsAdopter {
-  readonly #options: AdopterOptions
+  readonly #context: QuorumContext
   readonly #reports = new Map<NodeId, StaticDefaultsReport>()
   /** Finding that a change is too large takes long, so it is tried again only after the metadata has changed. */
   #tooLargeAtOffset: MetadataOffset | null = null
   #loggedProblem = ''
 
-  constructor(options: AdopterOptions) {
-    this.#options = options
+  constructor(context: QuorumContext) {
+    this.#context = context
   }
 
   /** Stores the broker's report, and synchronously proposes any change of the defaults. Returns null if there is nothing to decide. */
@@ -37,7 +26,7 @@ export class StaticDefaultsAdopter {
     brokerId: NodeId,
     { brokerEpoch, topicDefaults }: Pick<RequestOf<typeof brokerHeartbeat>, 'brokerEpoch' | 'topicDefaults'>,
   ): Promise<void> | null {
-    const { image, activeTerm } = this.#options.controller
+    const { image, activeTerm } = this.#context.controller
     if (activeTerm === null || brokerEpoch < (this.#reports.get(brokerId)?.brokerEpoch ?? -1)) return null
     this.#reports.set(brokerId, { brokerEpoch, configs: topicDefaults ?? [] })
     if (topicDefaults === null && image.staticTopicDefaults.size === 0) return null
@@ -45,7 +34,7 @@ export class StaticDefaultsAdopter {
   }
 
   async #adopt(): Promise<void> {
-    const { controller } = this.#options
+    const { controller } = this.#context
     const { metadataOffset } = controller.image
     try {
       const disagreements = await controller.run((context) =>
@@ -66,7 +55,7 @@ export class StaticDefaultsAdopter {
 
   #logProblem(reason: string): void {
     if (reason !== '' && reason !== this.#loggedProblem)
-      this.#options.log.warn('topic-defaults-pending', { reason })
+      this.#context.log.warn('topic-defaults-pending', { reason })
     this.#loggedProblem = reason
   }
 }

@@ -1,0 +1,292 @@
+// The active controller's handlers for the requests of brokers: registration, heartbeats, fetches of the metadata log, ISR changes, and
+// what their coordinators and the object store need. The broker id comes from the authenticated connection, so that no broker can speak for
+// another (SEC-33).
+
+import {
+  type AlterPartitionResult,
+  decideAlterPartition,
+} from '../core/metadata/decisions/decide-alter-partition.ts'
+import { decideRegisterBroker } from '../core/metadata/decisions/decide-brokers.ts'
+import { autoFinalizeRecords, decideProducerIds } from '../core/metadata/decisions/decide-cluster.ts'
+import { decideHeartbeat } from '../core/metadata/decisions/decide-heartbeat.ts'
+import { decideKeyCheckReport } from '../core/metadata/decisions/decide-key-check.ts'
+import { decideCoordinatorTopic } from '../core/metadata/decisions/decide-topics.ts'
+import { decideBackupChange } from '../core/metadata/object-storage/decide-backup.ts'
+import { decideDamageReport } from '../core/metadata/object-storage/decide-damage.ts'
+import { decideRemoteLogCommits } from '../core/metadata/object-storage/decide-remote-log.ts'
+import { decideRestoreChange } from '../core/metadata/object-storage/decide-restore.ts'
+import { decideBindStore, decideClaim } from '../core/metadata/object-storage/decide-store-ownership.ts'
+import { decideInPlaceChange } from '../core/metadata/object-storage/in-place-history.ts'
+import { checkMetadataVersion } from '../core/metadata/readable-records.ts'
+import type { Snapshot } from '../core/raft/raft-log.ts'
+import { alterPartition } from '../formats/protocol/alter-partition.ts'
+import type { AnyApi, RequestOf, ResponseOf } from '../formats/protocol/api.ts'
+import {
+  brokerHeartbeat,
+  fetchMetadata,
+  fetchSnapshot,
+  registerBroker,
+} from '../formats/protocol/broker-lifecycle.ts'
+import { wireError, wireErrorOrNone } from '../formats/protocol/error-schema.ts'
+import { createOffsetsTopic } from '../formats/protocol/groups/group-admin.ts'
+import { reportKeyCheck } from '../formats/protocol/keys/report-key-check.ts'
+import { changeBackup } from '../formats/protocol/object-storage/backup-peer-apis.ts'
+import { commitRemoteLog } from '../formats/protocol/object-storage/commit-remote-log.ts'
+import { reportDamage } from '../formats/protocol/object-storage/damage-apis.ts'
+import { bindObjectStore } from '../formats/protocol/object-storage/object-store.ts'
+import { changeInPlaceHistory, changeRestore } from '../formats/protocol/object-storage/restore-apis.ts'
+import { claimObjectStore } from '../formats/protocol/object-storage/store-ownership.ts'
+import { allocateProducerIds } from '../formats/protocol/produce.ts'
+import { createTimersTopic } from '../formats/protocol/timers/timers.ts'
+import { createTransactionsTopic } from '../formats/protocol/transactions/create-transactions-topic.ts'
+import type { Call } from '../io/net/router.ts'
+import { VltavaError } from '../model/errors.ts'
+import { OFFSETS_TOPIC } from '../model/group-names.ts'
+import type { IncarnationId, NodeId } from '../model/ids.ts'
+import { lastPositionOf } from '../model/metadata-lineage.ts'
+import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../model/topic-name.ts'
+import type { Controller, DecideCommand } from './controller.ts'
+import { peerIdentity } from './controller-context.ts'
+import type { HandleWithVoter, Voter } from './voter.ts'
+
+type IsrRequest = RequestOf<typeof alterPartition>
+/** The latest AlterPartition request of each broker. */
+type LastIsrRequests = Map<NodeId, Pick<IsrRequest, 'brokerEpoch' | 'sequence'>>
+
+/** `unlessInConflict` refuses a broker that has applied metadata which this controller's log lacks. */
+export function addBrokerHandlers(handle: HandleWithVoter): void {
+  const lastIsrRequests: LastIsrRequests = new Map()
+  handle(registerBroker, (voter, call) =>
+    voter.brokerConflicts.unlessInConflict(call.connection, call.body.applied, () => register(voter, call)),
+  )
+  handle(brokerHeartbeat, (voter, call) =>
+    voter.brokerConflicts.unlessInConflict(call.connection, call.body.applied, () => heartbeat(voter, call)),
+  )
+  handle(fetchMetadata, (voter, call) =>
+    voter.brokerConflicts.unlessInConflict(call.connection, call.body.applied, () =>
+      readMetadata(voter, call),
+    ),
+  )
+  handle(fetchSnapshot, readSnapshot)
+  handle(alterPartition, ({ controller, brokerConflicts }, { body, connection }) =>
+    brokerConflicts.unlessInConflict(connection, undefined, async () => {
+      const { nodeId: brokerId } = peerIdentity(connection)
+      if (controller.image.brokers.get(brokerId)?.brokerEpoch === body.brokerEpoch)
+        checkIsrRequestSequence(lastIsrRequests, brokerId, body)
+      const results = await controller.run((context) => decideAlterPartition(context, { ...body, brokerId }))
+      return { body: { partitions: results.map(toWirePartition) } }
+    }),
+  )
+  handle(allocateProducerIds, async ({ controller }, { connection }) => {
+    const { nodeId } = peerIdentity(connection)
+    return { body: await controller.run((context) => decideProducerIds(context, nodeId)) }
+  })
+  for (const [api, name] of [
+    [createOffsetsTopic, OFFSETS_TOPIC],
+    [createTransactionsTopic, TRANSACTIONS_TOPIC],
+    [createTimersTopic, TIMERS_TOPIC],
+  ] as const)
+    handle(api, async (voter, { body }) => ({
+      body: await voter.controller.run(
+        (context) => decideCoordinatorTopic(voter.placementContext(context), name, body),
+        body.timeoutMs,
+      ),
+    }))
+  handle(reportKeyCheck, async ({ controller }, { body }) => ({
+    body: await controller.run((context) => decideKeyCheckReport(context, body), body.timeoutMs),
+  }))
+  addObjectStorageHandlers(handle)
+}
+
+/** Brokers do all work on the object store, and commit each of its results to the metadata here. */
+function addObjectStorageHandlers(handle: HandleWithVoter): void {
+  handle(bindObjectStore, async ({ controller }, { body }) => ({
+    body: await controller.run((context) => decideBindStore(context, body)),
+  }))
+  handle(claimObjectStore, async ({ controller }, { body }) => ({
+    body: await controller.run((context) => decideClaim(context, body.change)),
+  }))
+  handle(commitRemoteLog, async ({ controller }, { body, connection }) => {
+    const { nodeId: brokerId } = peerIdentity(connection)
+    const { metadataOffset, partitions } = await controller.run((context) =>
+      decideRemoteLogCommits(context, { ...body, brokerId }),
+    )
+    const results = partitions.map(({ error, version }) => ({ error: wireErrorOrNone(error), version }))
+    return { body: { metadataOffset, partitions: results } }
+  })
+  handle(reportDamage, async ({ controller }, { body }) => ({
+    body: await controller.run((context) => decideDamageReport(context, body.report)),
+  }))
+  handle(changeBackup, async ({ controller }, { body }) => ({
+    body: await controller.run((context) => decideBackupChange(context, body)),
+  }))
+  handle(changeRestore, async (voter, { body }) => ({
+    body: await voter.controller.run((context) =>
+      decideRestoreChange({ ...voter.placementContext(context), authorizer: voter.context.authorizer }, body),
+    ),
+  }))
+  handle(changeInPlaceHistory, async ({ controller }, { body }) => ({
+    body: await controller.run((context) => decideInPlaceChange(context, body.change)),
+  }))
+}
+
+async function register(voter: Voter, { body, connection }: Call<typeof registerBroker>) {
+  const { controller } = voter
+  const identity = peerIdentity(connection)
+  const { nodeId, incarnationId } = identity
+  if (body.incarnationId !== incarnationId) {
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `The connection is of incarnation ${incarnationId}, the request names ${body.incarnationId}.`,
+    )
+  }
+  controller.sessions?.recordBrokerRequest(identity, connection)
+  const isIncarnationRunning = (incarnation: IncarnationId): boolean =>
+    controller.sessions?.isAlive(incarnation) ?? false
+  const response = await controller.run((context) =>
+    decideRegisterBroker(context, { ...body, brokerId: nodeId, isIncarnationRunning }),
+  )
+  const { url, rack } = body
+  voter.context.log.info('broker-registered', {
+    brokerId: nodeId,
+    url,
+    ...response,
+    ...(rack === null ? {} : { rack }),
+  })
+  return { body: response }
+}
+
+/**
+ * Renews the broker's session, and commits what its report changes, such as its fencing. The same batch finalizes an upgrade, if
+ * that is due. A standby gets the controller's clock, by which its next report is dated. `logConflicts` names partitions whose leader
+ * lacks records of another replica. The controller can then stop the partition and compare the logs.
+ */
+async function heartbeat(voter: Voter, { body, connection }: Call<typeof brokerHeartbeat>) {
+  const { controller, replicaAdjuster, staticDefaults } = voter
+  const identity = peerIdentity(connection)
+  const { nodeId: brokerId } = identity
+  const { sessions } = controller
+  // Renew the session synchronously, so that liveness does not depend on commit latency.
+  sessions?.recordBrokerRequest(identity, connection)
+  sessions?.heartbeat({ brokerId, brokerEpoch: body.brokerEpoch }, body)
+  replicaAdjuster.onHeartbeat(brokerId, body)
+  // A broker in a controlled shutdown may exit only once the others have applied the metadata that moves its leaders away.
+  const appliedByOthers = sessions?.minAppliedOffsetExcluding(brokerId) ?? 0
+  const isIncarnationRunning = (id: IncarnationId): boolean => sessions?.isAlive(id) ?? false
+  const decide: DecideCommand<ResponseOf<typeof brokerHeartbeat>> = (context) => {
+    const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers, isIncarnationRunning })
+    // A heartbeat may report a bad disk or unreachable peers, which requires moving partition leaders. If this heartbeat
+    // already produces metadata records, the move is left to the next heartbeat.
+    const { records } =
+      sessions === null || decision.records.length > 0 ? decision : sessions.leaderHandover.decide(context)
+    return {
+      records: [...records, ...autoFinalizeRecords(context, voter.context.settings.autoFinalize)],
+      // A broker of 0.6.0 makes no follower wait for a comparison unless `comparesLogs` is set.
+      response: body.logConflicts ? { ...decision.response, comparesLogs: true } : decision.response,
+    }
+  }
+  // The defaults are proposed first, so that a broker that this heartbeat unfences never serves without them.
+  const adoption = staticDefaults.onHeartbeat(brokerId, body)
+  const response = controller.run(decide)
+  if (adoption !== null) await Promise.all([adoption, response])
+  const decided = { ...(await response), ...(sessions?.health.needsMoreWitnesses && { probesPeers: true }) }
+  return {
+    body: body.standby && sessions ? { ...decided, controllerTime: sessions.controllerTime } : decided,
+  }
+}
+
+async function readMetadata({ controller, context }: Voter, call: Call<typeof fetchMetadata>) {
+  const { body, connection } = call
+  const { committedLog, activeTerm } = controller
+  const { fromOffset } = body
+  if (activeTerm === null) throw controller.notControllerError()
+  controller.sessions?.recordBrokerRequest(peerIdentity(connection), connection)
+  checkCallerVersion(controller, call)
+  if (fromOffset < 1 || fromOffset > committedLog.lastOffset + 1) {
+    throw new VltavaError(
+      'OFFSET_OUT_OF_RANGE',
+      `Metadata offset ${fromOffset} is outside of the log, which has 1 to ${committedLog.lastOffset}.`,
+    )
+  }
+  // The broker says how many of the entries before `fromOffset` were empty, as the first entry of each term is. A controller on an old
+  // copy of its disk can have lost those entries, and used their offsets for records. The response then starts at those records.
+  const firstOffset = committedLog.firstWithRecords(fromOffset - (body.emptyEntries ?? 0), fromOffset)
+  if (firstOffset === undefined) await committedLog.waitForEntries(fromOffset, body.maxWaitMs)
+  if (controller.activeTerm !== activeTerm) throw controller.notControllerError()
+  checkCallerVersion(controller, call)
+  const isCompacted = fromOffset < committedLog.startOffset
+  return {
+    body: {
+      controllerId: context.nodeId,
+      controllerTerm: activeTerm,
+      committedOffset: committedLog.lastOffset,
+      entries: isCompacted ? [] : committedLog.read({ ...body, fromOffset: firstOffset ?? fromOffset }),
+      snapshot: isCompacted ? toWireSnapshot(committedLog.snapshot!) : null,
+      committed: lastPositionOf(controller.lineage) ?? undefined,
+      firstOffset,
+    },
+  }
+}
+
+function toWireSnapshot({ index, term, data }: Snapshot) {
+  return { metadataOffset: index, term, sizeBytes: data.length }
+}
+
+function readSnapshot({ controller }: Voter, call: Call<typeof fetchSnapshot>) {
+  const { body, connection } = call
+  controller.requireActive()
+  controller.sessions?.recordBrokerRequest(peerIdentity(connection), connection)
+  checkCallerVersion(controller, call)
+  const { snapshot } = controller.committedLog
+  const { metadataOffset, term, position, maxBytes } = body
+  if (snapshot === null || snapshot.index !== metadataOffset || snapshot.term !== term) {
+    const shown = snapshot === null ? 'none' : `one up to ${snapshot.index}`
+    throw new VltavaError(
+      'SNAPSHOT_NOT_FOUND',
+      `The snapshot up to metadata offset ${metadataOffset} of term ${term} is not here, there is ${shown}. Fetch again.`,
+    )
+  }
+  const { length } = snapshot.data
+  if (position > length) {
+    throw new VltavaError('POSITION_OUT_OF_RANGE', `Position ${position} of a snapshot of ${length} bytes.`)
+  }
+  return { body: { part: snapshot.data.subarray(position, position + maxBytes) } }
+}
+
+/**
+ * Rejects a caller that cannot read the current metadata version, since unknown records would crash it. The API version of
+ * these requests is the caller's metadata version.
+ */
+function checkCallerVersion(controller: Controller, { connection, apiVersion }: Call<AnyApi>): void {
+  const { nodeId } = peerIdentity(connection)
+  checkMetadataVersion(controller, { nodeId, metadataVersion: apiVersion })
+}
+
+/**
+ * Rejects a delayed AlterPartition request that arrives after its retry. If the retry was rejected, the leader has stopped
+ * waiting for the proposed replica, so the old request could add a replica that lacks committed records to the ISR.
+ */
+function checkIsrRequestSequence(
+  lastIsrRequests: LastIsrRequests,
+  brokerId: NodeId,
+  { brokerEpoch, sequence }: IsrRequest,
+): void {
+  const newest = lastIsrRequests.get(brokerId)
+  if (newest?.brokerEpoch === brokerEpoch && sequence < newest.sequence) {
+    const detail = `Request ${sequence} of broker ${brokerId} arrived after its request ${newest.sequence}.`
+    throw new VltavaError('REQUEST_TIMED_OUT', detail)
+  }
+  lastIsrRequests.set(brokerId, { brokerEpoch, sequence })
+}
+
+function toWirePartition(
+  result: AlterPartitionResult,
+): ResponseOf<typeof alterPartition>['partitions'][number] {
+  if (result.error !== null) {
+    const { code, detail } = result.error
+    const none = { leader: null, leaderEpoch: 0, partitionEpoch: 0, isr: [], synced: false }
+    return { error: wireError(code, detail), ...none }
+  }
+  const { leader, leaderEpoch, partitionEpoch, isr, synced } = result.partition
+  return { error: null, leader, leaderEpoch, partitionEpoch, isr, synced }
+}
